@@ -4,31 +4,19 @@
 //! Start: lock the directory and open the log → object store → group (installs the local snapshot, replays
 //! the log) → lead → tasks. Stop: the other way round, with what is in flight answered first.
 
-#[cfg(test)]
-mod archived;
 mod cluster;
 mod ending;
 mod first_entries;
-#[cfg(test)]
-mod groups;
 mod hosted;
 mod identity;
 mod incarnation;
 mod lifecycle;
 mod options;
 #[cfg(test)]
-mod policies;
-#[cfg(test)]
-mod several;
-#[cfg(test)]
 mod simulation;
 #[cfg(test)]
 pub(crate) mod tests;
 mod threads;
-#[cfg(test)]
-mod tidied;
-#[cfg(test)]
-mod token_keys;
 mod troubles;
 
 use crate::base::Bases;

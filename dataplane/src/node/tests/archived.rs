@@ -1,8 +1,7 @@
 //! A whole node in process and its archive: what a replay finds, what writers do to each other, what is let go, and what a
 //! recovered group is.
 
-use super::tests::{Script, options, run, writes};
-use super::{Error, Node};
+use super::{Script, options, run, writes};
 use crate::archive::{
     Archiver, Chain, Counters, End, Life, Object, Options, Recovery, Replayed, encode, encode_seal,
 };
@@ -10,6 +9,7 @@ use crate::base::{self, Bases};
 use crate::database::RequestOptions;
 use crate::entry::{Archived, FORMAT_LEVEL, Kind, Limits, Policy, TokenKeys};
 use crate::group::Database;
+use crate::node::{Error, Node};
 use crate::overlay::{self, PageCache, Pages};
 use crate::owner::{Chains, Incarnation, Plan, Taking};
 use crate::store::Store;
@@ -533,7 +533,7 @@ async fn a_database_that_lost_its_base_is_given_up_only_by_wish() {
     let node = Node::start(options(dir.path())).await.expect("starts");
     for name in ["kept", "gone", "damaged", "forgotten"] {
         create_with(&node, name, &["CREATE TABLE t (v)", "INSERT INTO t VALUES (1)"]).await;
-        super::tests::materialize(&node, name).await;
+        super::materialize(&node, name).await;
         run(&node, name, &["INSERT INTO t VALUES (2)"]).await;
     }
     let [gone, damaged, forgotten] =
@@ -680,7 +680,7 @@ async fn what_was_planned_is_recovered_whatever_came_later() {
         &["CREATE TABLE t (v)", "INSERT INTO t VALUES ('planned')"],
     )
     .await;
-    super::tests::materialize(&node, "app").await;
+    super::materialize(&node, "app").await;
     let mut writer = Writer::new(&node, Options::default());
     writer.tick().await;
     // A recovery dies behind its plan, and the chain was not sealed.
@@ -702,7 +702,7 @@ async fn what_was_planned_is_recovered_whatever_came_later() {
     let planned = chains.plan(&taking.group, Incarnation(2), &plan).await;
     assert_eq!(planned.expect("planned"), plan);
     run(&node, "app", &["UPDATE t SET v = 'later'"]).await;
-    super::tests::materialize(&node, "app").await;
+    super::materialize(&node, "app").await;
     writer.tick().await;
     stop_and_recover(node, dir.path()).await;
     let node = node_without_data(dir.path()).await.expect("begins");
@@ -747,14 +747,14 @@ async fn a_recovery_that_comes_late_changes_no_page() {
     let outcome = recovery(&store, dir.path()).run().await.expect("recovered");
     let node = node_without_data(dir.path()).await.expect("begins");
     run(&node, "late", &["UPDATE t SET v = 'new'"]).await;
-    super::tests::materialize(&node, "late").await;
+    super::materialize(&node, "late").await;
     drop(go_on);
     let recovered = late.await.expect("no panic").expect("it finds what counts");
     assert_eq!(recovered, outcome.recovered);
     fail::remove("recover::late");
     // The page with the row does not change with this, and is read from the object store then.
     run(&node, "late", &["INSERT INTO u VALUES (1)"]).await;
-    super::tests::materialize(&node, "late").await;
+    super::materialize(&node, "late").await;
     node.stop().await;
     drop(node);
     let node = Node::start(options(dir.path())).await.expect("starts again");

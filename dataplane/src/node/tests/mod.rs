@@ -1,12 +1,19 @@
 //! A whole node in process: what was acknowledged is there after each kind of restart.
 
-use super::several::wait;
+mod archived;
+mod groups;
+mod policies;
+mod several;
+mod tidied;
+mod token_keys;
+
 use super::{LifecycleError, Node, Options};
 use crate::database::{Progress, RequestOptions, Work};
 use crate::entry::Limits;
 use crate::sql::{Args, Budget, Connection, Error, StatementResult};
 use crate::store;
 use orion_api::Value;
+use several::wait;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,11 +1,11 @@
 //! Policies of single databases on a whole node, and how many databases it takes.
 
-use super::Node;
-use super::lifecycle::LifecycleError;
-use super::options::Options;
 use super::several::wait;
-use super::tests::{options, started};
+use super::{options, started};
 use crate::entry::{FORMAT_LEVEL, Limits, Policy};
+use crate::node::Node;
+use crate::node::lifecycle::LifecycleError;
+use crate::node::options::Options;
 use orion_api::Code;
 use orion_api::admin::POLICY_FORMAT;
 use orion_api::hrana::ReadPolicy;

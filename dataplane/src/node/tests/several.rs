@@ -1,9 +1,9 @@
 //! Several nodes in one process: what members answer each other.
 
-use super::tests::{options, writes};
-use super::{Cluster, Node, Options};
+use super::{options, writes};
 use crate::archive;
 use crate::group::Group;
+use crate::node::{Cluster, Node, Options};
 use crate::peer::Member;
 use crate::peer::wire::{Join, ReadIndex};
 use crate::port::free_port;
@@ -319,9 +319,9 @@ async fn a_new_member_is_sent_no_log_of_pages() {
         .create(None, "app", Default::default(), None)
         .await
         .expect("created");
-    super::tests::run(&first, "app", &["CREATE TABLE t (v BLOB)"]).await;
+    super::run(&first, "app", &["CREATE TABLE t (v BLOB)"]).await;
     for _ in 0..8 {
-        super::tests::run(&first, "app", &["INSERT INTO t VALUES (randomblob(500000))"]).await;
+        super::run(&first, "app", &["INSERT INTO t VALUES (randomblob(500000))"]).await;
     }
     let database = first.home.group.catalog.find("app").expect("there");
     first.home.group.catalog.ask_for_materialization(database.id);
@@ -378,9 +378,9 @@ async fn a_newcomer_makes_no_gap_in_the_archive() {
         .create(None, "app", Default::default(), None)
         .await
         .expect("created");
-    super::tests::run(&first, "app", &["CREATE TABLE t (v BLOB)"]).await;
+    super::run(&first, "app", &["CREATE TABLE t (v BLOB)"]).await;
     for _ in 0..4 {
-        super::tests::run(&first, "app", &["INSERT INTO t VALUES (randomblob(500000))"]).await;
+        super::run(&first, "app", &["INSERT INTO t VALUES (randomblob(500000))"]).await;
     }
     let lacks = first.home.group.archived_below();
     assert!(lacks < first.home.group.applied_index().0);
@@ -526,7 +526,7 @@ async fn no_group_is_left_to_a_disk_that_takes_nothing() {
         .expect("created");
     let full = dir.path().join(format!("node{}", others[0]));
     let stalls = crate::failpoints::Fault::inject("log::sync_error", "pause", &full);
-    super::tests::run(&leads, "app", &["CREATE TABLE t (v)"]).await;
+    super::run(&leads, "app", &["CREATE TABLE t (v)"]).await;
     let refused = leads.home.group.remove_member(nodes[others[1]].id()).await;
     let refused = refused.expect_err("nobody could commit anything").to_string();
     assert!(refused.contains("no majority"), "{refused}");

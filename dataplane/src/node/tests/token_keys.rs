@@ -1,10 +1,10 @@
 //! Keys of single databases on a whole node: they outlast restarts, and nobody gets them while a member may not know them.
 
-use super::Node;
-use super::lifecycle::LifecycleError;
-use super::options::Options;
-use super::tests::{options, started};
+use super::{options, started};
 use crate::entry::{FORMAT_LEVEL, Limits, TokenKeys};
+use crate::node::Node;
+use crate::node::lifecycle::LifecycleError;
+use crate::node::options::Options;
 use orion_api::admin::TOKEN_KEYS_FORMAT;
 use std::path::Path;
 use std::sync::Arc;

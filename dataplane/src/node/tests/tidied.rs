@@ -1,11 +1,11 @@
 //! A whole node in process and its archive, of which old objects are merged and deleted while it is read, and by somebody who may
 //! die at any moment.
 
-use super::Node;
 use super::archived::{Writer, assert_replays, chain, do_something, node, recovery};
-use super::tests::{options, run};
+use super::{options, run};
 use crate::archive::{End, Options};
 use crate::entry::Limits;
+use crate::node::Node;
 use crate::owner::Incarnation;
 use crate::store::Store;
 use object_store::path::Path;

@@ -1,0 +1,116 @@
+//! Read policies: how long a request waits until this copy is new enough for it, and when it is left to the leader.
+
+use super::Database;
+use crate::database::{Admission, Elsewhere, Error, RequestOptions};
+use orion_api::Code;
+use orion_api::hrana::ReadPolicy;
+use std::time::Duration;
+
+impl Database {
+    /// Waits until this copy is as fresh as was asked for. Answers how old it may be: the time since it was certainly
+    /// the newest, by this node's clock.
+    pub(in crate::database) async fn wait_for_policy(
+        &self,
+        options: &RequestOptions,
+    ) -> Result<Duration, Error> {
+        self.wait_for_confirmation(options).await?;
+        self.wait_for_position(options).await?;
+        self.check_admission(options)?;
+        Ok(match options.read_policy {
+            ReadPolicy::Strong | ReadPolicy::RevocationSafe => Duration::ZERO,
+            _ => self.group.staleness().unwrap_or(Duration::MAX),
+        })
+    }
+
+    /// INVARIANT: no token gets data that is newer than its end. A copy that lagged behind let it in by keys of then, and may have learned
+    /// while it waited that they count no more: who leads lets it in, or does not. Tested by
+    /// `who_was_let_in_by_keys_of_before_is_answered_by_nobody_but_the_leader`.
+    fn check_admission(&self, options: &RequestOptions) -> Result<(), Error> {
+        match &options.admission {
+            Admission::Token(keys) if *keys != *self.entry.token_keys.load() => Err(Error {
+                elsewhere: Some(Elsewhere::Leader(self.group.name.clone())),
+                ..Error::new(
+                    Code::Unavailable,
+                    "other keys count under the database's tokens since this one was checked; nothing was done, try again",
+                )
+            }),
+            Admission::Within | Admission::Token(_) => Ok(()),
+        }
+    }
+
+    /// INVARIANT: strong reads see everything that was acknowledged to anybody before they were asked for; reads of bounded
+    /// staleness everything that was acknowledged longer ago than the bound. The views show this node, and wait for nobody.
+    async fn wait_for_confirmation(&self, options: &RequestOptions) -> Result<(), Error> {
+        let by_quorum = match options.read_policy {
+            _ if self.tables.get().is_some() => return Ok(()),
+            ReadPolicy::Strong if self.group.is_current() => return Ok(()),
+            ReadPolicy::Strong => false,
+            ReadPolicy::RevocationSafe => true,
+            ReadPolicy::BoundedStaleness => {
+                let most = options.max_staleness.unwrap_or_default();
+                if self.group.staleness().is_some_and(|age| age <= most) {
+                    return Ok(());
+                }
+                false
+            }
+            ReadPolicy::Session | ReadPolicy::Local => return Ok(()),
+        };
+        let caught_up = tokio::time::timeout(options.read_timeout, self.group.catch_up(by_quorum)).await;
+        match caught_up {
+            Ok(Ok(())) => Ok(()),
+            Ok(Err(_)) => Err(Error::not_leader(
+                &self.group,
+                "nobody who leads the database's group confirmed how new this copy is",
+            )),
+            Err(_) => Err(Error {
+                elsewhere: Some(Elsewhere::Leader(self.group.name.clone())),
+                ..Error::new(
+                    Code::StaleRead,
+                    "this copy was not confirmed to be the newest within the read time-out",
+                )
+            }),
+        }
+    }
+
+    async fn wait_for_position(&self, options: &RequestOptions) -> Result<(), Error> {
+        let behind = || {
+            let position = self.position();
+            let session = options.session.is_some_and(|session| {
+                session.database == position.database
+                    && session.epoch == position.epoch
+                    && session.version > position.version
+            });
+            let index = self.group.applied_index();
+            session || options.min_applied.is_some_and(|wanted| wanted > index)
+        };
+        if let Some(session) = options.session
+            && (session.database != self.entry.id || session.epoch > self.entry.epoch)
+        {
+            return Err(Error::new(
+                Code::StaleRead,
+                "the session token is of another database or of a later epoch",
+            ));
+        }
+        if let Some(session) = options.session
+            && !self.entry.has(session.epoch, session.version)
+        {
+            return Err(Error::new(
+                Code::StaleRead,
+                "what the session token stands for was lost when the database's group was recovered: begin without it",
+            ));
+        }
+        if !behind() {
+            return Ok(());
+        }
+        let wait = self.group.wait_applied(|| !behind());
+        tokio::time::timeout(options.read_timeout, wait)
+            .await
+            .map_err(|_| Error {
+                elsewhere: Some(Elsewhere::Leader(self.group.name.clone())),
+                ..Error::new(
+                    Code::StaleRead,
+                    "this copy did not become as fresh as asked within the read time-out",
+                )
+            })
+    }
+}

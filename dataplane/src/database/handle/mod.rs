@@ -1,0 +1,271 @@
+//! One database of this node, as the transports use it. A unit of work waits for the `freshness` that it asks for, is tried as a
+//! `read`, and becomes a `write` if SQLite asks for the turn.
+
+mod freshness;
+mod read;
+mod write;
+
+use super::counters::{CodeLabel, Counters};
+use super::hints::Hints;
+use super::queue::Queue;
+use super::stream::Stream;
+use super::threads::{Lane, SqlThreads};
+use super::{Access, Elsewhere, Error, Finished, Options, Position, RequestOptions, Work, WorkResult};
+use crate::entry::TokenKeys;
+use crate::group::{self, Group, Groups};
+use crate::secret::Secret;
+use crate::vfs::Table;
+use orion_api::hrana::ReadPolicy;
+use orion_api::{Code, DatabaseId};
+use parking_lot::Mutex;
+use read::{Read, Reader};
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
+use std::time::{Duration, Instant};
+use tokio_util::task::TaskTracker;
+
+pub(super) use read::connect;
+pub(super) use write::deadline_passed;
+
+/// A database that is in use: its queue, its readers, its streams.
+pub struct Database {
+    pub(super) entry: Arc<group::Database>,
+    pub(super) group: Arc<Group>,
+    /// All of the node, which its overlays share room with.
+    groups: Arc<Groups>,
+    pub(super) queue: Arc<Queue>,
+    pub(super) threads: Arc<SqlThreads>,
+    pub(super) options: Arc<Options>,
+    pub(super) stream_lane: Arc<Lane>,
+    pub(super) streams: AtomicUsize,
+    pub(super) tasks: TaskTracker,
+    hints: Arc<Hints>,
+    pub(super) read_lane: Arc<Lane>,
+    readers: Mutex<Vec<Reader>>,
+    used: Mutex<Instant>,
+    pub(super) counters: Arc<Counters>,
+    /// Of `_orion` only: tables of the service's own, instead of data.
+    tables: OnceLock<Arc<[Table]>>,
+}
+
+impl std::fmt::Debug for Database {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Database")
+            .field("id", &self.entry.id)
+            .finish_non_exhaustive()
+    }
+}
+
+impl Database {
+    pub(super) fn new(
+        entry: Arc<group::Database>,
+        (group, groups): (Arc<Group>, Arc<Groups>),
+        threads: Arc<SqlThreads>,
+        hints: Arc<Hints>,
+        options: Arc<Options>,
+        tasks: TaskTracker,
+        counters: Arc<Counters>,
+    ) -> Arc<Database> {
+        let queue = Queue::new(
+            Arc::clone(&entry),
+            Arc::clone(&group),
+            Arc::clone(&threads),
+            Arc::clone(&options),
+            Arc::clone(&counters),
+        );
+        Arc::new(Database {
+            entry,
+            group,
+            groups,
+            queue,
+            threads,
+            stream_lane: Lane::new(options.read_threads_max, options.waiting_max),
+            streams: AtomicUsize::new(0),
+            tasks,
+            hints,
+            read_lane: Lane::new(options.read_threads_max, options.waiting_max),
+            readers: Mutex::default(),
+            used: Mutex::new(Instant::now()),
+            counters,
+            tables: OnceLock::new(),
+            options,
+        })
+    }
+
+    /// It is one of views: it has these tables and nobody writes it.
+    pub(super) fn set_tables(&self, tables: Arc<[Table]>) {
+        // Once, before anybody uses it.
+        let _ = self.tables.set(tables);
+    }
+
+    /// The tables of the views, if it is the database of the views.
+    pub(super) fn tables(&self) -> Option<&Arc<[Table]>> {
+        self.tables.get()
+    }
+
+    /// Its id.
+    pub fn id(&self) -> DatabaseId {
+        self.entry.id
+    }
+
+    /// What signs its batons and session tokens.
+    pub fn secret(&self) -> &Secret {
+        self.group.catalog.secret()
+    }
+
+    /// Keys of its own that sign its tokens; None: its group's do.
+    pub fn token_keys(&self) -> Option<Arc<TokenKeys>> {
+        self.entry.token_keys.load_full()
+    }
+
+    /// How fresh reads are that do not say it themselves.
+    pub fn read_policy(&self) -> ReadPolicy {
+        self.entry.policy().reads()
+    }
+
+    /// Its name.
+    pub fn name(&self) -> &str {
+        self.entry.name.as_str()
+    }
+
+    /// Where the newest published version is.
+    pub fn position(&self) -> Position {
+        let snapshot = self.entry.published.load();
+        Position {
+            database: snapshot.database,
+            epoch: snapshot.epoch,
+            version: snapshot.version,
+        }
+    }
+
+    /// Runs a whole unit on shared connections and answers when everything that it saw is applied.
+    pub async fn run<W: Work>(&self, work: W, options: &RequestOptions) -> WorkResult<W> {
+        let result = self.run_uncounted(work, options).await;
+        if let Err(error) = &result {
+            self.counters
+                .errors
+                .get_or_create(&CodeLabel {
+                    code: error.code.as_str(),
+                })
+                .inc();
+        }
+        result
+    }
+
+    async fn run_uncounted<W: Work>(&self, mut work: W, options: &RequestOptions) -> WorkResult<W> {
+        self.touch();
+        self.check_served()?;
+        let staleness = self.wait_for_policy(options).await?;
+        // What was waited for may have been its end.
+        self.check_served()?;
+        if self.tables.get().is_some() && options.idempotency.is_some() {
+            return Err(Error::new(
+                Code::InvalidRequest,
+                "the views cannot be written; leave the idempotency key away",
+            ));
+        }
+        let unit = self.hints.unit(self.entry.id, &work);
+        // Of who may only read each statement says whether it writes: what others did with the same text is no reason to refuse all.
+        let reads = options.access == Access::Read || !self.hints.writes(unit);
+        if options.idempotency.is_none() && reads {
+            match self.read(work, unit).await? {
+                Read::Done(finished, version) => {
+                    let seen = Position {
+                        version,
+                        ..self.position()
+                    };
+                    return Ok(Finished {
+                        work: finished,
+                        seen,
+                        staleness,
+                        idempotency: None,
+                    });
+                }
+                Read::Writes(unfinished) => work = unfinished,
+            }
+            if options.access == Access::Read {
+                return Err(Error::new(
+                    Code::AuthForbidden,
+                    "this token may only read; use one that may write",
+                ));
+            }
+            self.hints.note_write(unit);
+            work.restart();
+        }
+        if options.access == Access::Read {
+            return Err(Error::new(
+                Code::AuthForbidden,
+                "this token may only read; use one that may write",
+            ));
+        }
+        self.check_leads()?;
+        self.wait_for_room().await?;
+        self.write(work, unit, options).await
+    }
+
+    /// A stream of its own: a connection whose state lasts between units.
+    pub fn open_stream(self: &Arc<Self>) -> Result<Stream, Error> {
+        self.touch();
+        self.check_served()?;
+        self.check_leads()?;
+        Stream::open(self)
+    }
+
+    fn check_served(&self) -> Result<(), Error> {
+        if !self.entry.is_active() {
+            return Err(Error::new(Code::DatabaseNotFound, "the database was dropped"));
+        }
+        Ok(())
+    }
+
+    /// Who knows its newest keys, if that is not this node.
+    pub fn leader_elsewhere(&self) -> Option<Elsewhere> {
+        (!self.is_led_here()).then(|| Elsewhere::Leader(self.group.name.clone()))
+    }
+
+    fn is_led_here(&self) -> bool {
+        self.group.serves() || self.tables.get().is_some()
+    }
+
+    /// Writes, and streams that may come to write, are the leader's.
+    fn check_leads(&self) -> Result<(), Error> {
+        if self.is_led_here() {
+            return Ok(());
+        }
+        Err(Error::not_leader(
+            &self.group,
+            "this node does not lead the database's group; nothing was done",
+        ))
+    }
+
+    fn touch(&self) {
+        *self.used.lock() = Instant::now();
+    }
+
+    /// True if nothing happened for `time` and nothing is under way.
+    pub(super) fn is_idle(&self, time: Duration) -> bool {
+        self.used.lock().elapsed() >= time
+            && self.streams.load(Ordering::Acquire) == 0
+            && self.queue.is_idle()
+    }
+
+    /// Closes the idle readers, if nobody asked for anything for `time`.
+    pub(super) fn close_idle_readers(&self, time: Duration) {
+        if self.used.lock().elapsed() >= time {
+            self.readers.lock().clear();
+        }
+    }
+
+    /// Closes the connections of an idle database.
+    pub(super) fn close_connections(&self) {
+        self.readers.lock().clear();
+        self.queue.close_writer();
+    }
+}
+
+pub(super) fn stopped() -> Error {
+    Error::new(
+        Code::CommitUnknown,
+        "the node stopped while it ran the request; the outcome is not known",
+    )
+}

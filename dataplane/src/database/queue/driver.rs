@@ -1,0 +1,164 @@
+//! The driver of a commit queue: the loop that gives the turn to one job after the other, and proposes between them.
+//!
+//! INVARIANT: at most one holder of the turn, so at most one writer of a database at a time. Tested by
+//! `transactions_of_many_clients_are_as_if_one_ran_after_the_other`.
+
+use super::landing::not_applied;
+use super::{Job, Queue, State, Turn};
+use crate::database::request::Erased;
+use crate::database::{Error, IdempotencyKey};
+use orion_api::Code;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use tokio::sync::oneshot;
+
+/// How long a driver stays on an SQL thread before it queues up again.
+const TURN: Duration = Duration::from_millis(5);
+
+/// What a driver does next for the one who has the turn.
+pub(super) enum Begun {
+    Request {
+        request: Box<dyn Erased>,
+        key: Option<IdempotencyKey>,
+        generation: u64,
+    },
+    Turn(oneshot::Sender<Turn>),
+}
+
+/// How a driver may spend its time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Pace {
+    /// On an SQL thread: each request as long as it takes, but none begins after this: other databases wait, and a
+    /// thread that is busy for long is taken for one with a heavy query.
+    Patient(Instant),
+    /// On a thread that serves connections: until then, and without waiting.
+    Brief(Instant),
+}
+
+impl Pace {
+    fn is_over(self) -> bool {
+        match self {
+            Pace::Patient(until) | Pace::Brief(until) => Instant::now() >= until,
+        }
+    }
+}
+
+impl Queue {
+    /// Sees to it that somebody drives the queue, if there is something to do.
+    pub(in crate::database) fn wake(self: &Arc<Self>) {
+        if self.begin_driving() {
+            Arc::clone(self).hand_over(None);
+        }
+    }
+
+    /// True if there is something to do and nobody is at it: then the caller is to see to it.
+    pub(super) fn begin_driving(&self) -> bool {
+        let state = &mut *self.state.lock();
+        let has_work = state.head.fresh.is_some()
+            || state.head.failed.is_some()
+            || (!state.turn_is_taken && !state.jobs.is_empty());
+        if state.is_driven || !has_work {
+            return false;
+        }
+        state.is_driven = true;
+        true
+    }
+
+    /// Drives the queue until nothing is left to do, or `pace` ends: then an SQL thread goes on.
+    ///
+    /// INVARIANT: `is_driven` is true from before this is called until it, or the one it hands over to, finds
+    /// nothing to do.
+    pub(super) fn drive(self: Arc<Self>, mut begun: Option<Begun>, pace: Pace) {
+        loop {
+            let is_begun = begun.is_some();
+            let (takeoff, work) = if is_begun {
+                (None, begun.take())
+            } else {
+                let state = &mut *self.state.lock();
+                let takeoff = self.prepare_takeoff(state);
+                let work = if takeoff.is_none() {
+                    self.next_work(state)
+                } else {
+                    None
+                };
+                if takeoff.is_none() && work.is_none() {
+                    state.is_driven = false;
+                    return;
+                }
+                (takeoff, work)
+            };
+            if let Some(takeoff) = takeoff {
+                self.take_off(takeoff);
+            }
+            match work {
+                None => {}
+                Some(work) if !is_begun && pace.is_over() => return self.hand_over(Some(work)),
+                Some(Begun::Turn(grant)) => {
+                    // If the stream does not wait any more, the turn comes back and is dropped here.
+                    drop(grant.send(Turn {
+                        queue: Arc::clone(&self),
+                    }));
+                }
+                Some(Begun::Request {
+                    request,
+                    key,
+                    generation,
+                }) => {
+                    let run = || self.run(request, key, generation, pace);
+                    match catch_unwind(AssertUnwindSafe(run)) {
+                        // It keeps the turn.
+                        Ok(Some(unfinished)) => return self.hand_over(Some(unfinished)),
+                        Ok(None) => {}
+                        Err(_) => self.panicked(),
+                    }
+                    self.state.lock().turn_is_taken = false;
+                }
+            }
+        }
+    }
+
+    /// An SQL thread goes on.
+    fn hand_over(self: Arc<Self>, begun: Option<Begun>) {
+        let queue = Arc::clone(&self);
+        // The lane takes any number: there is at most one driver.
+        let _ = self.threads.submit(&self.lane, move || {
+            let until = Instant::now() + TURN;
+            queue.drive(begun, Pace::Patient(until));
+        });
+    }
+
+    /// What the next one does who gets the turn, which is then taken.
+    fn next_work(&self, state: &mut State) -> Option<Begun> {
+        if state.turn_is_taken || state.head.failed.is_some() {
+            return None;
+        }
+        if state.head.fresh_bytes >= self.options.entry_bytes {
+            // Full: what is in the air must land first.
+            return None;
+        }
+        let job = state.jobs.pop()?;
+        state.turn_is_taken = true;
+        state.runs_on = None;
+        state.commits = None;
+        Some(match job {
+            Job::Turn(grant) => Begun::Turn(grant),
+            Job::Request { request, key } => Begun::Request {
+                request,
+                key,
+                generation: state.head.generation,
+            },
+        })
+    }
+
+    /// A request panicked in the middle: what it did so far must not be committed without the rest, and the
+    /// turn must not be lost with it. Its client hears that the outcome is not known.
+    fn panicked(&self) {
+        tracing::error!(database = %self.database.id, "a request panicked on the writer");
+        *self.writer.lock() = None;
+        let head = &mut self.state.lock().head;
+        head.failed
+            .get_or_insert_with(|| Error::new(Code::Internal, "another request failed; nothing was applied"));
+        head.fresh_answers.send(&Err(not_applied(&self.group)));
+    }
+}

@@ -1,0 +1,76 @@
+//! Idempotency keys in the commit queue: looked for before a request runs, and recorded in the entry that has its commits.
+//! The records' format is in `database/idempotency.rs`.
+
+use super::Queue;
+use crate::clock::now_ms;
+use crate::database::idempotency;
+use crate::database::request::Erased;
+use crate::database::{Error, IdempotencyKey, Recorded};
+use orion_api::Code;
+use std::sync::atomic::Ordering;
+
+impl Queue {
+    /// What an earlier request with this key left; None for a new key that there is room for.
+    pub(super) fn admit_key(&self, key: &IdempotencyKey) -> Result<Option<Recorded>, Error> {
+        let recorded = self.recorded(key).inspect_err(|error| {
+            if error.code == Code::IdempotencyConflict {
+                self.counters.keys_conflicts.fetch_add(1, Ordering::Relaxed);
+            }
+        })?;
+        if recorded.is_some() {
+            self.counters.keys_reused.fetch_add(1, Ordering::Relaxed);
+        } else {
+            self.check_room_for_a_key()?;
+        }
+        Ok(recorded)
+    }
+
+    /// What was kept under the key: on its way, in the overlay or in the base.
+    fn recorded(&self, key: &IdempotencyKey) -> Result<Option<Recorded>, Error> {
+        let record_key = idempotency::record_key(key);
+        let (on_its_way, snapshot) = {
+            let state = self.state.lock();
+            (
+                state.head.record(&record_key),
+                self.database.published.load_full(),
+            )
+        };
+        let stored = match on_its_way {
+            Some(value) => Some(value),
+            None => {
+                let read = self.group.pages.record(&snapshot, &record_key);
+                read.map_err(|error| Error::read(&error))?
+            }
+        };
+        stored
+            .map(|value| idempotency::recall(key, &value))
+            .transpose()
+            .map(Option::flatten)
+    }
+
+    /// INVARIANT: what is refused is a new key, and never is a key dropped early to make room
+    /// (`keys_beyond_the_limit_are_refused_until_the_time_of_others_is_over`).
+    fn check_room_for_a_key(&self) -> Result<(), Error> {
+        let state = self.state.lock();
+        let published = self.database.published.load();
+        let kept = published.expiries.live(now_ms()) + state.head.records_above(published.version);
+        if kept < self.options.keys_max {
+            return Ok(());
+        }
+        let message = format!(
+            "{kept} idempotency keys of this database are kept already; no more are taken until some are over"
+        );
+        Err(Error::new(Code::Quota, message))
+    }
+
+    /// Keeps the reply with the request's commits, if it committed anything.
+    pub(super) fn record(&self, key: &IdempotencyKey, step_before: u64, request: &dyn Erased) -> Recorded {
+        let state = &mut *self.state.lock();
+        if state.head.step == step_before {
+            return Recorded::Nothing;
+        }
+        let (record, recorded) = idempotency::remember(key, request.record(), self.options.keys_kept_for);
+        state.head.remember(record);
+        recorded
+    }
+}

@@ -1,0 +1,245 @@
+//! The commit queue of one database: requests in, merged entries out, answers when they are applied.
+//!
+//! # Flow
+//! 1. A request that writes is queued (here). If nobody drives the queue, the request's own thread does for at most [`BRIEF`],
+//!    since a hand-over to another thread costs more than a short statement; an SQL thread goes on with what is left.
+//! 2. The `driver` gives the writer's turn to one job after the other. A request runs on the shared `writer` connection, as SQLite
+//!    transactions of its own, unless its idempotency key is known (`keys`); a stream runs on its own connection.
+//! 3. Each SQLite commit is one of the `steps` on top of the head. Only the holder of the turn sees it.
+//! 4. Whenever fewer than `flights_max` entries are in the air, and no request waits or enough are merged, all steps so far
+//!    are proposed (`takeoff`) as one `entry`.
+//! 5. Raft reports the outcome (`landing`): those who waited for the entry are answered, and the queue is driven on.
+//!
+//! LIMIT: requests that wait; bytes of an entry, beyond which it goes in parts; entries in the air.
+
+mod driver;
+mod entry;
+mod keys;
+mod landing;
+mod steps;
+mod takeoff;
+mod writer;
+
+use super::brief::BRIEF;
+use super::counters::Counters;
+use super::handle::stopped;
+use super::head::Head;
+use super::line::Line;
+use super::request::Erased;
+use super::settings::Quotas;
+use super::threads::{Lane, SqlThreads};
+use super::{Error, IdempotencyKey, Options};
+use crate::group::{self, Group};
+use crate::sql::Observer;
+use driver::Pace;
+use orion_api::{Code, Version};
+use parking_lot::Mutex;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Instant;
+use tokio::sync::oneshot;
+use writer::Writer;
+
+pub(super) use landing::{disk_full, landing, not_proposed};
+
+/// The queue, shared by its requests, its driver and Raft's callbacks.
+pub(super) struct Queue {
+    /// What the connections to this database share.
+    pub(super) quotas: Quotas,
+    pub(super) database: Arc<group::Database>,
+    pub(super) group: Arc<Group>,
+    pub(super) options: Arc<Options>,
+    counters: Arc<Counters>,
+    threads: Arc<SqlThreads>,
+    lane: Arc<Lane>,
+    state: Mutex<State>,
+    /// The shared writer's connection; only the driver has it.
+    writer: Mutex<Option<Writer>>,
+    transactions: AtomicU64,
+    /// Parts of large transactions that were applied.
+    parts_arrived: Arc<AtomicU64>,
+    /// Small commits.
+    small: AtomicU64,
+}
+
+struct State {
+    head: Head,
+    jobs: Line<Job>,
+    turn_is_taken: bool,
+    /// The step on which the request began that an SQL thread runs: until it makes its own, all that is fresh is others'.
+    runs_on: Option<u64>,
+    /// Versions that the first and the newest commit of the present unit will be part of.
+    commits: Option<(Version, Version)>,
+    /// A driver runs or is about to.
+    is_driven: bool,
+    first_fresh: Option<Instant>,
+    /// What is in the air goes in parts, and alone: nothing is proposed until it has landed.
+    is_in_parts: bool,
+    /// Pauses after large writes that are not over: nothing is proposed.
+    pauses: usize,
+}
+
+enum Job {
+    Request {
+        request: Box<dyn Erased>,
+        key: Option<IdempotencyKey>,
+    },
+    Turn(oneshot::Sender<Turn>),
+}
+
+/// The writer's turn, held by a stream; given back when dropped.
+///
+/// INVARIANT: while it is taken nothing is discarded.
+pub(super) struct Turn {
+    queue: Arc<Queue>,
+}
+
+impl Drop for Turn {
+    fn drop(&mut self) {
+        self.queue.state.lock().turn_is_taken = false;
+        self.queue.wake();
+    }
+}
+
+/// Kept by a stream that waits for the turn: dropped, it leaves the line.
+struct Waits<'a> {
+    queue: &'a Queue,
+    place: u64,
+}
+
+impl Drop for Waits<'_> {
+    fn drop(&mut self) {
+        self.queue.leave(self.place);
+    }
+}
+
+/// Who has the turn.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Holder {
+    /// A request of the queue: nothing that it did is proposed until it ends.
+    Request,
+    /// A stream: each of its commits may be proposed at once.
+    Stream,
+}
+
+impl Queue {
+    pub(super) fn new(
+        database: Arc<group::Database>,
+        group: Arc<Group>,
+        threads: Arc<SqlThreads>,
+        options: Arc<Options>,
+        counters: Arc<Counters>,
+    ) -> Arc<Queue> {
+        let head = Head::new(database.published.load_full());
+        Arc::new(Queue {
+            quotas: Quotas::new(&options),
+            database,
+            group,
+            options,
+            counters,
+            threads,
+            lane: Lane::new(1, usize::MAX),
+            state: Mutex::new(State {
+                head,
+                jobs: Line::default(),
+                turn_is_taken: false,
+                runs_on: None,
+                commits: None,
+                is_driven: false,
+                first_fresh: None,
+                is_in_parts: false,
+                pauses: 0,
+            }),
+            writer: Mutex::new(None),
+            transactions: AtomicU64::new(rand::random::<u32>().into()),
+            parts_arrived: Arc::default(),
+            small: AtomicU64::new(0),
+        })
+    }
+
+    /// Queues a request that writes. Answers its place in the line.
+    pub(super) fn push(
+        self: &Arc<Self>,
+        request: Box<dyn Erased>,
+        key: Option<IdempotencyKey>,
+    ) -> Result<u64, Error> {
+        let place = self.enqueue(Job::Request { request, key })?;
+        self.wake();
+        Ok(place)
+    }
+
+    /// Queues a request that writes, and if nobody drives the queue, drives it here and now as long as that is brief.
+    pub(super) fn push_briefly(self: &Arc<Self>, request: Box<dyn Erased>) -> Result<u64, Error> {
+        let place = self.enqueue(Job::Request { request, key: None })?;
+        if self.begin_driving() {
+            Arc::clone(self).drive(None, Pace::Brief(Instant::now() + BRIEF));
+        }
+        Ok(place)
+    }
+
+    /// Waits for the writer's turn.
+    pub(super) async fn turn(self: &Arc<Self>) -> Result<Turn, Error> {
+        let (sender, receiver) = oneshot::channel();
+        let place = self.enqueue(Job::Turn(sender))?;
+        let _waits = Waits { queue: self, place };
+        self.wake();
+        receiver.await.map_err(|_| stopped())
+    }
+
+    /// Nobody waits any more for what has this place, if it is still there.
+    pub(super) fn leave(&self, place: u64) {
+        // What it holds is let go outside of the lock.
+        let job = self.state.lock().jobs.leave(place);
+        drop(job);
+    }
+
+    fn enqueue(&self, job: Job) -> Result<u64, Error> {
+        let state = &mut *self.state.lock();
+        if state.jobs.len() >= self.options.waiting_max {
+            let message = format!(
+                "{} requests wait for this database already; try again later",
+                state.jobs.len()
+            );
+            return Err(Error::new(Code::Overloaded, message));
+        }
+        Ok(state.jobs.join(job))
+    }
+
+    /// Who counts what runs on the database's connections.
+    pub(super) fn observer(&self) -> Observer {
+        Observer::new(Arc::clone(&self.counters.statements), self.database.id)
+    }
+
+    /// Parts of large transactions that were applied: as long as there come more, their commit goes on.
+    pub(super) fn parts_arrived(&self) -> u64 {
+        self.parts_arrived.load(Ordering::Relaxed)
+    }
+
+    /// Discards so far.
+    pub(super) fn generation(&self) -> u64 {
+        self.state.lock().head.generation
+    }
+
+    /// True while nothing is queued, in the air or held.
+    pub(super) fn is_idle(&self) -> bool {
+        let state = self.state.lock();
+        let in_the_air = state.head.flights.iter().any(|waiting| !waiting.landed);
+        !state.is_driven
+            && !state.turn_is_taken
+            && state.jobs.is_empty()
+            && state.head.fresh.is_none()
+            && !in_the_air
+    }
+
+    /// Bytes of pages that are in no entry yet.
+    #[cfg(test)]
+    pub(super) fn fresh_bytes(&self) -> u64 {
+        self.state.lock().head.fresh_bytes
+    }
+
+    /// Requests and streams that wait for the turn.
+    #[cfg(test)]
+    pub(super) fn waiting(&self) -> usize {
+        self.state.lock().jobs.len()
+    }
+}

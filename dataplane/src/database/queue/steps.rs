@@ -1,0 +1,114 @@
+//! What the holder of the turn does to the head: see it, put a commit on top of it, take that back. Called by the VFS, through `backend`.
+//!
+//! INVARIANT: nothing is proposed on top of what another leader wrote that was made without knowing of it. Tested by
+//! `a_transaction_that_another_leader_has_overtaken_cannot_commit`.
+
+use super::Queue;
+use super::landing::not_applied;
+use crate::database::backend::Began;
+use crate::database::head::{Head, HeadView, Mark};
+use crate::overlay::Patience;
+use crate::vfs::{Batch, Refusal};
+use std::time::Instant;
+
+impl Queue {
+    /// The head, for a transaction that begins with the turn.
+    pub(in crate::database) fn head_view(&self, patience: Patience) -> (HeadView, Began) {
+        let state = &mut *self.state.lock();
+        let head = &mut state.head;
+        self.rebase(head);
+        (
+            head.view(&self.group.pages, patience),
+            Began::Head {
+                generation: head.generation,
+                step: head.step,
+            },
+        )
+    }
+
+    /// Takes over what is published.
+    pub(super) fn rebase(&self, head: &mut Head) {
+        let is_overtaken = head.rebase(self.database.published.load_full());
+        if is_overtaken && head.fresh.is_some() {
+            head.fresh_answers.send(&Err(not_applied(&self.group)));
+            head.failed.get_or_insert_with(|| not_applied(&self.group));
+        }
+    }
+
+    /// Whether what began at `began` may write: nothing came after it.
+    pub(in crate::database) fn check_newest(&self, began: Began) -> Result<(), Refusal> {
+        self.check(&mut self.state.lock().head, began)
+    }
+
+    fn check(&self, head: &mut Head, began: Began) -> Result<(), Refusal> {
+        self.rebase(head);
+        let is_newest = match began {
+            Began::Nowhere => false,
+            Began::Published(version) => head.is_clean() && head.base.version == version,
+            Began::Head { generation, step } => generation == head.generation && step == head.step,
+        };
+        if is_newest && head.failed.is_none() {
+            Ok(())
+        } else {
+            Err(Refusal::Stale)
+        }
+    }
+
+    /// Takes what a transaction changed.
+    pub(in crate::database) fn step(
+        &self,
+        began: Began,
+        batch: Batch,
+        patience: Patience,
+    ) -> Result<(HeadView, Began), Refusal> {
+        let state = &mut *self.state.lock();
+        let head = &mut state.head;
+        // Under the same lock as what follows: another leader's commit may be published at any moment.
+        self.check(head, began)?;
+        let page_bytes = u64::from(batch.page_size.bytes());
+        let bytes = u64::from(batch.page_count) * page_bytes;
+        if bytes > self.database_bytes_max() && bytes > head.extent().bytes() {
+            return Err(Refusal::Full);
+        }
+        // LIMIT: what a request commits is one entry, however many transactions it makes: it has the limit of one. Others'
+        // may be in it already.
+        let most = self.transaction_bytes_max() + self.options.entry_bytes;
+        if head.bytes_with(&batch) > most {
+            return Err(Refusal::TooLarge);
+        }
+        head.step(batch);
+        let version = head.version().next();
+        let first = state.commits.map_or(version, |(first, _)| first);
+        state.commits = Some((first, version));
+        state.first_fresh.get_or_insert_with(Instant::now);
+        Ok((
+            head.view(&self.group.pages, patience),
+            Began::Head {
+                generation: head.generation,
+                step: head.step,
+            },
+        ))
+    }
+
+    pub(super) fn undo(&self, mark: Mark) {
+        let state = &mut *self.state.lock();
+        state.head.undo(mark);
+        if state.head.fresh.is_none() {
+            state.first_fresh = None;
+        }
+    }
+
+    fn database_bytes_max(&self) -> u64 {
+        match self.database.limits.load().database_bytes {
+            0 => self.options.database_bytes,
+            bytes => bytes,
+        }
+    }
+
+    fn transaction_bytes_max(&self) -> u64 {
+        match self.database.limits.load().transaction_bytes {
+            0 => self.options.sql.transaction_bytes,
+            bytes => bytes,
+        }
+    }
+}

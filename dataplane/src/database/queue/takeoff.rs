@@ -1,0 +1,199 @@
+//! When the steps so far are proposed, and the proposal itself; after a large write not before a pause, if others write (`pause.rs`).
+//!
+//! INVARIANT: entries are proposed in the order of their versions: by the driver only, and none while a commit that goes in parts is on
+//! its way ([`Convoy`]): the parts of the next one would take the place of its own. Nor does it set out while another is in the
+//! air, which would drop its parts if it came late (`group/deferred.rs`). Tested by `a_large_transaction_waits_for_what_is_in_the_air`.
+//! INVARIANT: a request's steps are never in two entries: proposing happens between requests, and before the first step of one.
+
+use super::entry::Load;
+use super::landing::{landing, not_applied, not_proposed};
+use super::{Queue, State};
+use crate::database::convoy::{Convoy, PAUSE};
+use crate::database::head::{Below, Flight};
+use crate::entry::{Commit, Kind, Proposal};
+use crate::page::{Image, PageNo};
+use crate::pause;
+use orion_api::Version;
+use prost::Message;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
+use tokio::runtime::Handle;
+
+/// Bytes of a request that others notice.
+const LARGE: usize = 64 << 10;
+
+/// A flight whose entry is not made yet.
+///
+/// INVARIANT: entries are made outside of the lock: one of 256 MiB takes a good part of a second, for which everybody who
+/// writes here, and Raft, would wait.
+pub(super) struct Takeoff {
+    pub(super) flight: Arc<Flight>,
+    pub(super) below: Below,
+    /// Merged into it.
+    requests: usize,
+}
+
+impl Queue {
+    pub(super) fn prepare_takeoff(&self, state: &mut State) -> Option<Takeoff> {
+        self.rebase(&mut state.head);
+        if state.head.failed.is_some() {
+            let in_the_air = state.head.flights.iter().any(|waiting| !waiting.landed);
+            if !in_the_air && !state.turn_is_taken {
+                state.head.fresh_answers.send(&Err(not_applied(&self.group)));
+                state.head.discard(self.database.published.load_full());
+                state.first_fresh = None;
+            }
+            return None;
+        }
+        if state.is_in_parts || state.pauses > 0 {
+            return None;
+        }
+        let in_the_air = state
+            .head
+            .flights
+            .iter()
+            .filter(|waiting| !waiting.landed)
+            .count();
+        let is_due = state.jobs.is_empty()
+            || state.turn_is_taken
+            || state.head.fresh_requests >= self.options.merge_requests
+            || state.head.fresh_bytes >= self.options.entry_bytes
+            || state
+                .first_fresh
+                .is_some_and(|first| first.elapsed() >= self.options.merge_time);
+        if in_the_air >= self.options.flights_max || !is_due {
+            return None;
+        }
+        // A stream that holds the turn may be about to add to it; each of its commits is complete in itself.
+        let mut layer = state.head.fresh.take()?;
+        layer.fill_gap(state.head.extent());
+        if in_the_air > 0 && layer.bytes_max() > self.options.entry_bytes {
+            state.head.fresh = Some(layer);
+            return None;
+        }
+        state.first_fresh = None;
+        let requests = state.head.fresh_requests;
+        self.counters.entry_requests.observe(requests as f64);
+        let (flight, below) = state.head.take_off(layer);
+        Some(Takeoff {
+            flight,
+            below,
+            requests,
+        })
+    }
+
+    /// A request goes on to run: what others finished before it is proposed as soon as it is due, unless the request has committed
+    /// something itself. Called by the driver's own thread, on which alone `runs_on` is set.
+    ///
+    /// LIMIT: nothing is proposed while SQLite waits for the object store, or for one call of a function.
+    pub(in crate::database) fn goes_on(self: &Arc<Self>) {
+        let takeoff = {
+            let state = &mut *self.state.lock();
+            let is_due = state
+                .first_fresh
+                .is_some_and(|first| first.elapsed() >= self.options.merge_time);
+            if !is_due || state.runs_on != Some(state.head.step) {
+                return;
+            }
+            self.prepare_takeoff(state)
+        };
+        if let Some(takeoff) = takeoff {
+            self.take_off(takeoff);
+        }
+    }
+
+    pub(super) fn take_off(self: &Arc<Self>, takeoff: Takeoff) {
+        let Load {
+            parts,
+            commit,
+            images,
+        } = self.load(&takeoff);
+        let (version, requests) = (takeoff.flight.version, takeoff.requests.max(1));
+        drop(takeoff);
+        fail::fail_point!("queue::propose");
+        if parts.is_empty() {
+            let bytes = commit.encoded_len() / requests;
+            return self.propose(version, commit, images, bytes);
+        }
+        self.state.lock().is_in_parts = true;
+        let queue = Arc::clone(self);
+        let (arrivals, counters) = (Arc::clone(&self.parts_arrived), Arc::clone(&self.counters));
+        Convoy::set_out(
+            Arc::clone(&self.group),
+            arrivals,
+            counters,
+            parts,
+            move |way| match way {
+                // It counts as one more part.
+                Ok(()) => {
+                    let bytes = queue.options.entry_bytes as usize / requests;
+                    queue.propose(version, commit, images, bytes);
+                }
+                Err(error) => queue.landed(version, Err(error)),
+            },
+        );
+    }
+
+    /// Each of its requests had about `bytes`: many who write little are no one who writes much.
+    fn propose(
+        self: &Arc<Self>,
+        version: Version,
+        commit: Commit,
+        images: Vec<(PageNo, Image)>,
+        bytes: usize,
+    ) {
+        let (queue, proposed_at) = (Arc::clone(self), Instant::now());
+        let before = self.small_of_others();
+        let proposal = Proposal::with_images(Kind::Commit(commit), Some(images));
+        let proposed = self.group.propose_and_help(proposal, move |outcome| {
+            let took = proposed_at.elapsed();
+            queue.counters.commit_seconds.observe(took.as_secs_f64());
+            if bytes >= LARGE {
+                let others = queue.small_of_others().saturating_sub(before);
+                queue.pause(PAUSE.after(bytes, took, others));
+            } else {
+                queue.small.fetch_add(1, Ordering::Relaxed);
+                queue.counters.small.fetch_add(1, Ordering::Relaxed);
+                pause::count_small();
+            }
+            queue.landed(version, landing(&queue.group, outcome));
+        });
+        if let Err(why) = proposed {
+            self.landed(version, Err(not_proposed(&self.group, why)));
+        }
+    }
+
+    /// Small commits of the node's other databases, so far.
+    fn small_of_others(&self) -> u64 {
+        let own = self.small.load(Ordering::Relaxed);
+        self.counters.small.load(Ordering::Relaxed).saturating_sub(own)
+    }
+
+    /// Nothing is proposed for so long: others use the disk that a large write kept them from.
+    fn pause(self: &Arc<Self>, pause: Duration) {
+        let Ok(runtime) = Handle::try_current() else {
+            return;
+        };
+        if pause.is_zero() {
+            return;
+        }
+        self.counters.count_pause(pause);
+        self.state.lock().pauses += 1;
+        let pauses = Pauses(Arc::clone(self));
+        runtime.spawn(async move {
+            tokio::time::sleep(pause).await;
+            drop(pauses);
+        });
+    }
+}
+
+/// A pause after a large write: over when dropped.
+struct Pauses(Arc<Queue>);
+
+impl Drop for Pauses {
+    fn drop(&mut self) {
+        self.0.state.lock().pauses -= 1;
+        self.0.wake();
+    }
+}

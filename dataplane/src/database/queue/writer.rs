@@ -1,0 +1,222 @@
+//! The connection that all requests of a commit queue share, and one request's run on it. Called by the driver only.
+//!
+//! INVARIANT: a request is kept or undone as a whole, and a connection that saw what was undone is not used again.
+
+use super::driver::{Begun, Pace};
+use super::{Holder, Queue};
+use crate::database::backend::ConnectionBackend;
+use crate::database::brief::briefly;
+use crate::database::counters::Counted;
+use crate::database::request::{Erased, Started};
+use crate::database::{Error, IdempotencyKey, Progress};
+use crate::entry::Limits;
+use crate::sql::{Connection, Role};
+use orion_api::Code;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+pub(super) struct Writer {
+    connection: Connection,
+    backend: Arc<ConnectionBackend>,
+    generation: u64,
+    /// Those that it was opened with.
+    limits: Limits,
+    _counted: Counted,
+}
+
+impl Writer {
+    /// Runs what is left of a request, and leaves no transaction behind.
+    fn resume(&mut self, request: &mut dyn Erased, pace: Pace) -> Progress {
+        let progress = match pace {
+            Pace::Patient(_) => request.resume(&mut self.connection),
+            Pace::Brief(until) => briefly(&mut self.connection, &self.backend, until, |connection| {
+                request.resume(connection)
+            }),
+        };
+        if !self.connection.is_autocommit() {
+            self.connection.rollback();
+        }
+        progress
+    }
+}
+
+/// What came of running a request.
+enum Ran {
+    /// It ran.
+    Done,
+    /// It was not brief, and did nothing yet.
+    Unfinished(Box<dyn Erased>),
+    /// What it committed was undone: the writer's connection must not be used again. If it was not brief, it is to
+    /// begin anew.
+    Undone(Option<Box<dyn Erased>>),
+}
+
+impl Queue {
+    /// Runs one request. Answers what is left of it if it is not brief, which `pace` may demand.
+    pub(super) fn run(
+        self: &Arc<Self>,
+        request: Box<dyn Erased>,
+        key: Option<IdempotencyKey>,
+        generation: u64,
+        pace: Pace,
+    ) -> Option<Begun> {
+        let mut slot = self.writer.lock();
+        let limits = **self.database.limits.load();
+        let is_outdated = |writer: &Writer| writer.generation != generation || writer.limits != limits;
+        // Opening a connection, and looking for a key, may wait for the object store.
+        let needs_patience = key.is_some() || slot.as_ref().is_none_or(is_outdated);
+        if needs_patience && matches!(pace, Pace::Brief(_)) {
+            return Some(Begun::Request {
+                request,
+                key,
+                generation,
+            });
+        }
+        if request.start() == Started::Abandoned {
+            return None;
+        }
+        let writer = match self.writer(&mut slot, generation, limits) {
+            Ok(writer) => writer,
+            Err(error) => {
+                request.reply(Err(error), None);
+                return None;
+            }
+        };
+        writer.backend.set_turn(true);
+        let ran = self.run_on(writer, request, key, pace);
+        writer.backend.set_turn(false);
+        let is_shareable = !writer.connection.is_marked() && !writer.connection.is_poisoned();
+        if !is_shareable || matches!(ran, Ran::Undone(_)) {
+            *slot = None;
+        } else if self.counters.has_many_connections() {
+            writer.connection.release_cached_pages();
+        }
+        match ran {
+            Ran::Done | Ran::Undone(None) => None,
+            Ran::Unfinished(request) | Ran::Undone(Some(request)) => Some(Begun::Request {
+                request,
+                // One with a key begins patiently, and so never comes back.
+                key: None,
+                generation,
+            }),
+        }
+    }
+
+    /// The shared writer's connection, opened if need be, with nothing in its cache that was discarded.
+    fn writer<'a>(
+        self: &Arc<Self>,
+        slot: &'a mut Option<Writer>,
+        generation: u64,
+        limits: Limits,
+    ) -> Result<&'a mut Writer, Error> {
+        if slot.as_ref().is_some_and(|writer| writer.limits != limits) {
+            *slot = None;
+        }
+        if let Some(writer) = slot.as_mut().filter(|writer| writer.generation != generation) {
+            match writer.connection.forget_cached_pages() {
+                Ok(()) => writer.generation = generation,
+                Err(_) => *slot = None,
+            }
+        }
+        if slot.is_none() {
+            let backend = ConnectionBackend::new(Arc::clone(self));
+            backend.set_turn(true);
+            let mut options = self.options.connection(Role::Writer, &limits, &self.quotas);
+            options.observer = Some(self.observer());
+            let connection =
+                Connection::open(Arc::clone(&backend) as _, options).map_err(|error| Error::sql(&error))?;
+            *slot = Some(Writer {
+                connection,
+                backend,
+                generation,
+                limits,
+                _counted: Counted::new(&self.counters.writers),
+            });
+        }
+        slot.as_mut()
+            .ok_or_else(|| Error::new(Code::Internal, "no writer"))
+    }
+
+    /// Runs one request, as long as `pace` allows.
+    ///
+    /// INVARIANT: what was not brief is undone before it begins anew, so that nothing runs twice. Tested by
+    /// `a_write_that_is_not_brief_runs_exactly_once`.
+    fn run_on(
+        self: &Arc<Self>,
+        writer: &mut Writer,
+        mut request: Box<dyn Erased>,
+        key: Option<IdempotencyKey>,
+        pace: Pace,
+    ) -> Ran {
+        let looked_at = self.generation();
+        match key.as_ref().map_or(Ok(None), |key| self.admit_key(key)) {
+            Ok(None) => {}
+            Ok(Some(recorded)) => {
+                request.keep();
+                let answer = Box::new(move |at| request.reply(at, Some(recorded)));
+                self.answer_when_visible(Holder::Request, answer);
+                return Ran::Done;
+            }
+            Err(error) => {
+                request.reply(Err(error), None);
+                return Ran::Done;
+            }
+        }
+        let before = {
+            let state = &mut *self.state.lock();
+            state.runs_on = matches!(pace, Pace::Patient(_)).then_some(state.head.step);
+            state.head.mark()
+        };
+        writer.connection.begin_unit();
+        writer.backend.take_overtaken();
+        let progress = writer.resume(&mut *request, pace);
+        debug_assert_ne!(progress, Progress::NeedsTurn, "the shared writer has the turn");
+        if progress == Progress::NeedsPatience {
+            request.begin_anew();
+            return if self.state.lock().head.step == before.step {
+                Ran::Unfinished(request)
+            } else {
+                self.undo(before);
+                Ran::Undone(Some(request))
+            };
+        }
+        if let Some(error) = writer.connection.in_doubt() {
+            self.undo(before);
+            request.reply(Err(Error::undone(&error)), None);
+            return Ran::Undone(None);
+        }
+        if !request.keep() {
+            // Its client left. What it committed is in no entry: nobody saw it but this connection.
+            self.counters.given_up.fetch_add(1, Ordering::Relaxed);
+            self.undo(before);
+            return Ran::Undone(None);
+        }
+        // INVARIANT: what was committed under a key stands on the state in which the key was looked for: another leader may have
+        // committed the same since. Tested by `a_key_that_another_leader_used_meanwhile_is_not_used_again`.
+        let has_old_key = key.is_some() && {
+            let head = &self.state.lock().head;
+            head.generation != looked_at && head.step != before.step
+        };
+        // INVARIANT: a request that had no transaction open is never told SQLITE_BUSY_SNAPSHOT: it did not choose what it began on. Tested by
+        // `a_request_that_another_leader_overtakes_is_not_told_that_it_is_busy`.
+        if writer.backend.take_overtaken() || has_old_key {
+            self.undo(before);
+            let message = "this node lost the lead of the group while this ran; nothing was applied";
+            request.reply(Err(Error::not_leader(&self.group, message)), None);
+            return Ran::Undone(None);
+        }
+        let recorded = key.map(|key| self.record(&key, before.step, &*request));
+        drop(before);
+        self.answer_when_visible(Holder::Request, Box::new(move |at| request.reply(at, recorded)));
+        self.state.lock().head.fresh_requests += 1;
+        self.counters.units.fetch_add(1, Ordering::Relaxed);
+        Ran::Done
+    }
+
+    /// Closes the shared writer's connection of an idle database.
+    pub(in crate::database) fn close_writer(&self) {
+        if let Some(mut writer) = self.writer.try_lock() {
+            *writer = None;
+        }
+    }
+}

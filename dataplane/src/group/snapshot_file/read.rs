@@ -1,0 +1,287 @@
+//! From a local snapshot to the state of a group. What fails its checksum, or makes no sense, is corruption and never another state.
+
+use super::messages::{ChangeMessage, DatabaseMessage, Head, ObjectMessage, RecordMessage, SlotMessage};
+use super::{FORMAT, Loaded, MAGIC, NAMING, Opened};
+use crate::base::Checkpoint;
+use crate::durable;
+use crate::group::Error;
+use crate::group::catalog::{Database, Origin, Parts, State};
+use crate::group::objects::{Object, ObjectKey};
+use crate::log::membership_from_bytes;
+use crate::overlay::{Prior, Slot, Snapshot, StoredRecord};
+use crate::page::{Chain, Extent, PageSize};
+use crate::raft::{LogId, SnapshotFile, StoredMembership, Types};
+use arc_swap::ArcSwap;
+use bytes::Bytes;
+use openraft::Membership;
+use openraft::type_config::alias::SnapshotMetaOf;
+use orion_api::{DatabaseId, Epoch, Version};
+use parking_lot::{Mutex, RwLock};
+use prost::Message;
+use std::fs::File;
+use std::io::{Read, Seek};
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use xxhash_rust::xxh3::xxh3_64;
+
+impl SnapshotFile {
+    /// Log id and membership, without the databases.
+    pub(in crate::group) fn meta(&self) -> Result<SnapshotMetaOf<Types>, Error> {
+        let head = self.read_head(&mut self.file()?)?;
+        self.meta_of(&head)
+    }
+
+    /// The file, at its beginning, and what [`SnapshotFile::meta`] says of the very same.
+    pub(in crate::group) fn open(&self) -> Result<Opened, Error> {
+        let mut file = self.file()?;
+        let head = self.read_head(&mut file)?;
+        file.rewind().map_err(self.io("read the local snapshot"))?;
+        Ok(Opened {
+            file,
+            meta: self.meta_of(&head)?,
+        })
+    }
+
+    /// Position of the newest entry in it; also of a seed, which has no members yet.
+    pub(in crate::group) fn last(&self) -> Result<Option<LogId>, Error> {
+        Ok(self.read_head(&mut self.file()?)?.last.map(LogId::from))
+    }
+
+    fn file(&self) -> Result<File, Error> {
+        File::open(&self.path).map_err(self.io("open the local snapshot"))
+    }
+
+    fn read_head(&self, file: &mut File) -> Result<Head, Error> {
+        let mut start = vec![0; 24];
+        file.read_exact(&mut start)
+            .map_err(|_| self.corrupt("too short"))?;
+        let len = u32::from_le_bytes([start[12], start[13], start[14], start[15]]) as usize;
+        start.resize(24 + len.min(1 << 24), 0);
+        file.read_exact(&mut start[24..])
+            .map_err(|_| self.corrupt("too short"))?;
+        self.head(&mut Bytes::from(start))
+    }
+
+    fn meta_of(&self, head: &Head) -> Result<SnapshotMetaOf<Types>, Error> {
+        let membership = match head.membership.is_empty() {
+            true => Some(Membership::default()),
+            false => membership_from_bytes(head.membership.clone()),
+        };
+        let membership = membership.ok_or_else(|| self.corrupt("an undecodable membership"))?;
+        Ok(SnapshotMetaOf::<Types> {
+            last_log_id: head.last.map(LogId::from),
+            last_membership: StoredMembership::new(head.membership_at.map(LogId::from), membership),
+        })
+    }
+
+    /// Reads it to its end, and says whether it is whole.
+    pub(in crate::group) fn check(&self) -> Result<(), Error> {
+        let mut bytes = Bytes::from(std::fs::read(&self.path).map_err(self.io("read the local snapshot"))?);
+        let head = self.head(&mut bytes)?;
+        for _ in 0..head.databases + head.objects {
+            self.frame::<()>(&mut bytes)?;
+        }
+        match bytes.is_empty() {
+            true => Ok(()),
+            false => Err(self.corrupt("more than its head announces")),
+        }
+    }
+
+    /// Everything.
+    pub(in crate::group) fn load(&self) -> Result<Loaded, Error> {
+        let mut bytes = Bytes::from(std::fs::read(&self.path).map_err(self.io("read the local snapshot"))?);
+        let head = self.head(&mut bytes)?;
+        let mut databases = Vec::new();
+        for _ in 0..head.databases {
+            let message: DatabaseMessage = self.frame(&mut bytes)?;
+            let database = restore(message).ok_or_else(|| self.corrupt("a database that makes no sense"))?;
+            databases.push(Arc::new(database));
+        }
+        let mut objects = Vec::new();
+        for _ in 0..head.objects {
+            let ObjectMessage {
+                kind,
+                name,
+                version,
+                json,
+            } = self.frame(&mut bytes)?;
+            let key = ObjectKey { kind, name };
+            objects.push(Arc::new(Object { key, version, json }));
+        }
+        if !bytes.is_empty() {
+            return Err(self.corrupt("more than its head announces"));
+        }
+        let signing_key = match head.signing_key.len() {
+            0 => None,
+            _ => Some(
+                head.signing_key
+                    .as_ref()
+                    .try_into()
+                    .map_err(|_| self.corrupt("a signing key of another length"))?,
+            ),
+        };
+        Ok(Loaded {
+            format_level: head.format_level,
+            departed: head.departed.into_iter().collect(),
+            signing_key,
+            archived_below: head.archived_below,
+            has_ended: head.has_ended,
+            databases,
+            objects,
+        })
+    }
+
+    /// Loads it, and makes it this member's own snapshot at `path` if it is not.
+    ///
+    /// CRASH: openraft lets the log before it go only after this: it must be durable under its name by then.
+    pub(in crate::group) fn adopt(&self, path: &Path) -> Result<Loaded, Error> {
+        let loaded = self.load()?;
+        if self.path != path {
+            let _naming = NAMING.lock();
+            durable::install(&self.path, path).map_err(self.io("rename the snapshot that arrived"))?;
+        }
+        Ok(loaded)
+    }
+
+    fn head(&self, bytes: &mut Bytes) -> Result<Head, Error> {
+        if bytes.len() < 12 || &bytes[..8] != MAGIC {
+            return Err(self.corrupt("not a local snapshot"));
+        }
+        let format = u32::from_le_bytes([bytes[8], bytes[9], bytes[10], bytes[11]]);
+        if format != FORMAT {
+            return Err(self.corrupt(&format!("format {format} is not known to this release")));
+        }
+        drop(bytes.split_to(12));
+        self.frame(bytes)
+    }
+
+    fn frame<M: Message + Default>(&self, bytes: &mut Bytes) -> Result<M, Error> {
+        if bytes.len() < 12 {
+            return Err(self.corrupt("too short"));
+        }
+        let header = bytes.split_to(12);
+        let len = u32::from_le_bytes([header[0], header[1], header[2], header[3]]) as usize;
+        let sum = header[4..]
+            .iter()
+            .rev()
+            .fold(0u64, |sum, byte| sum << 8 | u64::from(*byte));
+        if bytes.len() < len {
+            return Err(self.corrupt("too short"));
+        }
+        let message = bytes.split_to(len);
+        if xxh3_64(&message) != sum {
+            return Err(self.corrupt("checksum mismatch"));
+        }
+        M::decode(message).map_err(|error| self.corrupt(&error.to_string()))
+    }
+
+    fn corrupt(&self, detail: &str) -> Error {
+        Error::CorruptSnapshot {
+            path: self.path.clone(),
+            detail: detail.to_owned(),
+        }
+    }
+
+    fn io(&self, what: &'static str) -> impl FnOnce(std::io::Error) -> Error {
+        let path = self.path.clone();
+        move |source| Error::Io { what, path, source }
+    }
+}
+
+fn restore(message: DatabaseMessage) -> Option<Database> {
+    let create = message.create?;
+    let id = DatabaseId::from_bytes(create.database.as_ref().try_into().ok()?);
+    let database = Database::new(&create, id, create.name.parse().ok()?);
+    database.set_token_keys(message.token_keys);
+    database.set_policy(message.policy);
+    let state = match (message.dropped_at_ms, message.purged_at_ms) {
+        (None, _) => State::Active,
+        (Some(at_ms), None) => State::Dropped { at_ms },
+        (Some(dropped_at_ms), Some(at_ms)) => State::Purged { dropped_at_ms, at_ms },
+    };
+    let epoch = Epoch(create.epoch);
+    let base_page_count = message
+        .checkpoint
+        .as_ref()
+        .map_or(0, |checkpoint| checkpoint.page_count);
+    let checkpoint = match &message.checkpoint {
+        None => None,
+        Some(checkpoint) => Some(Arc::new(Checkpoint {
+            database: id,
+            epoch,
+            id: uuid::Uuid::from_bytes(checkpoint.id.as_ref().try_into().ok()?),
+            version: Version(checkpoint.version),
+        })),
+    };
+    let origin = checkpoint
+        .as_ref()
+        .map_or(Version(0), |checkpoint| checkpoint.version);
+    let extent = Extent {
+        page_count: message.page_count,
+        page_size: PageSize::new(message.page_size),
+    };
+    let chain = Chain::try_from(message.chain.as_ref()).ok()?;
+    let mut snapshot = Snapshot::empty(id, epoch);
+    snapshot.version = Version(message.version);
+    snapshot.chain = chain;
+    snapshot.extent = extent;
+    snapshot.checkpoint = checkpoint;
+    snapshot.origin = origin;
+    snapshot.base_limit = message.base_limit;
+    snapshot.base_page_count = base_page_count;
+    let shrinks = message
+        .shrinks
+        .iter()
+        .map(|shrink| (Version(shrink.version), shrink.page_count))
+        .collect();
+    let mut slots = Vec::with_capacity(message.slots.len());
+    for slot in message.slots {
+        slots.push((slot.page, restore_slot(slot, origin)?));
+    }
+    let mut records = Vec::with_capacity(message.records.len());
+    for RecordMessage { version, record } in message.records {
+        let record = record?;
+        let stored = StoredRecord {
+            version: Version(version),
+            // Copied, so that it does not hold the whole file.
+            value: Bytes::copy_from_slice(&record.value),
+            expires_at_ms: record.expires_at_ms,
+        };
+        records.push((Bytes::copy_from_slice(&record.key), stored));
+    }
+    let expiries = message.expiries.iter().map(|expiry| (expiry.at_ms, expiry.many));
+    let snapshot = snapshot.restore(shrinks, slots.into_iter(), records.into_iter(), expiries);
+    let origins = message.origins.iter().map(|origin| Origin {
+        epoch: Epoch(origin.epoch),
+        start_version: Version(origin.start_version),
+    });
+    let origins = origins.collect();
+    let mut parts = Parts::default();
+    if !message.parts.into_iter().all(|part| parts.add(part)) {
+        return None;
+    }
+    Some(Database {
+        state: RwLock::new(state),
+        published: ArcSwap::from_pointee(snapshot),
+        is_stuck: AtomicBool::new(false),
+        parts: Mutex::new(parts),
+        origins,
+        ..database
+    })
+}
+
+fn restore_slot(message: SlotMessage, origin: Version) -> Option<Arc<Slot>> {
+    let mut prior = if message.from_zeros {
+        Prior::Zeros
+    } else {
+        Prior::Stored { version: origin }
+    };
+    let mut newest = None;
+    for ChangeMessage { version, change } in message.changes {
+        let slot = Arc::new(Slot::changed(&change?, Version(version), prior)?);
+        prior = Prior::Slot(Arc::clone(&slot));
+        newest = Some(slot);
+    }
+    newest
+}

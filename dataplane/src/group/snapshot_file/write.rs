@@ -1,0 +1,236 @@
+//! From the state of a group to its local snapshot.
+
+use super::messages::{
+    ChangeMessage, CheckpointMessage, DatabaseMessage, ExpiryMessage, Head, ObjectMessage, OriginMessage,
+    RecordMessage, ShrinkMessage, SlotMessage,
+};
+use super::{Captured, CapturedDatabase, FORMAT, MAGIC, NAMING};
+use crate::durable;
+use crate::entry::{self, Policy};
+use crate::group::Error;
+use crate::group::catalog::{Database, State};
+use crate::log::membership_to_bytes;
+use crate::overlay::{Content, Prior, Slot, StoredRecord};
+use crate::page::PageSize;
+use crate::raft::SnapshotFile;
+use bytes::Bytes;
+use parking_lot::Mutex;
+use prost::Message;
+use std::fs::File;
+use std::io::{BufWriter, Write};
+use std::sync::Arc;
+use xxhash_rust::xxh3::xxh3_64;
+
+/// Held while one is written.
+static WRITING: Mutex<()> = Mutex::new(());
+
+impl Captured {
+    pub(in crate::group) fn database(database: &Arc<Database>) -> CapturedDatabase {
+        CapturedDatabase {
+            state: *database.state.read(),
+            limits: **database.limits.load(),
+            token_keys: database.token_keys.load_full(),
+            policy: database.policy(),
+            snapshot: database.published.load_full(),
+            parts: database.parts.lock().arrived().to_vec(),
+            database: Arc::clone(database),
+        }
+    }
+
+    /// Writes the file, durable under its name when this returns.
+    pub(in crate::group) fn write(&self) -> Result<SnapshotFile, Error> {
+        // Two may be wanted at once, and both would have the same name until they are whole.
+        let _one = WRITING.lock();
+        let written = self.try_write();
+        if written.is_err() {
+            // Half a snapshot would keep the space that a full disk needs back.
+            let _ = std::fs::remove_file(self.path.with_extension("new"));
+        }
+        written
+    }
+
+    fn try_write(&self) -> Result<SnapshotFile, Error> {
+        fail::fail_point!("snapshot::before_write");
+        let temporary = self.path.with_extension("new");
+        let io = |what| {
+            move |source| Error::Io {
+                what,
+                path: self.path.clone(),
+                source,
+            }
+        };
+        let file = File::create(&temporary).map_err(io("create the local snapshot"))?;
+        let mut out = BufWriter::with_capacity(1 << 20, file);
+        self.write_to(&mut out).map_err(io("write the local snapshot"))?;
+        let file = out
+            .into_inner()
+            .map_err(|error| io("write the local snapshot")(error.into_error()))?;
+        file.sync_all().map_err(io("sync the local snapshot"))?;
+        fail::fail_point!("snapshot::before_rename");
+        let named = SnapshotFile {
+            path: self.path.clone(),
+        };
+        let _naming = NAMING.lock();
+        // INVARIANT: none takes the place of a newer one, up to which the log may be gone. Tested by
+        // `an_older_local_snapshot_does_not_replace_a_newer_one`.
+        let is_newer = match named.path.exists().then(|| named.last()) {
+            Some(Ok(there)) => there > self.last,
+            // Nobody can use a damaged one.
+            None | Some(Err(Error::CorruptSnapshot { .. })) => false,
+            Some(Err(other)) => return Err(other),
+        };
+        if is_newer {
+            std::fs::remove_file(&temporary).map_err(io("remove an outdated local snapshot"))?;
+            return Ok(named);
+        }
+        durable::install(&temporary, &self.path).map_err(io("rename the local snapshot"))?;
+        fail::fail_point!("snapshot::after_rename");
+        Ok(named)
+    }
+
+    fn write_to(&self, out: &mut impl Write) -> std::io::Result<()> {
+        out.write_all(MAGIC)?;
+        out.write_all(&FORMAT.to_le_bytes())?;
+        let head = Head {
+            last: self.last.map(Into::into),
+            membership_at: self.membership.log_id().map(Into::into),
+            membership: membership_to_bytes(self.membership.membership()),
+            format_level: self.format_level,
+            departed: self.departed.iter().copied().collect(),
+            databases: self.databases.len() as u64,
+            signing_key: self
+                .signing_key
+                .map_or_else(Bytes::new, |key| Bytes::copy_from_slice(&key)),
+            archived_below: self.archived_below,
+            objects: self.objects.len() as u64,
+            has_ended: self.has_ended,
+        };
+        write_frame(out, &head)?;
+        self.databases
+            .iter()
+            .try_for_each(|database| write_frame(out, &database.message()))?;
+        self.objects.iter().try_for_each(|object| {
+            let message = ObjectMessage {
+                kind: object.key.kind.clone(),
+                name: object.key.name.clone(),
+                version: object.version,
+                json: object.json.clone(),
+            };
+            write_frame(out, &message)
+        })
+    }
+}
+
+fn write_frame(out: &mut impl Write, message: &impl Message) -> std::io::Result<()> {
+    let bytes = message.encode_to_vec();
+    out.write_all(&(bytes.len() as u32).to_le_bytes())?;
+    out.write_all(&xxh3_64(&bytes).to_le_bytes())?;
+    out.write_all(&bytes)
+}
+
+impl CapturedDatabase {
+    fn message(&self) -> DatabaseMessage {
+        let (database, snapshot) = (&self.database, &self.snapshot);
+        let (dropped_at_ms, purged_at_ms) = match self.state {
+            State::Active => (None, None),
+            State::Dropped { at_ms } => (Some(at_ms), None),
+            State::Purged { dropped_at_ms, at_ms } => (Some(dropped_at_ms), Some(at_ms)),
+        };
+        let record = |(key, record): (&Bytes, &StoredRecord)| RecordMessage {
+            version: record.version.0,
+            record: Some(entry::Record {
+                key: key.clone(),
+                value: record.value.clone(),
+                expires_at_ms: record.expires_at_ms,
+            }),
+        };
+        DatabaseMessage {
+            create: Some(entry::Create {
+                database: Bytes::copy_from_slice(database.id.as_bytes()),
+                name: database.name.to_string(),
+                epoch: snapshot.epoch.0,
+                created_at_ms: database.created_at_ms,
+                limits: Some(self.limits),
+                name_position: database.name_position,
+            }),
+            dropped_at_ms,
+            purged_at_ms,
+            version: snapshot.version.0,
+            chain: Bytes::copy_from_slice(snapshot.chain.as_bytes()),
+            page_count: snapshot.extent.page_count,
+            page_size: snapshot.extent.page_size.map_or(0, PageSize::bytes),
+            checkpoint: snapshot.checkpoint.as_ref().map(|checkpoint| CheckpointMessage {
+                id: Bytes::copy_from_slice(checkpoint.id.as_bytes()),
+                version: checkpoint.version.0,
+                page_count: snapshot.base_page_count,
+            }),
+            base_limit: snapshot.base_limit,
+            shrinks: snapshot
+                .shrinks()
+                .iter()
+                .map(|(version, page_count)| ShrinkMessage {
+                    version: version.0,
+                    page_count: *page_count,
+                })
+                .collect(),
+            slots: snapshot
+                .slots()
+                .filter_map(|(no, slot)| slot_message(no.get(), slot))
+                .collect(),
+            records: snapshot.records().map(record).collect(),
+            expiries: snapshot
+                .expiries
+                .iter()
+                .map(|(at_ms, many)| ExpiryMessage { at_ms, many })
+                .collect(),
+            parts: self.parts.clone(),
+            origins: database
+                .origins
+                .iter()
+                .map(|origin| OriginMessage {
+                    epoch: origin.epoch.0,
+                    start_version: origin.start_version.0,
+                })
+                .collect(),
+            token_keys: self.token_keys.as_deref().cloned(),
+            policy: Some(self.policy).filter(|policy| *policy != Policy::default()),
+        }
+    }
+}
+
+/// `None` for a page that is as the base has it.
+fn slot_message(page: u32, newest: &Arc<Slot>) -> Option<SlotMessage> {
+    let mut message = SlotMessage {
+        page,
+        from_zeros: false,
+        changes: Vec::new(),
+    };
+    let mut slot = newest;
+    loop {
+        let (content, below) = match &slot.content {
+            Content::Stored => break,
+            Content::Image(image) => (entry::PageContent::Image(image.clone()), None),
+            Content::Delta { delta, prior } => (entry::PageContent::Delta(delta.clone()), Some(prior)),
+        };
+        let checksum = slot.checksum.map_or(0, |sum| sum.0);
+        let change = entry::PageChange {
+            number: page,
+            checksum,
+            content: Some(content),
+        };
+        message.changes.push(ChangeMessage {
+            version: slot.version.0,
+            change: Some(change),
+        });
+        match below {
+            Some(Prior::Slot(below)) => slot = below,
+            Some(Prior::Zeros) => {
+                message.from_zeros = true;
+                break;
+            }
+            Some(Prior::Stored { .. }) | None => break,
+        }
+    }
+    message.changes.reverse();
+    (!message.changes.is_empty()).then_some(message)
+}
