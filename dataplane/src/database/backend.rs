@@ -20,6 +20,8 @@ pub(super) struct ConnectionBackend {
     /// A write was refused because something came between where its transaction began and it.
     is_overtaken: AtomicBool,
     began: Mutex<Began>,
+    /// Why no transaction may begin.
+    unconfirmed: Mutex<Option<String>>,
 }
 
 /// Where the connection's present transaction began.
@@ -41,6 +43,7 @@ impl ConnectionBackend {
             is_brief: AtomicBool::new(false),
             is_overtaken: AtomicBool::new(false),
             began: Mutex::new(Began::Nowhere),
+            unconfirmed: Mutex::default(),
         })
     }
 
@@ -57,6 +60,11 @@ impl ConnectionBackend {
     /// Says whether transactions that begin from now on may wait for the object store.
     pub(super) fn set_brief(&self, is_brief: bool) {
         self.is_brief.store(is_brief, Ordering::Relaxed);
+    }
+
+    /// With a reason, the open transaction goes on and no other one begins.
+    pub(super) fn set_unconfirmed(&self, why: Option<String>) {
+        *self.unconfirmed.lock() = why;
     }
 
     /// A unit begins outside of a transaction: what was read before is not what it sees. Some statements read nothing.
@@ -104,6 +112,9 @@ impl ConnectionBackend {
 
 impl Backend for ConnectionBackend {
     fn begin(&self) -> Result<Arc<dyn View>, ReadError> {
+        if let Some(why) = &*self.unconfirmed.lock() {
+            return Err(ReadError::Unconfirmed(why.clone()));
+        }
         if self.holds_turn() {
             let (view, began) = self.queue.head_view(self.patience());
             *self.began.lock() = began;

@@ -81,6 +81,7 @@ impl Error {
     pub(super) fn read(error: &ReadError) -> Error {
         let code = match error {
             ReadError::Corrupt { .. } => Code::Corrupt,
+            ReadError::Unconfirmed(_) => Code::StaleRead,
             ReadError::Unavailable { .. } | ReadError::WouldWait { .. } | ReadError::Gone => {
                 Code::Unavailable
             }

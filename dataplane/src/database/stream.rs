@@ -103,26 +103,30 @@ impl Stream {
             .is_none_or(|session| session.connection.is_autocommit())
     }
 
-    fn has_begun_to_read(&self) -> bool {
-        let slot = self.slot.lock();
-        slot.session
-            .as_ref()
-            .is_some_and(|session| session.connection.has_begun_to_read())
-    }
-
     /// Ends the stream; an open transaction is rolled back.
     pub fn close(self) {
         drop(self);
     }
 
     /// Runs a unit on the stream's connection.
+    ///
+    /// INVARIANT: a transaction that has read shows its version to its end, whatever became of the group since; one that the same unit
+    /// begins after it is as fresh as was asked for, or fails. Tested by `a_stream_of_a_replaced_leader_begins_no_stale_read`.
     pub async fn run<W: Work>(&self, work: W, options: &RequestOptions) -> WorkResult<W> {
-        // A transaction that has read shows its version to its end, whatever became of the group since.
-        if !self.has_begun_to_read() {
-            let waited = self.database.wait_for_policy(options).await;
-            waited.map_err(Error::of_stream)?;
-        }
+        let unconfirmed = self.database.wait_for_policy(options).await.err();
         let session = self.take()?;
+        let has_read = session
+            .as_ref()
+            .is_some_and(|session| session.connection.has_begun_to_read());
+        if let Some(error) = unconfirmed.as_ref().filter(|_| !has_read) {
+            self.put_back(session);
+            return Err(error.clone().of_stream());
+        }
+        if let Some(session) = &session {
+            session
+                .backend
+                .set_unconfirmed(unconfirmed.map(|error| error.message));
+        }
         let (mut session, mut work, mut progress) = self.step(session, work).await?;
         while progress == Progress::NeedsTurn {
             let turn = self.turn(options).await;
@@ -130,7 +134,7 @@ impl Stream {
                 Ok(turn) => session.take_turn(turn),
                 Err(error) if error.code == Code::TransactionBusy && work.lose_turn(&error) => {}
                 Err(error) => {
-                    self.put_back(session);
+                    self.put_back(Some(session));
                     return Err(error);
                 }
             }
@@ -161,10 +165,10 @@ impl Stream {
         Ok(session)
     }
 
-    fn put_back(&self, session: Box<Session>) {
+    fn put_back(&self, session: Option<Box<Session>>) {
         let mut slot = self.slot.lock();
         slot.is_running = false;
-        slot.session = (!slot.closed).then_some(session);
+        slot.session = session.filter(|_| !slot.closed);
     }
 
     /// One go on an SQL thread. A stream that fails here has lost its connection: it begins anew.
@@ -274,7 +278,7 @@ impl Stream {
             session.began.get_or_insert_with(Instant::now);
         }
         let began = session.began;
-        self.put_back(session);
+        self.put_back(Some(session));
         if had_turn && !is_autocommit {
             // It keeps the turn, and what it committed before goes all the same.
             self.database.queue.wake();

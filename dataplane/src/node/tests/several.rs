@@ -1,7 +1,8 @@
 //! Several nodes in one process: what members answer each other.
 
-use super::{options, writes};
+use super::{Script, options, writes};
 use crate::archive;
+use crate::database::RequestOptions;
 use crate::group::Group;
 use crate::node::{Cluster, Node, Options};
 use crate::peer::Member;
@@ -44,16 +45,20 @@ pub(super) fn options_of(dir: &Path, addresses: &[SocketAddr], number: usize) ->
 
 /// A group of three that all vote.
 async fn group(dir: &Path, addresses: &[SocketAddr]) -> Vec<Arc<Node>> {
+    group_of((0..addresses.len()).map(|number| options_of(dir, addresses, number))).await
+}
+
+async fn group_of(members: impl Iterator<Item = Options>) -> Vec<Arc<Node>> {
     let mut nodes = Vec::new();
-    for number in 0..addresses.len() {
-        nodes.push(start(dir, addresses, number).await);
+    for options in members {
+        nodes.push(Node::start(options).await.expect("starts"));
     }
     for node in &nodes {
         // And no change is half-way, in which the old voters must agree too.
         let all_vote = || {
             let metrics = node.home.group.metrics();
             let sets = metrics.membership_config.membership().get_joint_config();
-            sets.len() == 1 && sets[0].len() == addresses.len()
+            sets.len() == 1 && sets[0].len() == nodes.len()
         };
         wait(node, "all vote", all_vote).await;
     }
@@ -683,5 +688,40 @@ async fn a_leader_that_left_changes_no_members() {
     assert!(taken.map(drop).is_ok(), "another one leads and serves");
     let stopped = group.wait_until_serving().now_or_never();
     assert!(stopped.is_none(), "its own Raft goes on");
+    stop(nodes).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_stream_of_a_replaced_leader_begins_no_stale_read() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let addresses = [free_address(), free_address(), free_address()];
+    let patient = |number| {
+        let mut options = options_of(dir.path(), &addresses, number);
+        options.database.transaction_idle = Duration::from_secs(60);
+        options
+    };
+    let mut nodes = group_of((0..3).map(patient)).await;
+    let old = Arc::clone(leader(&nodes).await);
+    nodes.retain(|node| node.id() != old.id());
+    super::with_table(&old, "app").await;
+    let database = old.databases.find("app").expect("there");
+    let (stream, strong) = (
+        database.open_stream().expect("a stream"),
+        RequestOptions::default(),
+    );
+    let count = "SELECT count(*) FROM t";
+    stream
+        .run(Script::new(&["BEGIN", count]), &strong)
+        .await
+        .expect("it runs");
+    // It hears nothing from now on.
+    old.home.group.stop().await;
+    super::insert(leader(&nodes).await, "app", 1).await;
+    let finished = stream.run(Script::new(&[count, "COMMIT", count]), &strong).await;
+    let results = finished.expect("its transaction goes on").work.results;
+    assert!(results[0].is_ok() && results[1].is_ok(), "{results:?}");
+    let error = results[2].as_ref().expect_err("it lacks an acknowledged row");
+    assert_eq!(error.kind(), crate::sql::Kind::Unavailable, "{error}");
+    nodes.push(old);
     stop(nodes).await;
 }
