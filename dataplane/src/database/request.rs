@@ -2,7 +2,7 @@
 
 use super::interrupt::Running;
 use super::queue::Queue;
-use super::{Error, Finished, Position, Progress, Recorded, Work, WorkResult};
+use super::{Error, Finished, Position, Progress, Recorded, Work};
 use crate::sql::Connection;
 use bytes::Bytes;
 use std::sync::Arc;
@@ -138,6 +138,8 @@ pub(super) trait Erased: Send {
     fn begin_anew(&mut self);
     /// See [`Work::record`].
     fn record(&self) -> Option<Bytes>;
+    /// Nothing of it has run, and it is to wait for room in the overlay.
+    fn hand_back(self: Box<Self>);
     /// The end: where its effects are visible, or why it failed.
     fn reply(self: Box<Self>, result: Result<Position, Error>, recorded: Option<Recorded>);
 }
@@ -146,7 +148,14 @@ pub(super) trait Erased: Send {
 pub(super) struct Request<W: Work> {
     pub(super) work: W,
     pub(super) ticket: Ticket,
-    pub(super) reply: oneshot::Sender<WorkResult<W>>,
+    pub(super) reply: oneshot::Sender<Result<Reply<W>, Error>>,
+}
+
+/// How a unit comes back from the queue.
+pub(super) enum Reply<W> {
+    Finished(Finished<W>),
+    /// The overlay became full while it waited.
+    NoRoom(W),
 }
 
 impl<W: Work> Erased for Request<W> {
@@ -179,6 +188,10 @@ impl<W: Work> Erased for Request<W> {
         self.work.record()
     }
 
+    fn hand_back(self: Box<Self>) {
+        drop(self.reply.send(Ok(Reply::NoRoom(self.work))));
+    }
+
     fn reply(self: Box<Self>, result: Result<Position, Error>, recorded: Option<Recorded>) {
         let Request { work, reply, .. } = *self;
         let finished = result.map(|seen| Finished {
@@ -188,6 +201,6 @@ impl<W: Work> Erased for Request<W> {
             idempotency: recorded,
         });
         // Whoever does not wait any more was told what it needs to know by its deadline.
-        drop(reply.send(finished));
+        drop(reply.send(finished.map(Reply::Finished)));
     }
 }

@@ -49,6 +49,8 @@ struct Slot {
     /// Its transaction was open for too long, and the connection is gone with it.
     timed_out: Option<TimedOut>,
     closed: bool,
+    /// It committed and kept the turn: its next unit waits for room, as one that asks for the turn does.
+    needs_room: bool,
     /// Units run so far: a watchdog acts only if none came since it was set.
     units: u64,
 }
@@ -113,6 +115,15 @@ impl Stream {
     /// INVARIANT: a transaction that has read shows its version to its end, whatever became of the group since; one that the same unit
     /// begins after it is as fresh as was asked for, or fails. Tested by `a_stream_of_a_replaced_leader_begins_no_stale_read`.
     pub async fn run<W: Work>(&self, work: W, options: &RequestOptions) -> WorkResult<W> {
+        let needs_room = {
+            let slot = &mut *self.slot.lock();
+            // Before any wait: it came in time for the watchdog.
+            slot.units += 1;
+            slot.needs_room
+        };
+        if needs_room {
+            self.database.wait_for_room().await?;
+        }
         let unconfirmed = self.database.wait_for_policy(options).await.err();
         let session = self.take()?;
         let has_read = session
@@ -155,7 +166,6 @@ impl Stream {
                 "a request of this stream is still running",
             ));
         }
-        slot.units += 1;
         let session = slot.session.take();
         if let Some(session) = &session
             && session.connection.is_autocommit()
@@ -235,7 +245,11 @@ impl Stream {
         self.database.wait_for_room().await?;
         let granted = self.database.queue.turn();
         match deadline::within(self.database.options.commit_deadline, granted).await {
-            Some(turn) => turn,
+            Some(turn) => {
+                // Those before it may have taken the room.
+                self.database.wait_for_room().await?;
+                turn
+            }
             None => {
                 let message = "other writers of this database took too long; nothing was done, try again";
                 Err(Error::new(Code::TransactionBusy, message))
@@ -266,6 +280,8 @@ impl Stream {
         let is_autocommit = session.connection.is_autocommit();
         let had_turn = session.turn.is_some();
         let read = session.backend.read_version();
+        let needs_room = had_turn && !is_autocommit && self.database.queue.has_commits();
+        self.slot.lock().needs_room = needs_room;
         let (sender, visible) = oneshot::channel();
         if had_turn {
             self.database

@@ -31,8 +31,6 @@ pub(super) use write::deadline_passed;
 pub struct Database {
     pub(super) entry: Arc<group::Database>,
     pub(super) group: Arc<Group>,
-    /// All of the node, which its overlays share room with.
-    groups: Arc<Groups>,
     pub(super) queue: Arc<Queue>,
     pub(super) threads: Arc<SqlThreads>,
     pub(super) options: Arc<Options>,
@@ -68,7 +66,7 @@ impl Database {
     ) -> Arc<Database> {
         let queue = Queue::new(
             Arc::clone(&entry),
-            Arc::clone(&group),
+            (Arc::clone(&group), groups),
             Arc::clone(&threads),
             Arc::clone(&options),
             Arc::clone(&counters),
@@ -76,7 +74,6 @@ impl Database {
         Arc::new(Database {
             entry,
             group,
-            groups,
             queue,
             threads,
             stream_lane: Lane::new(options.read_threads_max, options.waiting_max),
@@ -198,8 +195,6 @@ impl Database {
                 "this token may only read; use one that may write",
             ));
         }
-        self.check_leads()?;
-        self.wait_for_room().await?;
         self.write(work, unit, options).await
     }
 

@@ -4,7 +4,7 @@ use super::{Database, stopped};
 use crate::database::deadline;
 use crate::database::hints::Unit;
 use crate::database::queue::disk_full;
-use crate::database::request::{Erased, GivenUp, Phase, Request, Ticket, Wait};
+use crate::database::request::{Erased, GivenUp, Phase, Reply, Request, Ticket, Wait};
 use crate::database::{Error, RequestOptions, Work, WorkResult};
 use crate::pause::Urgent;
 use orion_api::Code;
@@ -21,41 +21,51 @@ impl Database {
             return Err(disk_full());
         }
         let is_stuck = || self.entry.is_stuck.load(Ordering::Relaxed);
-        let most = self.options.overlay_node_bytes;
-        let is_full = || {
-            is_stuck()
-                || self.entry.published.load().overlay_bytes >= self.options.overlay_bytes
-                || self.groups.overlay_bytes_before(most) >= most
-        };
+        let is_full = || self.queue.is_overlay_full();
         if !is_full() {
             return Ok(());
         }
         self.group.catalog.ask_for_materialization(self.entry.id);
         let _urgent = (!is_stuck()).then(Urgent::new);
-        let wait = self.groups.wait_applied(|| !is_full());
+        let wait = self.queue.groups.wait_applied(|| !is_full());
         tokio::time::timeout(self.options.overlay_wait, wait)
             .await
-            .map_err(|_| {
-                let (code, message) = match is_stuck() {
-                    true => (
-                        Code::Unavailable,
-                        "what the object store has of this database is damaged or gone, so that nothing can be added to it; the node's log says what",
-                    ),
-                    false => (
-                        Code::Overloaded,
-                        "the object store does not keep up with the writes; try again later",
-                    ),
-                };
-                Error::new(code, message)
+            .map_err(|_| match is_stuck() {
+                true => stuck(),
+                false => overloaded(),
             })
     }
 
+    /// Runs a unit on the shared writer.
+    ///
+    /// INVARIANT: none begins while the overlay is full, also if there was room when it joined the line. Tested by
+    /// `requests_that_arrive_together_do_not_pass_the_limit_of_the_overlay`.
     pub(super) async fn write<W: Work>(
+        &self,
+        mut work: W,
+        unit: Unit,
+        options: &RequestOptions,
+    ) -> WorkResult<W> {
+        let mut first_return = None;
+        loop {
+            self.check_leads()?;
+            self.wait_for_room().await?;
+            work = match self.queue_up(work, unit, options).await? {
+                Reply::Finished(finished) => return Ok(finished),
+                Reply::NoRoom(work) => work,
+            };
+            if first_return.get_or_insert_with(Instant::now).elapsed() > self.options.commit_deadline {
+                return Err(overloaded());
+            }
+        }
+    }
+
+    async fn queue_up<W: Work>(
         &self,
         work: W,
         unit: Unit,
         options: &RequestOptions,
-    ) -> WorkResult<W> {
+    ) -> Result<Reply<W>, Error> {
         let (reply, mut receiver) = oneshot::channel();
         let ticket = Ticket::default();
         let request: Box<dyn Erased> = Box::new(Request {
@@ -108,6 +118,16 @@ impl Database {
     fn statement_time(&self) -> Duration {
         self.options.sql_limits(&self.entry.limits.load()).statement_time
     }
+}
+
+fn stuck() -> Error {
+    let message = "what the object store has of this database is damaged or gone, so that nothing can be added to it; the node's log says what";
+    Error::new(Code::Unavailable, message)
+}
+
+fn overloaded() -> Error {
+    let message = "the object store does not keep up with the writes; try again later";
+    Error::new(Code::Overloaded, message)
 }
 
 fn busy() -> Error {

@@ -15,7 +15,7 @@ impl Queue {
     pub(in crate::database) fn answer_when_visible(&self, holder: Holder, answer: Answer) {
         let state = &mut *self.state.lock();
         let answer = match state.commits.take() {
-            Some((first, newest)) if first != newest => of_several(answer),
+            Some(commits) if commits.first != commits.newest => of_several(answer),
             _ => answer,
         };
         let head = &mut state.head;

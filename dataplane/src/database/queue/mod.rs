@@ -29,7 +29,7 @@ use super::request::Erased;
 use super::settings::Quotas;
 use super::threads::{Lane, SqlThreads};
 use super::{Error, IdempotencyKey, Options};
-use crate::group::{self, Group};
+use crate::group::{self, Group, Groups};
 use crate::sql::Observer;
 use driver::Pace;
 use orion_api::{Code, Version};
@@ -48,6 +48,8 @@ pub(super) struct Queue {
     pub(super) quotas: Quotas,
     pub(super) database: Arc<group::Database>,
     pub(super) group: Arc<Group>,
+    /// All of the node, which its overlays share room with.
+    pub(super) groups: Arc<Groups>,
     pub(super) options: Arc<Options>,
     counters: Arc<Counters>,
     threads: Arc<SqlThreads>,
@@ -68,8 +70,7 @@ struct State {
     turn_is_taken: bool,
     /// The step on which the request began that an SQL thread runs: until it makes its own, all that is fresh is others'.
     runs_on: Option<u64>,
-    /// Versions that the first and the newest commit of the present unit will be part of.
-    commits: Option<(Version, Version)>,
+    commits: Option<Commits>,
     /// A driver runs or is about to.
     is_driven: bool,
     first_fresh: Option<Instant>,
@@ -77,6 +78,16 @@ struct State {
     is_in_parts: bool,
     /// Pauses after large writes that are not over: nothing is proposed.
     pauses: usize,
+}
+
+/// What the present unit has committed.
+#[derive(Clone, Copy)]
+struct Commits {
+    /// Versions that the first and the newest of them will be part of.
+    first: Version,
+    newest: Version,
+    /// Of the pages that they added to entries.
+    bytes: u64,
 }
 
 enum Job {
@@ -125,7 +136,7 @@ pub(super) enum Holder {
 impl Queue {
     pub(super) fn new(
         database: Arc<group::Database>,
-        group: Arc<Group>,
+        (group, groups): (Arc<Group>, Arc<Groups>),
         threads: Arc<SqlThreads>,
         options: Arc<Options>,
         counters: Arc<Counters>,
@@ -135,6 +146,7 @@ impl Queue {
             quotas: Quotas::new(&options),
             database,
             group,
+            groups,
             options,
             counters,
             threads,
@@ -213,6 +225,21 @@ impl Queue {
     /// Parts of large transactions that were applied: as long as there come more, their commit goes on.
     pub(super) fn parts_arrived(&self) -> u64 {
         self.parts_arrived.load(Ordering::Relaxed)
+    }
+
+    /// True while the overlay, or those of all databases together, are at their limit, or cannot become smaller.
+    ///
+    /// LIMIT: what is on its way through Raft comes on top: two transactions of a database at most, if they are large.
+    pub(super) fn is_overlay_full(&self) -> bool {
+        let most = self.options.overlay_node_bytes;
+        self.database.is_stuck.load(Ordering::Relaxed)
+            || self.database.published.load().overlay_bytes >= self.options.overlay_bytes
+            || self.groups.overlay_bytes_before(most) >= most
+    }
+
+    /// Whether the unit that has the turn has committed anything.
+    pub(super) fn has_commits(&self) -> bool {
+        self.state.lock().commits.is_some()
     }
 
     /// Discards so far.

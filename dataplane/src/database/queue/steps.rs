@@ -3,8 +3,8 @@
 //! INVARIANT: nothing is proposed on top of what another leader wrote that was made without knowing of it. Tested by
 //! `a_transaction_that_another_leader_has_overtaken_cannot_commit`.
 
-use super::Queue;
 use super::landing::not_applied;
+use super::{Commits, Queue};
 use crate::database::backend::Began;
 use crate::database::head::{Head, HeadView, Mark};
 use crate::overlay::Patience;
@@ -73,13 +73,22 @@ impl Queue {
         // LIMIT: what a request commits is one entry, however many transactions it makes: it has the limit of one. Others'
         // may be in it already.
         let most = self.transaction_bytes_max() + self.options.entry_bytes;
-        if head.bytes_with(&batch) > most {
+        let fresh = head.bytes_with(&batch);
+        // A stream's may be in several, and have that limit together.
+        let own = state.commits.map_or(0, |commits| commits.bytes) + (fresh - head.fresh_bytes);
+        let is_in_several = state
+            .commits
+            .is_some_and(|commits| commits.first <= head.version());
+        if fresh > most || (is_in_several && own > most) {
             return Err(Refusal::TooLarge);
         }
         head.step(batch);
         let version = head.version().next();
-        let first = state.commits.map_or(version, |(first, _)| first);
-        state.commits = Some((first, version));
+        state.commits = Some(Commits {
+            first: state.commits.map_or(version, |commits| commits.first),
+            newest: version,
+            bytes: own,
+        });
         state.first_fresh.get_or_insert_with(Instant::now);
         Ok((
             head.view(&self.group.pages, patience),

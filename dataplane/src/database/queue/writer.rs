@@ -60,6 +60,10 @@ impl Queue {
         generation: u64,
         pace: Pace,
     ) -> Option<Begun> {
+        if self.is_overlay_full() {
+            request.hand_back();
+            return None;
+        }
         let mut slot = self.writer.lock();
         let limits = **self.database.limits.load();
         let is_outdated = |writer: &Writer| writer.generation != generation || writer.limits != limits;

@@ -4,6 +4,7 @@ use super::{Setup, on, run};
 use crate::entry::Limits;
 use crate::sql::Kind;
 use orion_api::Code;
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -85,17 +86,64 @@ async fn many_transactions_of_one_request_have_the_limit_of_one() {
     setup.node.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_full_overlay_refuses_writes_until_the_object_store_is_back() {
-    let dir = tempfile::tempdir().expect("a folder");
-    let setup = Setup::start(dir.path(), |options| {
+/// Its overlay holds 64 KiB, and never becomes smaller.
+async fn without_object_store(dir: &Path) -> Setup {
+    let setup = Setup::start(dir, |options| {
         options.database.overlay_bytes = 64 << 10;
         options.database.overlay_wait = Duration::from_millis(100);
     })
     .await;
-    let (objects, aside) = (dir.path().join("objects"), dir.path().join("aside"));
+    let (objects, aside) = (dir.join("objects"), dir.join("aside"));
     std::fs::rename(&objects, &aside).expect("moved");
     std::fs::write(&objects, "not a folder").expect("written");
+    setup
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn requests_that_arrive_together_do_not_pass_the_limit_of_the_overlay() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let setup = without_object_store(dir.path()).await;
+    let stream = setup.stream();
+    on(&stream, &["BEGIN IMMEDIATE"]).await.expect("it runs");
+    let insert = many(1, 1_200_000);
+    let insert = [insert.as_str()];
+    let clients = futures::future::join_all((0..8).map(|_| setup.try_run(&insert)));
+    let all_wait = async {
+        setup.until_waiting(8).await;
+        stream.close();
+    };
+    let (told, ()) = tokio::join!(clients, all_wait);
+    let refused: Vec<_> = told.into_iter().filter_map(Result::err).collect();
+    assert!(
+        refused.iter().all(|error| error.code == Code::Overloaded),
+        "{refused:?}"
+    );
+    let taken = 8 - refused.len() as i64;
+    assert!((1..=2).contains(&taken), "{taken} were taken");
+    assert_eq!(setup.number(COUNT).await, taken);
+    setup.node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_stream_that_keeps_the_turn_does_not_pass_the_limit_of_the_overlay() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let setup = without_object_store(dir.path()).await;
+    let stream = setup.stream();
+    on(&stream, &["BEGIN IMMEDIATE"]).await.expect("it runs");
+    let round = [&many(100, 1_000), "COMMIT", "BEGIN IMMEDIATE"];
+    on(&stream, &round).await.expect("there is room");
+    assert_eq!(
+        on(&stream, &round).await.expect_err("full").code,
+        Code::Overloaded
+    );
+    assert_eq!(setup.number(COUNT).await, 100);
+    setup.node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_full_overlay_refuses_writes_until_the_object_store_is_back() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let setup = without_object_store(dir.path()).await;
     setup.run(&[&many(100, 1_000)]).await[0]
         .as_ref()
         .expect("inserted");
