@@ -93,7 +93,7 @@ pub(crate) struct Group {
     pub(super) raft: Raft<Types, Machine>,
     tasks: Tasks,
     pub(super) log: Arc<dyn LocalLog>,
-    /// Up to where the log must go, whoever lacks it; said while the disk is full.
+    /// Up to where the log must go, whoever lacks it.
     pub(super) log_goes: watch::Sender<u64>,
     pub(super) clock: Clock,
     pub(super) leadership: Arc<Leadership>,

@@ -27,6 +27,8 @@ pub(crate) struct Options {
     pub(crate) snapshot_log_bytes: u64,
     /// Age of the last local snapshot after which there is a new one, if anything was applied.
     pub(crate) snapshot_age: Duration,
+    /// Bytes of log that a member may lack and still be sent; beyond them it gets a snapshot.
+    pub(crate) member_lag_bytes_max: u64,
     /// Bytes of log that are kept for an archive that lags; none: there is no archive.
     pub(crate) archive_log_bytes_max: Option<u64>,
 }
@@ -37,6 +39,8 @@ impl Default for Options {
         Options {
             snapshot_log_bytes: 64 << 20,
             snapshot_age: Duration::from_secs(600),
+            // Twice the largest transaction.
+            member_lag_bytes_max: 512 << 20,
             archive_log_bytes_max: None,
         }
     }
@@ -90,7 +94,8 @@ impl Group {
     /// With other members the log is kept for one more snapshot than this one needs itself, unless all have it or the disk is
     /// full: who lags further than that gets a snapshot.
     ///
-    /// LIMIT: the log since the last local snapshot but one, whatever becomes of a member.
+    /// LIMIT: the log since the last local snapshot but one, or `member_lag_bytes_max` for a member that is connected. Tested by
+    /// `a_member_whose_disk_stalls_does_not_keep_the_leaders_log`.
     async fn let_log_go(&self, before: u64, newest: u64) {
         let replication = self.metrics().replication;
         let all_have = replication.and_then(|members| {
@@ -120,15 +125,16 @@ impl Group {
             }
             _ => upto,
         };
-        // Only then: with a snapshot each second, members that lag behind a large transaction would all get one in place of its parts,
-        // and no quorum would have those.
-        if !self.log.is_writable() {
-            self.log_goes.send_replace(upto);
+        if upto <= self.metrics().purged.map_or(0, |id| id.index) {
+            return;
         }
-        let purged = self.metrics().purged.map_or(0, |id| id.index);
-        if upto > purged
-            && let Err(error) = self.raft.trigger().purge_log(upto).await
-        {
+        // Raft keeps what a connected member lacks, until that one's stream is cut. Not for a little lag: members that are behind a large
+        // transaction would all get a snapshot in place of its parts, and no quorum would have those.
+        self.log_goes.send_replace(match self.log.is_writable() {
+            true => upto.min(self.log.index_before(self.options.member_lag_bytes_max)),
+            false => upto,
+        });
+        if let Err(error) = self.raft.trigger().purge_log(upto).await {
             tracing::error!(group = %self.name, %error, "the log does not get shorter");
         }
     }

@@ -43,6 +43,8 @@ pub struct Options {
     pub snapshot_log_bytes: u64,
     /// Age of the newest local snapshot after which there is another, or an idle group keeps no more of its log than that.
     pub(crate) snapshot_age: Duration,
+    /// Bytes of log that are kept for a member that is connected and lags.
+    pub(crate) member_lag_bytes_max: u64,
     /// How the log is archived; none: it is not.
     pub archive: Option<archive::Options>,
     /// Other nodes of the group; none: this node is alone in it.
@@ -92,6 +94,7 @@ impl Options {
             flush_age: materialize.flush_age,
             snapshot_log_bytes: group::Options::default().snapshot_log_bytes,
             snapshot_age: group::Options::default().snapshot_age,
+            member_lag_bytes_max: group::Options::default().member_lag_bytes_max,
             archive: Some(archive::Options::default()),
             cluster: None,
             format_level: newest_format(),
@@ -110,6 +113,7 @@ impl Options {
         group::Options {
             snapshot_log_bytes: self.snapshot_log_bytes,
             snapshot_age: self.snapshot_age,
+            member_lag_bytes_max: self.member_lag_bytes_max,
             archive_log_bytes_max: self.archive.as_ref().map(|archive| archive.log_bytes_max),
         }
     }

@@ -39,7 +39,7 @@ pub(crate) struct Network {
     group: GroupName,
     incarnation: Incarnation,
     lease: Arc<Lease>,
-    /// The log up to here must go: the disk is full.
+    /// The log up to here must go, whoever lacks it.
     log_goes: watch::Receiver<u64>,
 }
 

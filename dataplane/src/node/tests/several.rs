@@ -725,3 +725,46 @@ async fn a_stream_of_a_replaced_leader_begins_no_stale_read() {
     nodes.push(old);
     stop(nodes).await;
 }
+
+/// It answers heartbeats all the while, and the leader's disk has room.
+#[cfg(feature = "failpoints")]
+#[tokio::test(flavor = "multi_thread")]
+async fn a_member_whose_disk_stalls_does_not_keep_the_leaders_log() {
+    use crate::failpoints::Fault;
+    let dir = tempfile::tempdir().expect("a folder");
+    let addresses = [free_address(), free_address(), free_address()];
+    let with_short_log = |number| Options {
+        snapshot_log_bytes: 64 << 10,
+        snapshot_age: Duration::from_secs(1),
+        member_lag_bytes_max: 256 << 10,
+        archive: None,
+        ..options_of(dir.path(), &addresses, number)
+    };
+    let nodes = group_of((0..3).map(with_short_log)).await;
+    let leads = Arc::clone(leader(&nodes).await);
+    super::with_table(&leads, "app").await;
+    let number = nodes
+        .iter()
+        .position(|node| node.id() != leads.id())
+        .expect("another");
+    let (group, stalled) = (&leads.home.group, &nodes[number].home.group);
+    let has_all = || stalled.applied_index() >= group.applied_index();
+    wait(&nodes[number], "it has the table", has_all).await;
+    let stalls = Fault::inject(
+        "log::sync_error",
+        "pause",
+        &dir.path().join(format!("node{number}")),
+    );
+    // Too large to be written by the thread that answers heartbeats.
+    let write = ["REPLACE INTO t VALUES (1, randomblob(100000))"];
+    super::run(&leads, "app", &write).await;
+    let lacks = group.applied_index().0;
+    for _ in 0..8 {
+        super::run(&leads, "app", &write).await;
+    }
+    let is_gone = || group.metrics().purged.is_some_and(|id| id.index > lacks);
+    wait(&leads, "the log that it lacks goes", is_gone).await;
+    drop(stalls);
+    wait(&nodes[number], "it catches up", has_all).await;
+    stop(nodes).await;
+}
