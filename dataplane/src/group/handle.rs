@@ -103,6 +103,8 @@ pub(crate) struct Group {
     deferred: Option<Arc<Deferred>>,
     pub(super) options: Options,
     pub(super) read_indexes: ReadIndexes,
+    /// When somebody last had to wait for an entry to be applied.
+    pub(super) awaited: parking_lot::Mutex<Option<Instant>>,
     /// Held while the membership is changed.
     pub(super) changing_members: tokio::sync::Mutex<()>,
     /// Until then no vote is given, because one that was given before a restart is forgotten.
@@ -191,6 +193,7 @@ impl Group {
             clock,
             leadership,
             read_indexes: ReadIndexes::default(),
+            awaited: parking_lot::Mutex::default(),
             changing_members: tokio::sync::Mutex::default(),
             votes_from,
             snapshot_bytes: AtomicU64::new(0),
@@ -430,6 +433,7 @@ impl Group {
         use openraft::async_runtime::watch::WatchReceiver;
         let mut metrics = self.raft.data_metrics();
         while !condition() {
+            *self.awaited.lock() = Some(Instant::now());
             if metrics.changed().await.is_err() {
                 // Raft stopped: nothing will be applied any more, and the caller's time-out decides.
                 std::future::pending::<()>().await;

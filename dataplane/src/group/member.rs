@@ -16,8 +16,12 @@ use openraft::raft::{
 };
 use openraft::type_config::alias::SnapshotOf;
 use std::error::Error as StdError;
+use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
+
+/// So long after a read had to wait for an entry, this member is told of each commit at once.
+const EAGER: Duration = Duration::from_secs(1);
 
 fn gone(error: &(dyn StdError + 'static)) -> Gone {
     Gone(causes::text(error))
@@ -52,6 +56,10 @@ impl Member for Group {
     ) -> BoxStream<'static, Result<StreamAppendResult<Types>, Gone>> {
         let answers = self.raft.stream_append(requests);
         answers.map(|answer| answer.map_err(|error| gone(&error))).boxed()
+    }
+
+    fn is_patient(&self) -> bool {
+        self.awaited.lock().is_none_or(|at| at.elapsed() > EAGER)
     }
 
     /// INVARIANT: answered as soon as Raft has noted it, and not only when the entries are durable that came before: a leader

@@ -17,6 +17,7 @@ mod generated;
 mod links;
 mod member;
 mod network;
+mod notices;
 mod service;
 #[cfg(test)]
 pub(crate) mod simulated;

@@ -166,7 +166,11 @@ impl Peer for Service {
         // A message that does not come through ends the stream: the leader begins another one.
         let requests = messages.scan((), |(), message| future::ready(append_request(message)));
         let answers = member.append(requests.boxed());
-        let answers = answers.map(|answer| answer.map(Appended::from).map_err(gone));
+        let answers = answers.map(move |answer| {
+            let mut appended = Appended::from(answer.map_err(gone)?);
+            appended.is_patient = member.is_patient();
+            Ok(appended)
+        });
         Ok(Response::new(answers.boxed()))
     }
 

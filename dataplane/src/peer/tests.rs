@@ -221,6 +221,10 @@ impl Member for InIncarnation {
         Incarnation(self.0)
     }
 
+    fn is_patient(&self) -> bool {
+        false
+    }
+
     fn known(&self) -> KnownGroup {
         KnownGroup::default()
     }

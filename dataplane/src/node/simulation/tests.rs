@@ -2,12 +2,15 @@
 
 use super::chance::Chance;
 use super::clients::{Told, commit};
+use super::member::Life;
 use super::{Broken, LOOKS, Outcome, World, nemesis, on_one_thread, run};
-use crate::lapse::Lapse;
+use crate::lapse::{self, Lapse};
+use crate::raft::LEASE;
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
+use tokio::time::Instant;
 
 /// Runs of each test run; by hand there are more.
 const ROUNDS: u64 = 40;
@@ -98,11 +101,10 @@ fn the_same_seed_is_the_same_run() {
 
 /// Each is a rule that the product or its disk keeps, and a seed that finds it out. Where that became another run, one of the
 /// next ones does.
-const BROKEN: [(Broken, u64); 5] = [
-    (Broken::FlushIsToldBeforeItIsDone, 40),
-    (Broken::VoteIsNotKept, 17),
-    (Broken::Rule(Lapse::LeaseFromTheAnswer), 250),
-    (Broken::Rule(Lapse::LeaderIsRestored), 19),
+const BROKEN: [(Broken, u64); 4] = [
+    (Broken::FlushIsToldBeforeItIsDone, 78),
+    (Broken::VoteIsNotKept, 23),
+    (Broken::Rule(Lapse::LeaderIsRestored), 50),
     (Broken::Rule(Lapse::ChangeIsLeftHalfWay), 22),
 ];
 
@@ -127,6 +129,57 @@ fn each_rule_that_is_broken_is_found_out() {
     }
 }
 
+/// A group on a quick network, and its leader, which has written.
+async fn three_voters(seed: u64) -> (Arc<World>, Life) {
+    let world = World::with(Arc::new(Chance::new(seed)), 0, Broken::Nothing);
+    for _ in 0..3 {
+        world.add(None, true).await;
+    }
+    let leader = loop {
+        tokio::time::sleep(LOOKS).await;
+        if let Some(leader) = world.leader()
+            && nemesis::voters(&leader).len() == 3
+            && commit(&leader, 0, 1).await == Told::Done
+        {
+            break leader;
+        }
+    };
+    (world, leader)
+}
+
+/// The answers to an append reach a leader long after it was replaced. Random runs have that once in hundreds.
+async fn answers_come_late(seed: u64) -> Option<String> {
+    const LATE_MS: u64 = 2000;
+    let (world, leader) = three_voters(seed).await;
+    for life in world.lives() {
+        world.net.slow((life.node, leader.node), LATE_MS);
+    }
+    let sent = tokio::time::timeout(Duration::from_millis(50), commit(&leader, 0, 2)).await;
+    assert!(sent.is_err(), "seed {seed}: it was answered in time");
+    nemesis::isolate(&world, leader.node, false, true);
+    let end = Instant::now() + Duration::from_millis(LATE_MS) + LEASE;
+    while Instant::now() < end {
+        tokio::time::sleep(LOOKS).await;
+        world.truth.look(&world.lives());
+    }
+    world.truth.violation()
+}
+
+#[test]
+fn late_answers_give_a_replaced_leader_no_lease() {
+    let violations = |lapse| {
+        lapse::make(lapse);
+        let runs = (0..5).filter_map(|seed| on_one_thread(seed, answers_come_late(seed)));
+        runs.collect::<Vec<_>>()
+    };
+    let broken = violations(Some(Lapse::LeaseFromTheAnswer));
+    assert!(
+        !broken.is_empty(),
+        "a lease that counts from the answer is not found out"
+    );
+    assert_eq!(violations(None), Vec::<String>::new());
+}
+
 /// Too long for Raft to take anything, and too short for an election.
 const SILENCE: Duration = Duration::from_millis(360);
 
@@ -134,19 +187,7 @@ const SILENCE: Duration = Duration::from_millis(360);
 fn a_leader_that_hears_nobody_for_a_moment_loses_no_write() {
     for seed in 0..20 {
         on_one_thread(seed, async {
-            let world = World::with(Arc::new(Chance::new(seed)), 0, Broken::Nothing);
-            for _ in 0..3 {
-                world.add(None, true).await;
-            }
-            let leader = loop {
-                tokio::time::sleep(LOOKS).await;
-                if let Some(leader) = world.leader()
-                    && nemesis::voters(&leader).len() == 3
-                    && commit(&leader, 0, 1).await == Told::Done
-                {
-                    break leader;
-                }
-            };
+            let (world, leader) = three_voters(seed).await;
             let term = leader.group.metrics().current_term;
             nemesis::isolate(&world, leader.node, true, true);
             tokio::time::sleep(SILENCE * 9 / 10).await;

@@ -139,6 +139,9 @@ impl TryFrom<Append> for AppendEntriesRequest<Types> {
 pub(crate) struct Appended {
     #[prost(oneof = "Outcome", tags = "1, 2, 3, 4")]
     outcome: Option<Outcome>,
+    /// Nobody there waits to learn what is committed (`peer/notices.rs`).
+    #[prost(bool, tag = "5")]
+    pub(crate) is_patient: bool,
 }
 
 #[derive(Clone, PartialEq, prost::Oneof)]
@@ -167,6 +170,7 @@ impl From<StreamAppendResult<Types>> for Appended {
         };
         Appended {
             outcome: Some(outcome),
+            is_patient: false,
         }
     }
 }
@@ -208,6 +212,7 @@ impl Appended {
         };
         Appended {
             outcome: Some(outcome),
+            is_patient: false,
         }
     }
 }
