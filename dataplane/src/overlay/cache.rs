@@ -80,6 +80,11 @@ impl PageCache {
         });
     }
 
+    /// Bytes that it has room for.
+    pub(super) fn capacity(&self) -> u64 {
+        self.images.capacity()
+    }
+
     /// Bytes in it.
     pub(crate) fn bytes(&self) -> u64 {
         self.images.weight()

@@ -23,6 +23,7 @@
 mod cache;
 mod expiries;
 mod pages;
+mod read_ahead;
 mod slot;
 mod snapshot;
 mod sum;

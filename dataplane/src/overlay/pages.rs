@@ -1,9 +1,10 @@
 //! Getting the image of a page of a snapshot: cache, overlay, base.
 
 use super::cache::PageCache;
+use super::read_ahead::ReadAhead;
 use super::slot::{Content, Prior, Slot};
 use super::snapshot::Snapshot;
-use crate::base::{self, Bases};
+use crate::base::{self, Bases, Checkpoint, StoredPage};
 use crate::causes;
 use crate::page::{self, Delta, Extent, Image, PageNo, checksum};
 use crate::vfs::{ReadError, View};
@@ -17,6 +18,7 @@ use tokio::runtime::Handle;
 pub(crate) struct Pages {
     pub(crate) cache: PageCache,
     pub(crate) bases: Arc<Bases>,
+    pub(super) read_ahead: ReadAhead,
     runtime: Handle,
     /// How long a read waits for the object store.
     base_timeout: Duration,
@@ -33,6 +35,7 @@ impl std::fmt::Debug for Pages {
 impl Pages {
     pub(crate) fn new(cache: PageCache, bases: Arc<Bases>, runtime: Handle, base_timeout: Duration) -> Pages {
         Pages {
+            read_ahead: ReadAhead::new(cache.capacity()),
             cache,
             bases,
             runtime,
@@ -163,8 +166,7 @@ impl Pages {
         if patience == Patience::None {
             return Err(ReadError::WouldWait { page: no });
         }
-        let page = self.block_on(no, self.bases.page(checkpoint, no))?;
-        let image = match page {
+        let image = match self.fetch(snapshot, checkpoint, no)? {
             Some(page) if page.image.len() == zeros_len(snapshot) => page.image,
             Some(page) => {
                 return Err(corrupt(
@@ -176,6 +178,49 @@ impl Pages {
         };
         self.cache.put(of, no, version, image.clone());
         Ok(image)
+    }
+
+    /// Asks the base for a page, and where that pays for its neighbours too.
+    fn fetch(
+        &self,
+        snapshot: &Snapshot,
+        checkpoint: &Checkpoint,
+        no: PageNo,
+    ) -> Result<Option<StoredPage>, ReadError> {
+        let size = snapshot.extent.page_size;
+        if let Some(span) = size.and_then(|size| self.read_ahead.missed(snapshot.database, no, size)) {
+            let pages = match self.block_on(no, self.bases.pages(checkpoint, span)) {
+                // A damaged neighbour is not this reader's trouble.
+                Err(ReadError::Corrupt { .. }) => Vec::new(),
+                pages => pages?,
+            };
+            self.keep_stored(snapshot, &pages);
+            if let Some((_, page)) = pages.into_iter().find(|(other, _)| *other == no) {
+                return Ok(Some(page));
+            }
+        }
+        self.block_on(no, self.bases.page(checkpoint, no))
+    }
+
+    /// Caches pages of the snapshot's checkpoint.
+    ///
+    /// INVARIANT: under the version that a read of this snapshot would ask for, and not at all where it would not ask the base: what
+    /// was overwritten or cut off since is no page of it. Tested by `every_page_of_every_pinned_version_is_what_was_committed`.
+    fn keep_stored(&self, snapshot: &Snapshot, pages: &[(PageNo, StoredPage)]) {
+        for (no, page) in pages {
+            let version = match snapshot.slot(*no) {
+                Some(slot) => slot.stored_version(),
+                None => (no.get() <= snapshot.base_limit).then_some(snapshot.origin),
+            };
+            if let Some(version) = version.filter(|_| page.image.len() == zeros_len(snapshot)) {
+                self.cache.put(
+                    (snapshot.database, snapshot.epoch),
+                    *no,
+                    version,
+                    page.image.clone(),
+                );
+            }
+        }
     }
 
     /// The value of a record: not empty, not deleted. On SQL threads only.

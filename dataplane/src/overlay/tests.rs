@@ -350,12 +350,10 @@ impl<'a> Run<'a> {
 fn pages(random: &mut StdRng, bases: &Arc<Bases>, runtime: &Runtime) -> Arc<Pages> {
     let cache = PageCache::new(random.random_range(2_000..40_000));
     let handle = runtime.handle().clone();
-    Arc::new(Pages::new(
-        cache,
-        Arc::clone(bases),
-        handle,
-        Duration::from_secs(30),
-    ))
+    let mut pages = Pages::new(cache, Arc::clone(bases), handle, Duration::from_secs(30));
+    // As for a larger one: spans of up to eight pages.
+    pages.read_ahead = super::read_ahead::ReadAhead::new(random.random_range(0..1024 * PAGE as u64));
+    Arc::new(pages)
 }
 
 #[test]

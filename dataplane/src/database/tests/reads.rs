@@ -65,3 +65,20 @@ async fn what_was_seen_never_goes_back() {
     }
     setup.node.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_cold_scan_asks_the_object_store_for_many_pages_at_once() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let setup = Setup::start(dir.path(), |_| {}).await;
+    let fill = "INSERT INTO t (v) WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 1500) \
+                SELECT randomblob(3000) FROM n";
+    setup.run(&[fill]).await[0].as_ref().expect("filled");
+    setup.materialize().await;
+    let setup = setup.restart(dir.path()).await;
+    let requests = || setup.node.store().metrics().requests();
+    let before = requests();
+    assert_eq!(setup.number("SELECT sum(length(v)) FROM t").await, 4_500_000);
+    let asked = requests() - before;
+    assert!((6..75).contains(&asked), "{asked} requests for 1,500 pages");
+    setup.node.stop().await;
+}

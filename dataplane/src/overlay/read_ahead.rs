@@ -1,0 +1,122 @@
+//! When a page that no cache has brings its neighbours along. A request to the object store takes as long for a megabyte as for a few
+//! pages, so a scan that asks for one page at a time reads some hundred kilobytes a second.
+//!
+//! A database is cut into *spans* of equal size. One is read as a whole when several of the node's latest misses fell into it, or a span next
+//! to it was just read: that finds scans in both directions, also of tables whose pages lie between others'. Misses that are scattered over a
+//! database larger than the cache hardly ever meet, and cost a page each.
+//!
+//! Only decides; `pages.rs` reads.
+
+use crate::page::{PageNo, PageSize};
+use orion_api::DatabaseId;
+use parking_lot::Mutex;
+use std::collections::VecDeque;
+use std::ops::RangeInclusive;
+
+/// Misses that are remembered.
+const RECENT: usize = 64;
+
+/// Misses in a span that are read one by one: a point query has about as many.
+const SINGLE_MAX: usize = 4;
+
+/// The page cache has room for so many spans at least: twice as many as the latest misses can be in.
+const SPANS_MIN: u64 = 2 * RECENT as u64;
+
+const SPAN_BYTES_MAX: u64 = 1 << 20;
+
+/// As many as the base gives at once.
+const SPAN_PAGES_MAX: u64 = 256;
+
+/// The latest misses of a node.
+#[derive(Debug)]
+pub(super) struct ReadAhead {
+    span_bytes: u64,
+    recent: Mutex<VecDeque<Miss>>,
+}
+
+#[derive(Debug)]
+struct Miss {
+    database: DatabaseId,
+    span: u32,
+    was_read_whole: bool,
+}
+
+impl ReadAhead {
+    /// For a page cache of this size.
+    pub(super) fn new(cache_bytes: u64) -> ReadAhead {
+        ReadAhead {
+            span_bytes: (cache_bytes / SPANS_MIN).min(SPAN_BYTES_MAX),
+            recent: Mutex::default(),
+        }
+    }
+
+    /// Notes a miss. Answers the pages to read for it, if those are more than the one.
+    pub(super) fn missed(
+        &self,
+        database: DatabaseId,
+        no: PageNo,
+        size: PageSize,
+    ) -> Option<RangeInclusive<PageNo>> {
+        let pages = (self.span_bytes / u64::from(size.bytes())).min(SPAN_PAGES_MAX) as u32;
+        if pages < 2 {
+            return None;
+        }
+        let span = (no.get() - 1) / pages;
+        let recent = &mut *self.recent.lock();
+        let at = |distance| {
+            recent
+                .iter()
+                .filter(move |miss| miss.database == database && miss.span.abs_diff(span) == distance)
+        };
+        let was_read = |distance| at(distance).any(|miss| miss.was_read_whole);
+        // Not twice: another reader is at it, or it cannot be read as a whole.
+        let is_due = !was_read(0) && (was_read(1) || at(0).count() >= SINGLE_MAX);
+        recent.truncate(RECENT - 1);
+        recent.push_front(Miss {
+            database,
+            span,
+            was_read_whole: is_due,
+        });
+        let before = span * pages;
+        is_due.then_some(PageNo::new(before + 1)?..=PageNo::new(before.saturating_add(pages))?)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use rand::rngs::StdRng;
+    use rand::{RngExt, SeedableRng};
+    use std::collections::HashSet;
+
+    /// Requests and pages that it takes to read these.
+    fn cost(numbers: impl Iterator<Item = u32>) -> (usize, usize) {
+        let (ahead, database) = (ReadAhead::new(128 << 20), DatabaseId::random());
+        let size = PageSize::new(4096).expect("a size");
+        let (mut requests, mut read) = (0, HashSet::new());
+        for no in numbers.filter_map(PageNo::new) {
+            if !read.contains(&no.get()) {
+                let range = ahead.missed(database, no, size).unwrap_or(no..=no);
+                assert!(range.contains(&no));
+                read.extend(range.start().get()..=range.end().get());
+                requests += 1;
+            }
+        }
+        (requests, read.len())
+    }
+
+    #[test]
+    fn a_scan_costs_a_request_a_span() {
+        let expected = (100 + SINGLE_MAX, 25_600);
+        assert_eq!(cost(1..=25_600), expected);
+        assert_eq!(cost((1..=25_600).rev()), expected);
+        assert_eq!(cost((1..=25_600).step_by(7)), expected);
+    }
+
+    #[test]
+    fn scattered_misses_cost_a_page_each() {
+        let mut random = StdRng::seed_from_u64(1);
+        let (requests, pages) = cost((0..5000).map(|_| random.random_range(1..1_000_000)));
+        assert_eq!(requests, pages);
+    }
+}
