@@ -29,6 +29,7 @@ mod snapshot;
 mod sum;
 #[cfg(test)]
 mod tests;
+mod waits;
 mod walk;
 
 pub(crate) use cache::PageCache;

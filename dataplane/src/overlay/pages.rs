@@ -4,6 +4,7 @@ use super::cache::PageCache;
 use super::read_ahead::ReadAhead;
 use super::slot::{Content, Prior, Slot};
 use super::snapshot::Snapshot;
+use super::waits::Waits;
 use crate::base::{self, Bases, Checkpoint, StoredPage};
 use crate::causes;
 use crate::page::{self, Delta, Extent, Image, PageNo, checksum};
@@ -20,8 +21,7 @@ pub(crate) struct Pages {
     pub(crate) bases: Arc<Bases>,
     pub(super) read_ahead: ReadAhead,
     runtime: Handle,
-    /// How long a read waits for the object store.
-    base_timeout: Duration,
+    waits: Waits,
 }
 
 impl std::fmt::Debug for Pages {
@@ -39,7 +39,7 @@ impl Pages {
             cache,
             bases,
             runtime,
-            base_timeout,
+            waits: Waits::new(base_timeout),
         }
     }
 
@@ -239,20 +239,15 @@ impl Pages {
         page: PageNo,
         read: impl Future<Output = Result<T, base::Error>>,
     ) -> Result<T, ReadError> {
-        let timeout = self.base_timeout;
-        // The timer is made inside, because it needs the runtime's context, which `block_on` gives.
-        match self
-            .runtime
-            .block_on(async { tokio::time::timeout(timeout, read).await })
-        {
+        match self.runtime.block_on(self.waits.bounded(read)) {
             Ok(Ok(value)) => Ok(value),
             Ok(Err(error)) if error.kind() == base::Kind::Corrupt => Err(corrupt(page, causes::text(&error))),
             Ok(Err(error)) => Err(ReadError::Unavailable {
                 page,
                 detail: causes::text(&error),
             }),
-            Err(_) => {
-                let detail = format!("the object store did not answer within {:?}", self.base_timeout);
+            Err(waited) => {
+                let detail = format!("the object store did not answer within {waited:?}");
                 Err(ReadError::Unavailable { page, detail })
             }
         }
