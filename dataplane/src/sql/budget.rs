@@ -106,6 +106,7 @@ pub(super) struct Watch {
 struct WatchState {
     deadline: Option<Instant>,
     ended: Option<Ended>,
+    includes_reads: bool,
 }
 
 impl Watch {
@@ -143,8 +144,19 @@ impl Watch {
     pub(super) fn arm(&self, deadline: Instant) {
         *self.state.lock() = WatchState {
             deadline: Some(deadline),
-            ended: None,
+            ..WatchState::default()
         };
+    }
+
+    /// The statement that was armed for may be ended between two pages too.
+    pub(super) fn include_reads(&self) {
+        self.state.lock().includes_reads = true;
+    }
+
+    /// Asked by the file; true ends the statement.
+    pub(super) fn ends_reads(&self) -> bool {
+        let includes_reads = self.state.lock().includes_reads;
+        includes_reads && self.is_over()
     }
 
     /// The statement is over; nothing interrupts what the service itself does.

@@ -115,6 +115,10 @@ impl Connection {
             // SQLite looks once more when a statement is over: what is committed must not be answered as interrupted.
             !link.has_committed() && watch.ends(cached_bytes, most_bytes)
         })?;
+        // One operation may read a whole table, as count(*) does. Not by sqlite3_interrupt: where an R-tree was written in the
+        // transaction that stays in force, also for ROLLBACK.
+        let watch = Arc::clone(&self.watch);
+        self.link.watch_reads(move || watch.ends_reads());
         let policy = Arc::clone(&self.policy);
         self.inner
             .authorizer(Some(move |context: rusqlite::hooks::AuthContext<'_>| {
@@ -264,8 +268,7 @@ impl Connection {
             connection.arm(budget);
             // SQLite looks at its clock in long texts only, and a request may ask for many short ones.
             if connection.watch.is_over() {
-                let ended = rusqlite::ffi::Error::new(rusqlite::ffi::SQLITE_INTERRUPT);
-                return Err(connection.failed(rusqlite::Error::SqliteFailure(ended, None)));
+                return Err(connection.ended_by_watch());
             }
             let statement = connection.prepare(sql, For::Looking)?;
             let mut params = Vec::new();
@@ -499,8 +502,18 @@ impl Connection {
                 self.marked.set(self.marked.get() || self.link.wants_patience());
                 Err(Error::from_fault(&fault))
             }
+            Some(vfs::Fault::Interrupted) => {
+                self.marked.set(true);
+                Err(self.ended_by_watch())
+            }
             _ => Ok(()),
         }
+    }
+
+    /// The error that SQLite would have given, had it looked at the watch.
+    fn ended_by_watch(&self) -> Error {
+        let ended = rusqlite::ffi::Error::new(rusqlite::ffi::SQLITE_INTERRUPT);
+        self.failed(rusqlite::Error::SqliteFailure(ended, None))
     }
 
     /// A statement is over.

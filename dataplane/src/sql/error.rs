@@ -297,6 +297,7 @@ fn of_fault(fault: &Fault) -> (Kind, Option<String>) {
         Fault::Refused(Refusal::Full) => with(Kind::Full, "the database may not grow further"),
         Fault::Refused(Refusal::TooLarge) => with(Kind::TooLarge, TOO_LARGE),
         Fault::Refused(Refusal::ReadOnly) => with(Kind::ReadOnly, "this connection may not write"),
+        Fault::Interrupted => with(Kind::Interrupted, "interrupted"),
         Fault::HeapFull => with(
             Kind::TooLarge,
             "the statement needs more memory than a connection, its database, or the node (limits.heap_bytes_total) has for it",

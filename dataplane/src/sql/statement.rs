@@ -274,6 +274,9 @@ impl Connection {
             self.watch
                 .arm(budget.deadline().min(began + self.options.limits.statement_time));
         }
+        if facts.transaction.is_none() {
+            self.watch.include_reads();
+        }
         self.policy.begin_run(facts, is_brief);
         let was_open = !self.inner.is_autocommit();
         if !was_open {

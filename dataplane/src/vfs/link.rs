@@ -8,8 +8,8 @@ use super::{Backend, Quota, ReadError, Refusal, TempSpace};
 use crate::page::PageNo;
 use parking_lot::Mutex;
 use std::cell::RefCell;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::sync::{Arc, OnceLock};
 
 thread_local! {
     /// The connection that runs on this thread: SQLite opens temporary files without saying for whom.
@@ -23,6 +23,8 @@ pub enum Fault {
     Read(ReadError),
     /// The backend, or the limit of a transaction, refused a write.
     Refused(Refusal),
+    /// The statement was ended between two pages.
+    Interrupted,
     /// SQLite would take more heap than the limit.
     HeapFull,
     /// Temporary files would exceed their quota.
@@ -64,6 +66,7 @@ pub struct Link {
     committed: AtomicBool,
     poisoned: AtomicBool,
     busy_timeout_ms: AtomicU32,
+    ends_reads: OnceLock<Box<dyn Fn() -> bool + Send + Sync>>,
 }
 
 impl Link {
@@ -82,6 +85,7 @@ impl Link {
             committed: AtomicBool::new(false),
             poisoned: AtomicBool::new(false),
             busy_timeout_ms: AtomicU32::new(0),
+            ends_reads: OnceLock::new(),
         })
     }
 
@@ -91,6 +95,15 @@ impl Link {
         let _restore = Restore(before);
         let _metered = Metered::begin(&self.meter);
         work()
+    }
+
+    /// After every few pages `ends` is asked whether the next read is to fail with `SQLITE_INTERRUPT`. The first one that is given stays.
+    pub fn watch_reads(&self, ends: impl Fn() -> bool + Send + Sync + 'static) {
+        self.ends_reads.get_or_init(|| Box::new(ends));
+    }
+
+    pub(super) fn ends_reads(&self) -> bool {
+        !self.has_committed() && self.ends_reads.get().is_some_and(|ends| ends())
     }
 
     /// The connection that runs on this thread.

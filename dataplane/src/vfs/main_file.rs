@@ -8,6 +8,7 @@ use super::{Batch, Refusal, View};
 use crate::page::{Extent, Image, PageNo, PageSize};
 use bytes::Bytes;
 use rusqlite::ffi;
+use std::cell::Cell;
 use std::ffi::c_int;
 use std::mem;
 use std::sync::Arc;
@@ -24,7 +25,12 @@ pub(super) struct MainFile {
 struct Pinned {
     view: Arc<dyn View>,
     extent: Extent,
+    /// Pages that were read of it.
+    reads: Cell<u64>,
 }
+
+/// Pages between two looks at the clock: more than a short transaction reads.
+const READS_BETWEEN_LOOKS: u64 = 16;
 
 /// Pages between BEGIN and COMMIT_ATOMIC_WRITE.
 #[derive(Default)]
@@ -37,7 +43,11 @@ struct Pending {
 impl Pinned {
     fn new(view: Arc<dyn View>) -> Pinned {
         let extent = view.extent();
-        Pinned { view, extent }
+        Pinned {
+            view,
+            extent,
+            reads: Cell::new(0),
+        }
     }
 }
 
@@ -70,6 +80,10 @@ impl MainFile {
             out.fill(0);
             return Err(ffi::SQLITE_IOERR_SHORT_READ);
         };
+        pinned.reads.update(|reads| reads + 1);
+        if pinned.reads.get().is_multiple_of(READS_BETWEEN_LOOKS) && self.link.ends_reads() {
+            return Err(self.fault(Fault::Interrupted, ffi::SQLITE_INTERRUPT));
+        }
         let mut done = 0;
         // One page, unless the connection still believes in a smaller or larger page size.
         while done < out.len() {

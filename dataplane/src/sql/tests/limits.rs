@@ -500,3 +500,27 @@ fn a_script_may_be_longer_than_its_statements() {
         Code::Sqlite(ffi::SQLITE_TOOBIG)
     );
 }
+
+#[test]
+fn one_operation_that_reads_many_pages_has_the_time_limit_too() {
+    let (_, mut connection) = writer();
+    let fill = "CREATE TABLE t AS WITH RECURSIVE n(i) AS (VALUES (1) UNION ALL SELECT i + 1 FROM n LIMIT 200) SELECT zeroblob(3000) FROM n";
+    script(&mut connection, fill);
+    let count = "SELECT count(*) FROM t";
+    script(
+        &mut connection,
+        "CREATE VIRTUAL TABLE r USING rtree(id, x, y); BEGIN; INSERT INTO r VALUES (1, 2, 3)",
+    );
+    assert_eq!(integer(&mut connection, count), 200);
+    connection.release_cached_pages();
+    let late = connection.execute(
+        count,
+        &Args::NONE,
+        true,
+        &mut Budget::new(Instant::now(), 1 << 20),
+    );
+    assert_eq!(late.expect_err("its time is over").kind(), Kind::Deadline);
+    // Its transaction goes on.
+    script(&mut connection, "COMMIT");
+    assert_eq!(integer(&mut connection, "SELECT count(*) FROM r"), 1);
+}
