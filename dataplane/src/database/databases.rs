@@ -38,6 +38,9 @@ const IDLE_AFTER: Duration = Duration::from_secs(60);
 /// The same for readers, while the node has nearly as many as it keeps.
 const IDLE_READERS_AFTER: Duration = Duration::from_secs(5);
 
+/// The same for checkpoints that are open for reading, which take several requests to open again.
+const IDLE_BASES_AFTER: Duration = Duration::from_secs(600);
+
 impl Databases {
     /// None open yet.
     pub(crate) fn new(
@@ -147,6 +150,10 @@ impl Databases {
             };
             for database in idle {
                 database.close_connections();
+            }
+            // All groups of a node share them.
+            if let Some(home) = self.groups.all().first() {
+                home.pages.bases.close_idle(IDLE_BASES_AFTER);
             }
         }
     }

@@ -260,6 +260,8 @@ pub(crate) struct Catalog {
     overlay_bytes: AtomicU64,
     /// Those of them that no materialization makes fewer.
     pub(crate) stuck_bytes: AtomicU64,
+    /// Notes of pages that are in the base, of all databases.
+    notes: AtomicU64,
     pub(super) applied_index: AtomicU64,
     pub(super) applied_bytes: AtomicU64,
     pub(super) format_level: AtomicU32,
@@ -334,9 +336,28 @@ impl Catalog {
     pub(super) fn publish(&self, database: &Database, next: Snapshot) {
         self.overlay_bytes
             .fetch_add(next.overlay_bytes, Ordering::Relaxed);
+        self.notes.fetch_add(next.notes, Ordering::Relaxed);
         let before = database.published.swap(Arc::new(next));
+        self.notes.fetch_sub(before.notes, Ordering::Relaxed);
         self.overlay_bytes
             .fetch_sub(before.overlay_bytes, Ordering::Relaxed);
+    }
+
+    /// Notes of pages that are in the base, of all databases.
+    pub(crate) fn notes(&self) -> u64 {
+        self.notes.load(Ordering::Relaxed)
+    }
+
+    /// Lets go of the notes of the databases that have the most, until at most `most` are left. No member
+    /// can tell from another's answers whether it did.
+    pub(super) fn shed_notes(&self, most: u64) {
+        let mut databases = self.all();
+        databases.sort_by_cached_key(|database| database.published.load().notes);
+        while self.notes() > most
+            && let Some(database) = databases.pop()
+        {
+            self.publish(&database, database.published.load().without_notes());
+        }
     }
 
     /// Drops the parts of transactions that have no commit yet.
@@ -393,6 +414,7 @@ impl Catalog {
         names.clear();
         self.dirty.lock().clear();
         self.overlay_bytes.store(0, Ordering::Relaxed);
+        self.notes.store(0, Ordering::Relaxed);
         for arrived in arrived {
             let database = match known.remove(&arrived.id) {
                 Some(database) => {
@@ -406,6 +428,7 @@ impl Catalog {
             let snapshot = database.published.load();
             self.overlay_bytes
                 .fetch_add(snapshot.overlay_bytes, Ordering::Relaxed);
+            self.notes.fetch_add(snapshot.notes, Ordering::Relaxed);
             if database.is_active() && snapshot.changed_since.is_some() {
                 self.mark(database.id, true);
             }

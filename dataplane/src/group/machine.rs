@@ -24,6 +24,10 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+/// LIMIT: notes of a group's materialized pages, of about 60 bytes each. Else every page that was ever written
+/// would cost memory. Tested by `notes_of_materialized_pages_are_bounded_over_all_databases`, for which they are few.
+const NOTES_MAX: u64 = if cfg!(test) { 200 } else { 500_000 };
+
 /// openraft's side of the catalog.
 pub(crate) struct Machine {
     catalog: Arc<Catalog>,
@@ -323,6 +327,9 @@ impl Machine {
             drop(before);
         };
         aside_if(is_large, publish);
+        if self.catalog.notes() > NOTES_MAX {
+            aside_if(true, || self.catalog.shed_notes(NOTES_MAX / 4 * 3));
+        }
         Ok(())
     }
 

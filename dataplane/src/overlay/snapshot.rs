@@ -49,6 +49,8 @@ pub(crate) struct Snapshot {
     /// Pages that became whole images since the checkpoint, with the versions that it has of them.
     outgoing: OrdMap<u32, Version>,
     slots: OrdMap<u32, Arc<Slot>>,
+    /// Slots that only said, at the last materialization, as of which version a page is in the base.
+    pub(crate) notes: u64,
     records: OrdMap<Bytes, StoredRecord>,
     /// Of all its records, in the overlay and in the base.
     pub(crate) expiries: Expiries,
@@ -78,6 +80,7 @@ impl Snapshot {
             replaced: Arc::new([]),
             outgoing: OrdMap::new(),
             slots: OrdMap::new(),
+            notes: 0,
             records: OrdMap::new(),
             expiries: Expiries::default(),
             overlay_bytes: 0,
@@ -112,6 +115,24 @@ impl Snapshot {
     /// It has so many slots, notes of materialized pages among them, that changing all of them takes many milliseconds.
     pub(crate) fn is_large(&self) -> bool {
         self.slots.len() >= LARGE_SLOTS
+    }
+
+    /// The same version without its notes. What the page cache has of its base is not found any more.
+    pub(crate) fn without_notes(&self) -> Snapshot {
+        let changed = self.slots.iter().filter(|(_, slot)| !is_note(slot));
+        Snapshot {
+            origin: self
+                .checkpoint
+                .as_ref()
+                .map_or(self.origin, |stored| stored.version),
+            slots: changed.map(|(no, slot)| (*no, Arc::clone(slot))).collect(),
+            notes: 0,
+            ..self.clone()
+        }
+    }
+
+    fn count_notes(&mut self) {
+        self.notes = self.slots.values().filter(|slot| is_note(slot)).count() as u64;
     }
 
     /// All slots, by page number.
@@ -258,12 +279,11 @@ impl Snapshot {
         next.slots = match self.slots.len() > NOTES_MAX {
             true => {
                 next.origin = upto;
-                rebased
-                    .filter(|(_, slot)| !matches!(slot.content, Content::Stored))
-                    .collect()
+                rebased.filter(|(_, slot)| !is_note(slot)).collect()
             }
             false => rebased.collect(),
         };
+        next.count_notes();
         let stored_now = |no| next.slot(no).and_then(|slot| slot.stored_version());
         let stored = |(no, slot): (PageNo, &Arc<Slot>)| Some((no, slot.stored_version()?));
         let replaced = self.slots().filter_map(stored);
@@ -300,6 +320,7 @@ impl Snapshot {
         expiries.for_each(|(time, many)| self.expiries.add(time, many));
         self.shrinks = shrinks.into();
         self.slots = slots.collect();
+        self.count_notes();
         self.records = records.collect();
         self.overlay_bytes = self.slots.values().map(|slot| slot.chain_bytes()).sum::<u64>()
             + self
@@ -320,6 +341,10 @@ impl Snapshot {
     pub(crate) fn shrinks(&self) -> &[(Version, u32)] {
         &self.shrinks
     }
+}
+
+fn is_note(slot: &Slot) -> bool {
+    matches!(slot.content, Content::Stored)
 }
 
 /// Few in tests, so that they go there too.

@@ -68,7 +68,8 @@ impl<'a> Run<'a> {
             0..60 => self.commit(),
             60..70 => self.store(),
             70..85 => self.materialized(),
-            85..93 => self.pin(),
+            85..91 => self.pin(),
+            91..93 => self.current = Arc::new(self.current.without_notes()),
             93..97 => {
                 let restored = crate::group::tests::round_trip(&self.current);
                 self.current = Arc::new(restored);

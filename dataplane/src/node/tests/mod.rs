@@ -479,3 +479,36 @@ async fn a_materialization_that_takes_long_holds_up_no_other() {
     fail::remove("materialize::held");
     node.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn notes_of_materialized_pages_are_bounded_over_all_databases() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let node = Node::start(options(dir.path())).await.expect("starts");
+    let names: Vec<String> = (0..12).map(|number| format!("app{number}")).collect();
+    for name in &names {
+        with_table(&node, name).await;
+        // 26 pages: too few for a database to let go of its notes by itself.
+        run(
+            &node,
+            name,
+            &["INSERT INTO t (v) VALUES (hex(randomblob(50000)))"],
+        )
+        .await;
+        materialize(&node, name).await;
+    }
+    let catalog = &node.home.group.catalog;
+    let notes = catalog
+        .all()
+        .into_iter()
+        .map(|database| database.published.load().notes);
+    assert_eq!(notes.sum::<u64>(), catalog.notes());
+    assert!((100..=200).contains(&catalog.notes()), "{}", catalog.notes());
+    for name in &names {
+        insert(&node, name, 1).await;
+        assert_eq!(
+            rows(&node, name, "SELECT sum(length(v)) FROM t").await,
+            [[Value::Integer(100_100)]]
+        );
+    }
+    node.stop().await;
+}
