@@ -4,11 +4,10 @@
 
 use super::unit::no_room;
 use crate::database::{Progress, Work};
-use crate::room::{Room, Share};
+use crate::room::Share;
 use crate::sql::{self, Budget, Connection, DumpError};
 use orion_api::Code;
 use std::io::{self, Write};
-use std::sync::Arc;
 use std::time::Duration;
 
 /// The largest text.
@@ -19,7 +18,6 @@ const TIME: Duration = Duration::from_secs(300);
 /// The work, and what came of it.
 #[derive(Debug)]
 pub struct Dump {
-    room: Arc<Room>,
     text: Text,
     error: Option<DumpError>,
 }
@@ -32,10 +30,10 @@ struct Text {
 }
 
 impl Text {
-    fn new(room: &Arc<Room>) -> Text {
+    fn new(share: Share) -> Text {
         Text {
             bytes: Vec::new(),
-            share: Share::of(room),
+            share,
             found_no_room: false,
         }
     }
@@ -60,11 +58,10 @@ impl Write for Text {
 }
 
 impl Dump {
-    /// A dump whose text takes its bytes from `room`.
-    pub fn new(room: &Arc<Room>) -> Dump {
+    /// A dump whose text takes its bytes by `share`.
+    pub fn new(share: Share) -> Dump {
         Dump {
-            room: Arc::clone(room),
-            text: Text::new(room),
+            text: Text::new(share),
             error: None,
         }
     }
@@ -74,7 +71,7 @@ impl Dump {
         match self.error {
             None => Ok((self.text.bytes, self.text.share)),
             Some(DumpError::Write(_)) if self.text.found_no_room => {
-                Err((Code::Overloaded, no_room(&self.room)))
+                Err((Code::Overloaded, no_room(self.text.share.room())))
             }
             Some(DumpError::Write(_)) => Err((
                 Code::ResponseTooLarge,
@@ -100,6 +97,6 @@ impl Work for Dump {
     }
 
     fn restart(&mut self) {
-        *self = Dump::new(&self.room);
+        *self = Dump::new(self.text.share.another());
     }
 }

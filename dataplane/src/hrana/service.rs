@@ -17,7 +17,7 @@ use super::target::{StreamTarget, Target};
 use super::texts::{Stored, Texts};
 use super::unit::{Placement, Unit, no_room};
 use crate::database::{
-    Access, Elsewhere, Error, IdempotencyKey, Position, Purpose, Recorded, RequestOptions, WorkResult,
+    Access, Elsewhere, Error, IdempotencyKey, Position, Purpose, Recorded, RequestOptions, Work, WorkResult,
 };
 use crate::room::{Room, Share};
 use bytes::Bytes;
@@ -83,10 +83,10 @@ impl<S: StreamTarget> Kept for Stream<S> {
 }
 
 impl<S> Stream<S> {
-    fn new(texts: &Arc<Stored>) -> Stream<S> {
+    fn new(texts: Texts) -> Stream<S> {
         Stream {
             connection: None,
-            texts: Texts::of(texts),
+            texts,
         }
     }
 }
@@ -105,6 +105,11 @@ impl<T: Target> Service<T> {
     /// Room of what is answered and not yet read.
     pub fn replies(&self) -> &Arc<Room> {
         &self.replies
+    }
+
+    /// A share of that room for one request.
+    pub fn share(&self, database: &T) -> Share {
+        Share::for_database(&self.replies, Some(database.id()))
     }
 
     /// Open streams, with and without a connection.
@@ -134,6 +139,10 @@ impl<T: Target> Service<T> {
             return self.look(database, request.baton.as_deref(), plan).await;
         }
         let (lease, mut stream) = self.stream(database, request.baton.as_deref())?;
+        if stream.texts.is_empty() && matches!(request.requests.last(), Some(hrana::Request::Close)) {
+            // As clients send a batch. What open streams have stored is no reason to refuse its texts.
+            stream.texts = Texts::default();
+        }
         let plan = Plan::new(request.requests, &mut stream.texts);
         self.run(database, lease, stream, plan, options).await
     }
@@ -173,7 +182,7 @@ impl<T: Target> Service<T> {
                 seen: finished.seen,
                 staleness: finished.staleness,
                 idempotency: None,
-                share: Share::of(&self.replies),
+                share: self.share(database),
             }),
             false => Err(Error::new(
                 Code::CommitUnknown,
@@ -183,14 +192,15 @@ impl<T: Target> Service<T> {
     }
 
     fn stream(&self, database: &T, baton: Option<&str>) -> Result<Lent<T>, StreamError> {
+        let texts = || Texts::of(&self.texts, database.id());
         match baton {
             // The Go client sends an empty baton for none.
-            None | Some("") => Ok((None, Stream::new(&self.texts))),
+            None | Some("") => Ok((None, Stream::new(texts()))),
             Some(baton) => {
                 let (lease, stream) =
                     self.streams
                         .take(baton, database.id(), database.secret(), Instant::now())?;
-                Ok((Some(lease), stream.unwrap_or_else(|| Stream::new(&self.texts))))
+                Ok((Some(lease), stream.unwrap_or_else(|| Stream::new(texts()))))
             }
         }
     }
@@ -207,7 +217,7 @@ impl<T: Target> Service<T> {
             plan.closes = true;
         }
         let (closes, requests) = (plan.closes, plan.tasks.len());
-        let unit = Unit::new(plan, options.access, Arc::clone(&self.replies));
+        let unit = Unit::new(plan, options.access, self.share(database));
         let finished = match self.place(database, &mut stream, unit, options).await {
             Ok(finished) => finished,
             Err(error) => {
@@ -235,7 +245,7 @@ impl<T: Target> Service<T> {
             seen: finished.seen,
             staleness: finished.staleness,
             idempotency: finished.idempotency,
-            share: share.unwrap_or_else(|| Share::of(&self.replies)),
+            share: share.unwrap_or_else(|| self.share(database)),
         })
     }
 
@@ -266,8 +276,8 @@ impl<T: Target> Service<T> {
     }
 
     /// So many bytes of the room for replies, as soon as they are there.
-    async fn reserve(&self, bytes: u64) -> Result<Share, Error> {
-        let mut share = Share::of(&self.replies);
+    async fn reserve(&self, database: &T, bytes: u64) -> Result<Share, Error> {
+        let mut share = self.share(database);
         match share.take(bytes).await {
             Ok(()) => {
                 share.refill(bytes);
@@ -290,7 +300,8 @@ impl<T: Target> Service<T> {
             if let Some(bytes) = finished.work.starved() {
                 // It only read, and what it needs it asks for in line, before it holds anything.
                 let bytes = bytes.min(self.replies.limit());
-                finished.work.feed(self.reserve(bytes).await?, bytes);
+                finished.work.restart();
+                finished.work.feed(self.reserve(database, bytes).await?, bytes);
                 finished = database.run(finished.work, options).await?;
             }
             if !finished.work.needs_own_connection() {

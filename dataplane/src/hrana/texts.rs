@@ -4,44 +4,43 @@
 //! node together.
 
 use super::fault;
-use orion_api::Code;
+use crate::room::Tally;
 use orion_api::hrana::Error;
+use orion_api::{Code, DatabaseId};
+use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 
 /// Bytes of the texts of all streams of a node.
 #[derive(Debug, Default)]
-pub(super) struct Stored(AtomicUsize);
+pub(super) struct Stored(Mutex<Tally>);
 
-/// LIMIT: what a node keeps of texts, of all its streams.
-const NODE_BYTES_MAX: usize = 64 << 20;
+/// LIMIT: what a node keeps of texts, of all its streams, and of those of one database.
+const NODE_BYTES_MAX: u64 = 64 << 20;
+const DATABASE_BYTES_MAX: u64 = NODE_BYTES_MAX / 2;
 /// What a text costs besides its bytes, so that empty ones are not for nothing.
 const TEXT_OVERHEAD: usize = 64;
 
 impl Stored {
-    fn take(&self, bytes: usize) -> Result<(), Error> {
-        let with = |stored: usize| Some(stored + bytes).filter(|stored| *stored <= NODE_BYTES_MAX);
-        let taken = self.0.fetch_update(Ordering::Relaxed, Ordering::Relaxed, with);
-        taken.map(drop).map_err(|_| {
+    fn take(&self, database: DatabaseId, bytes: u64) -> Result<(), Error> {
+        let tally = &mut *self.0.lock();
+        if tally.all() + bytes > NODE_BYTES_MAX || tally.of(database) + bytes > DATABASE_BYTES_MAX {
             let message = format!(
-                "the text was not stored: those of all clients fill the {NODE_BYTES_MAX} bytes that this node has for them; send sql in place of sql_id, and close streams and texts that are not used"
+                "the text was not stored: those of open streams fill the {NODE_BYTES_MAX} bytes that this node has for them, or this database's half; send sql in place of sql_id, and close streams and texts that are not used"
             );
-            Error::new(Code::Overloaded, message)
-        })
-    }
-
-    fn give_back(&self, bytes: usize) {
-        self.0.fetch_sub(bytes, Ordering::Relaxed);
+            return Err(Error::new(Code::Overloaded, message));
+        }
+        tally.add(Some(database), bytes);
+        Ok(())
     }
 }
 
-/// The texts of one stream.
+/// The texts of one stream. Those of the default are not counted for the node: they go with their request, whose body is counted.
 #[derive(Debug, Default)]
 pub struct Texts {
     by_id: HashMap<i32, Arc<str>>,
     bytes: usize,
-    of_node: Arc<Stored>,
+    counted: Option<(Arc<Stored>, DatabaseId)>,
 }
 
 impl Texts {
@@ -51,11 +50,11 @@ impl Texts {
     pub const BYTES_MAX: usize = 1 << 20;
 
     /// None yet. They share a limit with all others of the node.
-    pub(super) fn of(node: &Arc<Stored>) -> Texts {
+    pub(super) fn of(node: &Arc<Stored>, database: DatabaseId) -> Texts {
         Texts {
             by_id: HashMap::new(),
             bytes: 0,
-            of_node: Arc::clone(node),
+            counted: Some((Arc::clone(node), database)),
         }
     }
 
@@ -72,7 +71,9 @@ impl Texts {
                 Texts::BYTES_MAX
             )));
         }
-        self.of_node.take(sql.len() + TEXT_OVERHEAD)?;
+        if let Some((node, database)) = &self.counted {
+            node.take(*database, (sql.len() + TEXT_OVERHEAD) as u64)?;
+        }
         self.bytes += sql.len();
         self.by_id.insert(id, sql.into());
         Ok(())
@@ -82,7 +83,13 @@ impl Texts {
     pub fn close(&mut self, id: i32) {
         if let Some(sql) = self.by_id.remove(&id) {
             self.bytes -= sql.len();
-            self.of_node.give_back(sql.len() + TEXT_OVERHEAD);
+            self.give_back(sql.len() + TEXT_OVERHEAD);
+        }
+    }
+
+    fn give_back(&self, bytes: usize) {
+        if let Some((node, database)) = &self.counted {
+            node.0.lock().remove(Some(*database), bytes as u64);
         }
     }
 
@@ -110,7 +117,7 @@ impl Drop for Texts {
     fn drop(&mut self) {
         if !self.is_empty() {
             let held = self.bytes + self.by_id.len() * TEXT_OVERHEAD;
-            self.of_node.give_back(held);
+            self.give_back(held);
         }
     }
 }
@@ -156,22 +163,33 @@ mod tests {
     fn the_texts_of_all_streams_have_a_limit_together() {
         let node = Arc::default();
         let full = |_| {
-            let mut texts = Texts::of(&node);
+            let mut texts = Texts::of(&node, DatabaseId::random());
             let stored = texts.store(1, "x".repeat(Texts::BYTES_MAX - TEXT_OVERHEAD));
             stored.map(|()| texts)
         };
-        let many = NODE_BYTES_MAX / Texts::BYTES_MAX;
+        let many = NODE_BYTES_MAX as usize / Texts::BYTES_MAX;
         let mut streams: Vec<Texts> = (0..many).map(|at| full(at).expect("room")).collect();
         let refused = full(many).expect_err("one too many");
         assert_eq!(refused.known_code(), Some(Code::Overloaded));
         assert!(
-            Texts::of(&node).store(1, String::new()).is_err(),
+            Texts::of(&node, DatabaseId::random())
+                .store(1, String::new())
+                .is_err(),
             "empty ones count too"
         );
         streams[0].close(1);
         drop(full(many).expect("room again"));
         drop(streams);
-        assert_eq!(node.0.load(Ordering::Relaxed), 0);
+        assert_eq!(node.0.lock().all(), 0);
+    }
+
+    #[test]
+    fn one_database_leaves_room_for_the_texts_of_others() {
+        let (node, greedy) = (Stored::default(), DatabaseId::random());
+        node.take(greedy, DATABASE_BYTES_MAX).expect("its half");
+        assert!(node.take(greedy, 1).is_err());
+        node.take(DatabaseId::random(), DATABASE_BYTES_MAX)
+            .expect("the other half");
     }
 
     #[test]

@@ -56,8 +56,8 @@ pub struct Unit {
     moves: bool,
     /// What statements get that need the writer's turn.
     without_turn: Option<Error>,
-    /// Where the bytes of its results are taken from.
-    room: Arc<Room>,
+    /// The bytes of its results are taken by one like this.
+    share: Share,
     /// Bytes that it was given in advance, and how many those are.
     given: Option<Share>,
     given_bytes: u64,
@@ -69,8 +69,8 @@ pub struct Unit {
 struct Stop(Progress);
 
 impl Unit {
-    /// A unit that has not begun, on a shared connection. Its results take their bytes from `room`.
-    pub fn new(plan: Plan, access: Access, room: Arc<Room>) -> Unit {
+    /// A unit that has not begun, on a shared connection. Its results take their bytes where `share` does.
+    pub fn new(plan: Plan, access: Access, share: Share) -> Unit {
         let outcomes = Vec::with_capacity(plan.tasks.len());
         Unit {
             plan,
@@ -82,7 +82,7 @@ impl Unit {
             ran: 0,
             moves: false,
             without_turn: None,
-            room,
+            share,
             given: None,
             given_bytes: 0,
             starved: None,
@@ -95,9 +95,8 @@ impl Unit {
         self.starved
     }
 
-    /// Begins anew with bytes that are its own already.
+    /// Gives one that has not begun bytes that are its own already.
     pub fn feed(&mut self, share: Share, bytes: u64) {
-        self.restart();
         (self.given, self.given_bytes) = (Some(share), bytes);
     }
 
@@ -232,14 +231,14 @@ impl Unit {
         if self.placement == Placement::Shared && options.role != Role::Writer {
             self.starved = Some(options.limits.result_bytes);
         }
-        Error::new(Code::Overloaded, no_room(&self.room))
+        Error::new(Code::Overloaded, no_room(self.share.room()))
     }
 
     /// One budget for all statements of a unit, counted from the first.
     fn budget(&mut self, connection: &Connection) -> &mut Budget {
         let limits = &connection.options().limits;
         self.budget.get_or_insert_with(|| {
-            let share = self.given.take().unwrap_or_else(|| Share::of(&self.room));
+            let share = self.given.take().unwrap_or_else(|| self.share.another());
             Budget::lasting(limits.statement_time, limits.result_bytes).out_of(share)
         })
     }
@@ -368,7 +367,7 @@ impl Work for Unit {
 /// What to tell whom the node has no room for.
 pub(super) fn no_room(room: &Room) -> String {
     format!(
-        "this was not done: replies that clients have not read yet fill the {} bytes that this node has for them (limits.reply_bytes_total); ask for fewer rows at a time, or again later",
+        "this was not done: replies that clients have not read yet fill the {} bytes that this node has for them (limits.reply_bytes_total), or this database's half; ask for fewer rows at a time, or again later",
         room.limit()
     )
 }

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use futures::FutureExt;
 use http::{HeaderMap, header};
 use http_body_util::BodyExt;
-use orion_api::Code;
+use orion_api::{Code, DatabaseId};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -24,6 +24,8 @@ pub(super) struct Reading<'a> {
     pub pace: Pace,
     /// Where its bytes are taken from.
     pub room: &'a Arc<Room>,
+    /// Whom it is for.
+    pub database: Option<DatabaseId>,
 }
 
 /// A body that is all there, and its share of the room; to be kept for as long as what was made of it.
@@ -122,7 +124,7 @@ impl Reading<'_> {
 
     fn no_room(&self) -> HttpError {
         let message = format!(
-            "nothing was done: the bodies that arrive at this node fill the {} bytes that it has for them (limits.body_bytes_total); send it again later, or in smaller parts",
+            "nothing was done: the bodies that arrive at this node fill the {} bytes that it has for them (limits.body_bytes_total), or this database's half; send it again later, or in smaller parts",
             self.room.limit()
         );
         HttpError::new(Code::Overloaded, message)
@@ -142,7 +144,7 @@ impl From<HttpError> for Refused {
 
 impl Arriving<'_> {
     async fn whole(&mut self, announced: Option<u64>) -> Result<Whole, Refused> {
-        let mut share = Share::of(self.reading.room);
+        let mut share = Share::for_database(self.reading.room, self.reading.database);
         let Some(first) = self.next().await? else {
             return Ok((Bytes::new(), share));
         };

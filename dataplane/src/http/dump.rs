@@ -20,7 +20,10 @@ pub(super) async fn run<D: Databases>(
     let admitted = http.admit(&parts, path.as_deref()).await?;
     let finished = admitted
         .database
-        .run(Dump::new(http.service.replies()), &admitted.asked.options)
+        .run(
+            Dump::new(http.service.share(&admitted.database)),
+            &admitted.asked.options,
+        )
         .await?;
     let (text, share) = finished
         .work

@@ -223,6 +223,7 @@ impl<D: Databases> Http<D> {
             bytes_max: self.settings.body_bytes_max as u64,
             pace: self.settings.body_pace,
             room: &self.bodies,
+            database: Some(admitted.database.id()),
         };
         let (bytes, share) = reading.read(&parts.headers, body.read()).await?;
         (admitted.body_share, admitted.body_bytes) = (share, bytes.len() as u64);

@@ -14,13 +14,18 @@
 //! `reserve` after it became it, if no request is larger than the reserve. So the elder never waits, and as long as
 //! elders end, everybody's turn comes. Test: `halves_that_wait_for_each_other_all_get_their_turn`.
 //!
+//! INVARIANT: a database that holds half of the room gets more only as the elder, and others pass it in the line: its slow clients
+//! hold up its own requests. Test: `one_database_leaves_room_for_others`.
+//!
 //! Bytes that are there already and must be counted ([`Share::cover`]) may pass the limit; then nobody gets more until
 //! they are gone.
 
 mod share;
+mod tally;
 #[cfg(test)]
 mod tests;
 
+use orion_api::DatabaseId;
 use parking_lot::Mutex;
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
@@ -29,6 +34,7 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 
 pub use share::Share;
+pub(crate) use tally::Tally;
 
 /// Bytes that each share has for nothing, and the least that is taken at a time.
 pub const GRAIN: u64 = 16 << 10;
@@ -51,17 +57,24 @@ pub struct Room {
 
 #[derive(Debug, Default)]
 struct State {
-    used: u64,
+    used: Tally,
     /// What each share holds.
-    held: HashMap<u64, u64>,
+    held: HashMap<Holder, u64>,
     line: VecDeque<Waiter>,
-    elder: Option<u64>,
+    elder: Option<Holder>,
     next: u64,
+}
+
+/// Names a share that holds more than the free bytes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+struct Holder {
+    number: u64,
+    database: Option<DatabaseId>,
 }
 
 #[derive(Debug)]
 struct Waiter {
-    share: u64,
+    share: Holder,
     bytes: u64,
     /// Wakes it. What it got is in `held` by then.
     granted: oneshot::Sender<()>,
@@ -97,7 +110,7 @@ impl Room {
 
     /// Bytes taken, the free ones not counted.
     pub fn used(&self) -> u64 {
-        self.state.lock().used
+        self.state.lock().used.all()
     }
 
     /// Times that somebody waited, and times that somebody got nothing.
@@ -110,13 +123,16 @@ impl Room {
         self.state.lock().line.len()
     }
 
-    fn number(&self) -> u64 {
+    fn holder(&self, database: Option<DatabaseId>) -> Holder {
         let mut state = self.state.lock();
         state.next += 1;
-        state.next
+        Holder {
+            number: state.next,
+            database,
+        }
     }
 
-    fn try_take(&self, share: u64, bytes: u64) -> bool {
+    fn try_take(&self, share: Holder, bytes: u64) -> bool {
         let mut state = self.state.lock();
         let granted = state.can_have(self, share, bytes);
         if granted {
@@ -127,7 +143,7 @@ impl Room {
         granted
     }
 
-    fn take(&self, share: u64, bytes: u64) -> Asked {
+    fn take(&self, share: Holder, bytes: u64) -> Asked {
         let mut state = self.state.lock();
         if state.can_have(self, share, bytes) {
             state.grant(share, bytes);
@@ -145,7 +161,7 @@ impl Room {
     }
 
     /// Leaves the line; false if its turn had come.
-    fn withdraw(&self, share: u64) -> bool {
+    fn withdraw(&self, share: Holder) -> bool {
         let mut state = self.state.lock();
         let before = state.line.len();
         state.line.retain(|waiter| waiter.share != share);
@@ -158,16 +174,16 @@ impl Room {
     }
 
     /// The share holds so much from now on, whatever the limit.
-    fn set(&self, share: u64, bytes: u64) {
+    fn set(&self, share: Holder, bytes: u64) {
         let mut state = self.state.lock();
-        let before = state.held.insert(share, bytes).unwrap_or(0);
-        state.used = state.used - before + bytes;
+        state.release(share);
+        state.grant(share, bytes);
         state.serve(self);
     }
 
-    fn give_back(&self, share: u64) {
+    fn give_back(&self, share: Holder) {
         let mut state = self.state.lock();
-        state.used -= state.held.remove(&share).unwrap_or(0);
+        state.release(share);
         state.line.retain(|waiter| waiter.share != share);
         if state.elder == Some(share) {
             state.elder = None;
@@ -177,33 +193,51 @@ impl Room {
 }
 
 impl State {
-    fn can_have(&self, room: &Room, share: u64, bytes: u64) -> bool {
-        let wanted = self.used.saturating_add(bytes);
-        match self.elder == Some(share) {
-            true => wanted <= room.limit,
-            false => self.line.is_empty() && wanted <= room.limit - room.reserve,
+    fn can_have(&self, room: &Room, share: Holder, bytes: u64) -> bool {
+        let wanted = self.used.all().saturating_add(bytes);
+        if self.elder == Some(share) {
+            return wanted <= room.limit;
         }
+        let is_next = self
+            .line
+            .iter()
+            .all(|waiter| self.has_its_half(room, waiter.share));
+        is_next && !self.has_its_half(room, share) && wanted <= room.limit - room.reserve
     }
 
-    fn grant(&mut self, share: u64, bytes: u64) {
-        self.used += bytes;
+    /// Never of a database's only share: one request may be as large as the room.
+    fn has_its_half(&self, room: &Room, share: Holder) -> bool {
+        let used = share.database.map_or(0, |database| self.used.of(database));
+        used >= room.limit / 2 && used > self.held.get(&share).copied().unwrap_or(0)
+    }
+
+    fn grant(&mut self, share: Holder, bytes: u64) {
+        self.used.add(share.database, bytes);
         *self.held.entry(share).or_default() += bytes;
+    }
+
+    fn release(&mut self, share: Holder) {
+        let held = self.held.remove(&share).unwrap_or(0);
+        self.used.remove(share.database, held);
     }
 
     /// Gives those in line what they can have now, in their order.
     fn serve(&mut self, room: &Room) {
-        while let Some(first) = self.line.front() {
-            let (share, wanted) = (first.share, self.used.saturating_add(first.bytes));
-            let is_tight = wanted > room.limit - room.reserve;
+        let mut place = 0;
+        while let Some(next) = self.line.get(place) {
+            let (share, wanted) = (next.share, self.used.all().saturating_add(next.bytes));
+            let has_its_half = self.has_its_half(room, share);
+            let is_tight = has_its_half || wanted > room.limit - room.reserve;
             if is_tight && (*self.elder.get_or_insert(share) != share || wanted > room.limit) {
-                return;
+                if !has_its_half {
+                    return;
+                }
+                place += 1;
+            } else if let Some(next) = self.line.remove(place) {
+                self.grant(share, next.bytes);
+                // Whoever does not hear it any more gives it back when its share is dropped.
+                let _ = next.granted.send(());
             }
-            let Some(first) = self.line.pop_front() else {
-                return;
-            };
-            self.grant(first.share, first.bytes);
-            // Whoever does not hear it any more gives it back when its share is dropped.
-            let _ = first.granted.send(());
         }
     }
 }

@@ -1,14 +1,17 @@
 //! What one request has of a room.
 
-use super::{Asked, Full, GRAIN, Room};
+use super::{Asked, Full, GRAIN, Holder, Room};
+use orion_api::DatabaseId;
 use std::sync::Arc;
 
 /// Bytes of one request; given back when it is dropped.
 #[derive(Debug)]
 pub struct Share {
     room: Arc<Room>,
-    /// Its number in the room; none as long as the free bytes are enough.
-    number: Option<u64>,
+    /// Whose request it is, if that is known.
+    database: Option<DatabaseId>,
+    /// Its name in the room; none as long as the free bytes are enough.
+    holder: Option<Holder>,
     /// Bytes that were taken and not yet used.
     left: u64,
 }
@@ -16,11 +19,27 @@ pub struct Share {
 impl Share {
     /// A share with the free bytes.
     pub fn of(room: &Arc<Room>) -> Share {
+        Share::for_database(room, None)
+    }
+
+    /// The same, which counts towards a database's half.
+    pub fn for_database(room: &Arc<Room>, database: Option<DatabaseId>) -> Share {
         Share {
+            database,
             room: Arc::clone(room),
-            number: None,
+            holder: None,
             left: GRAIN,
         }
+    }
+
+    /// A new one of the same room and database.
+    pub fn another(&self) -> Share {
+        Share::for_database(&self.room, self.database)
+    }
+
+    /// What it is a share of.
+    pub fn room(&self) -> &Room {
+        &self.room
     }
 
     /// Takes bytes if they are there; waits for nothing.
@@ -29,8 +48,8 @@ impl Share {
             self.left = left;
             return true;
         }
-        let (number, more) = (self.number(), self.more(bytes));
-        let granted = self.room.try_take(number, more);
+        let (holder, more) = (self.holder(), self.more(bytes));
+        let granted = self.room.try_take(holder, more);
         if granted {
             self.left = self.left + more - bytes;
         }
@@ -43,10 +62,10 @@ impl Share {
             self.left = left;
             return Ok(());
         }
-        let (number, more) = (self.number(), self.more(bytes));
-        if let Asked::Waits(granted) = self.room.take(number, more) {
+        let (holder, more) = (self.holder(), self.more(bytes));
+        if let Asked::Waits(granted) = self.room.take(holder, more) {
             let in_time = tokio::time::timeout(self.room.wait, granted).await;
-            if in_time.is_err() && self.room.withdraw(number) {
+            if in_time.is_err() && self.room.withdraw(holder) {
                 return Err(Full);
             }
         }
@@ -62,31 +81,31 @@ impl Share {
     /// The bytes that are really there: counted even where there is no room.
     pub fn cover(&mut self, bytes: u64) {
         let held = bytes.saturating_sub(GRAIN);
-        if held > 0 || self.number.is_some() {
-            let number = self.number();
-            self.room.set(number, held);
+        if held > 0 || self.holder.is_some() {
+            let holder = self.holder();
+            self.room.set(holder, held);
         }
         self.left = GRAIN.saturating_sub(bytes);
     }
 
     /// Nothing but the free bytes.
     pub fn is_free(&self) -> bool {
-        self.number.is_none()
+        self.holder.is_none()
     }
 
     fn more(&self, bytes: u64) -> u64 {
         (bytes - self.left).max(GRAIN)
     }
 
-    fn number(&mut self) -> u64 {
-        *self.number.get_or_insert_with(|| self.room.number())
+    fn holder(&mut self) -> Holder {
+        *self.holder.get_or_insert_with(|| self.room.holder(self.database))
     }
 }
 
 impl Drop for Share {
     fn drop(&mut self) {
-        if let Some(number) = self.number {
-            self.room.give_back(number);
+        if let Some(holder) = self.holder {
+            self.room.give_back(holder);
         }
     }
 }

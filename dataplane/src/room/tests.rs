@@ -105,3 +105,20 @@ async fn halves_that_wait_for_each_other_all_get_their_turn() {
     assert!(room.counts().0 > 0, "they had to wait");
     assert_eq!((room.used(), room.line()), (0, 0));
 }
+
+#[tokio::test]
+async fn one_database_leaves_room_for_others() {
+    let room = Room::new(8 * MIB, 0, LONG);
+    let of_a_database = || Share::for_database(&room, Some(orion_api::DatabaseId::random()));
+    let mut half = of_a_database();
+    let (mut elder, mut waiting) = (half.another(), half.another());
+    assert!(half.try_take(4 * MIB + GRAIN));
+    assert!(half.try_take(GRAIN), "alone it has no such limit");
+    assert!(!elder.try_take(MIB));
+    elder.take(MIB).await.expect("one at a time goes on");
+    let mut waits = std::pin::pin!(waiting.take(MIB));
+    assert!(futures::poll!(&mut waits).is_pending());
+    assert!(of_a_database().try_take(2 * MIB), "it passes the line");
+    drop(half);
+    waits.await.expect("its database has room again");
+}

@@ -36,6 +36,7 @@ pub(super) async fn body<T: DeserializeOwned>(headers: &HeaderMap, body: Body) -
     // The number of connections bounds such bodies well enough.
     let room = Room::unlimited();
     let reading = Reading {
+        database: None,
         bytes_max: BODY_BYTES_MAX,
         pace: Pace::default(),
         room: &room,
