@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
-use xxhash_rust::xxh3::xxh3_64;
+use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 /// Shapes that are counted apart.
 pub const SHAPES_MAX: usize = 8192;
@@ -102,7 +102,9 @@ impl Observer {
             database: self.database,
             fingerprint,
         };
-        let shard = &self.statistics.shards[fingerprint as usize % SHARDS];
+        // By the database too: many have the same statements.
+        let place = xxh3_64_with_seed(self.database.as_bytes(), fingerprint);
+        let shard = &self.statistics.shards[place as usize % SHARDS];
         {
             let shapes = &mut *shard.lock();
             let known = shapes.len() < SHAPES_MAX / SHARDS || shapes.contains_key(&shape);
@@ -168,6 +170,16 @@ mod tests {
         }
         assert_eq!(cost.longest, Duration::from_micros(1000));
         assert_eq!(Cost::default().quantile(500), Duration::ZERO);
+    }
+
+    #[test]
+    fn one_statement_of_many_databases_is_counted_for_each() {
+        let statistics = Arc::new(Statistics::default());
+        for _ in 0..SHAPES_MAX / 2 {
+            let observer = Observer::new(Arc::clone(&statistics), DatabaseId::random());
+            observer.ended("SELECT 1", Duration::ZERO, Ok(1));
+        }
+        assert_eq!(statistics.shapes().len(), SHAPES_MAX / 2);
     }
 
     #[test]
