@@ -187,3 +187,15 @@ fn an_error_shows_no_token() {
     let error = Config::parse(text).expect_err("rW is no access").to_string();
     assert!(!error.contains("hunter2"), "{error}");
 }
+
+#[test]
+fn the_examples_are_three_nodes_of_one_group() {
+    let cluster = |number| {
+        let path = format!("{}/../examples/node{number}.yaml", env!("CARGO_MANIFEST_DIR"));
+        let config = Config::load(Some(Path::new(&path)), Overrides::default()).expect("valid");
+        config.node_options().cluster.expect("one of several")
+    };
+    let nodes = [1, 2, 3].map(cluster);
+    let addresses: Vec<String> = nodes.iter().map(|node| node.advertise.clone()).collect();
+    assert!(nodes.iter().all(|node| node.seeds == addresses), "{nodes:?}");
+}

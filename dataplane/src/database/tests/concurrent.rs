@@ -32,28 +32,16 @@ struct Transaction {
     outcomes: Vec<Outcome>,
 }
 
-/// One transaction whatever fails in it: it is ended by its last statement only.
+/// Savepoints, and what ends a transaction half-way, are among them: neither may touch what a neighbour did.
 fn scripts(random: &mut StdRng) -> Vec<String> {
     let mut seed = [0; 32];
     random.fill(&mut seed);
     let rng = TestRng::from_seed(RngAlgorithm::ChaCha, &seed);
     let mut runner = TestRunner::new_with_rng(Config::default(), rng);
-    let keeps_on = |sql: &String| {
-        let ends = [
-            "BEGIN",
-            "COMMIT",
-            "ROLLBACK",
-            "SAVEPOINT",
-            "RELEASE",
-            "VACUUM",
-            "PRAGMA",
-        ];
-        // What is large is more than one result may be.
-        let is_excluded = sql.contains("ROLLBACK") || sql.contains("zeroblob");
-        !is_excluded && !ends.iter().any(|word| sql.starts_with(word))
-    };
+    // A pragma would outlast its request in stock SQLite; what is large is more than one result may be.
+    let is_alike = |sql: &String| !sql.starts_with("PRAGMA") && !sql.contains("zeroblob");
     let many = random.random_range(1..6);
-    let one = statement().prop_filter("it ends the transaction", keeps_on);
+    let one = statement().prop_filter("stock SQLite answers otherwise", is_alike);
     let drawn = (0..many).map(|_| one.new_tree(&mut runner).expect("a statement").current());
     drawn.collect()
 }
@@ -64,9 +52,9 @@ fn outcome(result: Result<StatementResult, Error>) -> Outcome {
         .map_err(|error| error.extended().unwrap_or_else(|| panic!("{error:?}")))
 }
 
-async fn transact(setup: &Setup, begin: &str, inner: impl IntoIterator<Item = String>) -> Transaction {
+async fn transact(setup: &Setup, first: &str, inner: impl IntoIterator<Item = String>) -> Transaction {
     let inner = inner.into_iter();
-    let statements: Vec<String> = [begin.to_owned()]
+    let statements: Vec<String> = [first.to_owned()]
         .into_iter()
         .chain(inner)
         .chain(["COMMIT".to_owned()])
@@ -79,21 +67,15 @@ async fn transact(setup: &Setup, begin: &str, inner: impl IntoIterator<Item = St
     }
 }
 
-/// Its transactions that were committed, by their numbers.
+/// Its requests, by their numbers. Each enters itself into the journal first, whatever becomes of the rest.
 async fn write(setup: &Setup, client: i64, mut random: StdRng) -> Vec<((i64, i64), Transaction)> {
     let mut committed = Vec::new();
     for number in 0..TRANSACTIONS {
         let entry = format!("INSERT INTO journal (client, number) VALUES ({client}, {number})");
-        let done = transact(
-            setup,
-            "BEGIN IMMEDIATE",
-            scripts(&mut random).into_iter().chain([entry]),
-        )
-        .await;
-        // Deferred constraints are found out at the end.
-        if done.outcomes.last().is_some_and(Result::is_ok) {
-            committed.push(((client, number), done));
-        }
+        let inner = ["BEGIN IMMEDIATE".to_owned()]
+            .into_iter()
+            .chain(scripts(&mut random));
+        committed.push(((client, number), transact(setup, &entry, inner).await));
     }
     committed
 }
@@ -143,7 +125,7 @@ async fn transactions_of_many_clients_are_as_if_one_ran_after_the_other() {
         committed.len(),
         "what was acknowledged is there, and nothing else"
     );
-    assert!(journal.len() as i64 > TRANSACTIONS, "enough of it was committed");
+    assert_eq!(journal.len() as i64, WRITERS * TRANSACTIONS);
     let look = |stock: &mut rusqlite::Connection| LOOK.map(|sql| stock.run(sql)).to_vec();
     let mut check_seen = |stock: &mut rusqlite::Connection, now: i64| {
         while let Some((_, saw)) = seen.pop_if(|(at, _)| *at == now) {
@@ -163,8 +145,16 @@ async fn transactions_of_many_clients_are_as_if_one_ran_after_the_other() {
                 "{sql}, of client {client}, at entry {at}"
             );
         }
+        if !stock.is_autocommit() {
+            // A deferred constraint refused its COMMIT.
+            stock.run("ROLLBACK").expect("undone");
+        }
         check_seen(&mut stock, at);
     }
     assert!(seen.is_empty(), "entries that nobody wrote were read");
+    let in_the_end: Vec<Outcome> = setup.run(&LOOK).await.into_iter().map(outcome).collect();
+    assert_eq!(in_the_end, look(&mut stock));
+    let check = setup.run(&["PRAGMA quick_check"]).await.remove(0);
+    assert_eq!(outcome(check), Ok(vec![vec![Value::Text("ok".into())]]));
     setup.node.stop().await;
 }

@@ -768,3 +768,27 @@ async fn a_member_whose_disk_stalls_does_not_keep_the_leaders_log() {
     wait(&nodes[number], "it catches up", has_all).await;
     stop(nodes).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_read_replica_answers_strong_reads_itself() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let addresses = [free_address(), free_address()];
+    let mut nodes = vec![start(dir.path(), &addresses, 0).await];
+    let voter = Arc::clone(leader(&nodes).await);
+    super::with_table(&voter, "app").await;
+    let mut options = options_of(dir.path(), &addresses, 1);
+    options.cluster.as_mut().expect("one of several").votes = false;
+    let replica = Node::start(options).await.expect("starts");
+    wait(&replica, "it has the database", || {
+        replica.databases.exists("app")
+    })
+    .await;
+    for rows in 1..=20 {
+        super::insert(&voter, "app", 1).await;
+        assert_eq!(super::count(&replica, "app").await, rows);
+    }
+    let members = voter.home.group.metrics().membership_config;
+    assert_eq!(members.voter_ids().collect::<Vec<_>>(), [voter.id().0]);
+    nodes.push(replica);
+    stop(nodes).await;
+}
