@@ -11,9 +11,32 @@ use uuid::Uuid;
 pub struct DatabaseId(Uuid);
 
 impl DatabaseId {
+    /// Prefix of idempotency keys that create a database for a tenant: the Kubernetes namespace that its name begins with.
+    pub const TENANT_KEY_PREFIX: &str = "orion-db.dev/tenant/";
+
     /// A new random id.
     pub fn random() -> DatabaseId {
         DatabaseId(Uuid::new_v4())
+    }
+
+    /// The id of the database that is created under this name with this idempotency key.
+    ///
+    /// INVARIANT: the derivation never changes, or a repeated creation would not recognize its own database.
+    pub fn of_key(name: &DatabaseName, key: &str) -> DatabaseId {
+        let hash = blake3::hash(format!("create\0{name}\0{key}").as_bytes());
+        let mut bytes = [0; 16];
+        bytes.copy_from_slice(&hash.as_bytes()[..16]);
+        let builder = match key.starts_with(DatabaseId::TENANT_KEY_PREFIX) {
+            true => uuid::Builder::from_custom_bytes(bytes),
+            false => uuid::Builder::from_random_bytes(bytes),
+        };
+        DatabaseId(builder.into_uuid())
+    }
+
+    /// Whether the database was created for a tenant. Such ids are UUIDs of version 8 and all others of version 4, so the
+    /// mark survives whatever the id survives, a recovery included.
+    pub fn is_for_tenant(&self) -> bool {
+        self.0.get_version() == Some(uuid::Version::Custom)
     }
 
     /// The 16 bytes of the id.

@@ -517,11 +517,8 @@ fn blob(node: &Node) -> BlobMetrics {
 }
 
 /// The operation that an idempotency key means: the same key for the same name is the same operation.
-pub(super) fn operation(name: &DatabaseName, key: &str) -> Uuid {
-    let hash = blake3::hash(format!("create\0{name}\0{key}").as_bytes());
-    let mut bytes = [0; 16];
-    bytes.copy_from_slice(&hash.as_bytes()[..16]);
-    uuid::Builder::from_random_bytes(bytes).into_uuid()
+fn operation(name: &DatabaseName, key: &str) -> Uuid {
+    Uuid::from_bytes(*DatabaseId::of_key(name, key).as_bytes())
 }
 
 fn wished_keys(keys: TokenKeys) -> Result<entry::TokenKeys, Error> {

@@ -1,6 +1,8 @@
 //! Which of several objects a database belongs to.
 
+use crate::place::tenant_of;
 use crate::{Seen, name_in_group};
+use orion_api::DatabaseId;
 use orion_api::admin::Database as Made;
 use orion_crds::Database;
 use orion_crds::database::EXISTING;
@@ -17,10 +19,18 @@ where
     All: IntoIterator<Item = One>,
     One: Borrow<Database>,
 {
-    let id = |database: &Database| database.status.as_ref()?.database_id.clone();
+    let id = |database: &Database| {
+        database
+            .status
+            .as_ref()?
+            .database_id
+            .as_ref()?
+            .parse::<DatabaseId>()
+            .ok()
+    };
     let is_going = database.metadata.deletion_timestamp.is_some();
     let own = match (id(database), made) {
-        (None, Seen::Known(Some(made))) => Some(made.id.to_string()),
+        (None, Seen::Known(Some(made))) => Some(made.id),
         (own, _) => own.filter(|_| is_going),
     };
     let Some(own) = own else {
@@ -29,15 +39,42 @@ where
     others().into_iter().any(|other| {
         let other = other.borrow();
         let stays = other.metadata.deletion_timestamp.is_none();
-        let theirs = [id(other), other.spec.adopt.clone()];
-        let would_take = other.spec.adopt.as_deref() == Some(EXISTING)
-            && id(other).is_none()
-            && name_in_group(other) == name_in_group(database);
+        // An object whose adoption will be refused has no claim: it would keep data that is to be deleted.
+        let can_take = id(other).is_none()
+            && other.spec.source.is_none()
+            && name_in_group(other) == name_in_group(database)
+            && may_adopt(other, own);
         let age = |of: &Database| (of.metadata.creation_timestamp.clone(), of.metadata.uid.clone());
         let is_first = is_going || age(other) < age(database);
-        let stands = theirs.contains(&Some(own.clone())) || (would_take && is_first);
+        let asks = match other.spec.adopt.as_deref() {
+            Some(EXISTING) => is_first,
+            Some(wished) => wished.parse() == Ok(own),
+            None => false,
+        };
+        let stands = id(other) == Some(own) || (can_take && asks);
         stays && other.metadata.uid != database.metadata.uid && stands
     })
+}
+
+/// Whether the object may adopt the database that has its name and this id.
+///
+/// INVARIANT: an object outside its group's namespace adopts only what was created for its own namespace. The id says that it
+/// was created for a tenant, and the name says for which, as a namespace contains no dot. Tested by
+/// `a_tenant_adopts_only_what_was_made_for_its_namespace`.
+pub(crate) fn may_adopt(database: &Database, id: DatabaseId) -> bool {
+    tenant_of(database).is_none() || id.is_for_tenant()
+}
+
+/// The idempotency key with which an object creates its database.
+pub(crate) fn creation_key(database: &Database) -> Option<String> {
+    let uid = database.metadata.uid.as_deref()?;
+    let prefix = tenant_of(database).map_or("", |_| DatabaseId::TENANT_KEY_PREFIX);
+    Some(format!("{prefix}{uid}"))
+}
+
+/// Whether this very object created the database, even if its status does not record that.
+pub fn is_made_for(made: &Made, database: &Database) -> bool {
+    creation_key(database).is_some_and(|key| made.id == DatabaseId::of_key(&made.name, &key))
 }
 
 #[cfg(test)]
@@ -88,7 +125,7 @@ mod tests {
         );
         let other = object("3", json!({"adopt": EXISTING, "name": "other"}), None);
         assert!(!adopted(&leaves, &[&other]), "or waits for another one");
-        let by_id = object("4", json!({"adopt": ID, "name": "other"}), None);
+        let by_id = object("4", json!({"adopt": ID}), None);
         assert!(adopted(&leaves, &[&by_id]));
         assert!(adopted(&leaves, &[&object("5", json!({}), Some(ID))]));
     }

@@ -24,7 +24,7 @@ mod status;
 mod steps;
 mod wishes;
 
-pub use adoption::is_adopted;
+pub use adoption::{is_adopted, is_made_for};
 pub use finding::{Finding, shortened, timed};
 pub use limits::{note_limits, shown_size};
 pub use load::{Load, script_of};

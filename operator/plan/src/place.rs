@@ -30,9 +30,14 @@ pub fn present_group(database: &Database) -> GroupRef {
 pub fn name_in_group(database: &Database) -> String {
     let own = database.metadata.name.as_deref().unwrap_or_default();
     let name = database.spec.name.as_deref().unwrap_or(own);
-    let namespace = database.metadata.namespace.as_deref().unwrap_or_default();
-    match present_group(database).namespace.as_deref() {
-        Some(of_group) if of_group != namespace => format!("{namespace}.{name}"),
-        _ => name.to_owned(),
+    match tenant_of(database) {
+        Some(namespace) => format!("{namespace}.{name}"),
+        None => name.to_owned(),
     }
+}
+
+/// The namespace of a database, if it is not that of its group.
+pub(crate) fn tenant_of(database: &Database) -> Option<&str> {
+    let namespace = database.metadata.namespace.as_deref().unwrap_or_default();
+    (present_group(database).namespace? != namespace).then_some(namespace)
 }

@@ -1,5 +1,6 @@
 //! What is to be done for a database: one step, from what was seen.
 
+use crate::adoption::{creation_key, is_made_for, may_adopt};
 use crate::finding::Finding;
 use crate::limits::{limits_change, wished_limits};
 use crate::place::name_in_group;
@@ -109,7 +110,7 @@ impl<'a> Planner<'a> {
     pub(super) fn is_ours(&self, made: &Made) -> bool {
         match self.known_id() {
             Some(id) => made.id == id,
-            None => self.adopts(made),
+            None => may_adopt(&self.observed.database, made.id) && self.adopts(made),
         }
     }
 
@@ -220,6 +221,12 @@ impl<'a> Planner<'a> {
                 format!("the name {name} is another database's now, with the id {id}"),
             ),
             (None, None) if self.observed.refused.is_none() => return self.create(),
+            (None, _) if !may_adopt(&self.observed.database, id) => (
+                adopt.map_or(reason::NAME_TAKEN, |_| reason::ADOPTION_REFUSED),
+                format!(
+                    "the database {name} was not created for this namespace and can only be adopted from the group's; choose another name"
+                ),
+            ),
             (None, None | Some(EXISTING)) if self.observed.is_adopted => (
                 reason::NAME_TAKEN,
                 format!("another object has the database {name}"),
@@ -269,8 +276,17 @@ impl<'a> Planner<'a> {
         let mut wish = CreateDatabase::named(name);
         wish.limits = wished_limits(database);
         // The same object never makes two, however often this is sent; another object never gets this one's.
-        wish.idempotency_key = database.metadata.uid.clone();
+        wish.idempotency_key = creation_key(database);
         self.actions.push(DatabaseAction::Create(wish));
+    }
+
+    /// CRASH: after a creation the id may be missing from the status; the database is this object's all the same. An adoption
+    /// counts only once it is recorded.
+    fn may_drop(&self, made: &Made) -> bool {
+        match self.known_id() {
+            Some(id) => made.id == id,
+            None => is_made_for(made, &self.observed.database),
+        }
     }
 
     pub(super) fn delete(&mut self) -> Option<Made> {
@@ -283,7 +299,13 @@ impl<'a> Planner<'a> {
         let is_abandoned = annotations.is_some_and(|all| all.contains_key(ABANDON));
         let is_gone = matches!(observed.group, GroupSeen::Missing | GroupSeen::Refuses);
         let retains = observed.database.spec.deletion_policy == DeletionPolicy::Retain;
-        let was_never_made = self.known_id().is_none();
+        let only_adopts = observed
+            .database
+            .spec
+            .adopt
+            .as_ref()
+            .is_some_and(|id| id != EXISTING);
+        let was_never_made = self.known_id().is_none() && only_adopts;
         let is_anothers = observed.is_adopted || was_never_made;
         if is_abandoned || is_gone || retains || observed.namespace_goes || is_anothers {
             self.actions.push(DatabaseAction::RemoveFinalizer);
@@ -300,7 +322,7 @@ impl<'a> Planner<'a> {
                 );
                 None
             }
-            Seen::Known(Some(made)) if made.state != DatabaseState::Dropped && self.is_ours(made) => {
+            Seen::Known(Some(made)) if made.state != DatabaseState::Dropped && self.may_drop(made) => {
                 let change = ChangeDatabase {
                     read_policy: None,
                     ..policy_change(&observed.database, made)

@@ -191,11 +191,17 @@ impl<'a> Look<'a> {
 
     /// From the group's list; what is not in it, or is to be dropped, is asked for itself.
     async fn find(&self) -> Seen<Option<Made>> {
+        let is_going = self.database.metadata.deletion_timestamp.is_some();
+        let status = self.database.status.as_ref();
+        let is_new = status.is_none_or(|status| status.database_id.is_none());
+        // Nothing was created in a group that never began, and it may never have a node to say so.
+        if is_going && is_new && self.group.as_ref().is_some_and(|group| !group.has_begun()) {
+            return Seen::Known(None);
+        }
         let Some(node) = &self.node else {
             return Seen::Unknown;
         };
         let name = name_in_group(self.database);
-        let is_going = self.database.metadata.deletion_timestamp.is_some();
         let listed = self.catalog.as_ref().and_then(|catalog| catalog.get(&name));
         match listed.filter(|_| !is_going) {
             Some(made) => Seen::Known(Some(Made::clone(&made))),

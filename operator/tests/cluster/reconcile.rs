@@ -577,3 +577,29 @@ async fn databases_without_an_object_are_told_and_left_alone() {
     stage.delete_database("app").await;
     told(1, &["free"]).await;
 }
+
+/// No node can say that it was never created, and the group's own deletion waits for the object.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_database_of_a_group_that_never_began_can_be_deleted() {
+    let stage = Stage::new().await;
+    let _operator = stage.operator(Writes::limited(0));
+    stage.cluster.lock().expect("no panic").mishap = Some(crate::nodes::Mishap::Image);
+    stage.make_group(1).await;
+    stage.group_says(reason::IMAGE_UNAVAILABLE).await;
+    stage
+        .make_database("app", json!({"deletionPolicy": "Delete"}))
+        .await;
+    let found = async || {
+        stage
+            .databases()
+            .get_opt("app")
+            .await
+            .expect("the server answers")
+    };
+    until("it has its finalizer", || async {
+        found().await.and_then(|it| it.metadata.finalizers).ok_or(())
+    })
+    .await;
+    stage.delete_database("app").await;
+    until("it is gone", || async { found().await.map_or(Ok(()), Err) }).await;
+}

@@ -9,7 +9,7 @@ use orion_crds::database::{DatabaseStatus, Phase, condition, reason};
 use orion_operator::names;
 use orion_operator::plan::{
     DatabaseAction, DatabaseObserved, DatabasePlan, GroupSeen, Notice, ObjectsSeen, Rotation, Seen,
-    SourceSeen, database_notices, name_in_group, note_limits, plan_database,
+    SourceSeen, database_notices, is_adopted, name_in_group, note_limits, plan_database,
 };
 use serde_json::{Value, json};
 
@@ -212,6 +212,95 @@ fn whatever_is_there_is_adopted_but_for_what_another_object_has() {
         let lost = plan(&observed(had.clone(), Seen::Known(found)));
         assert_eq!(lost.status.database_id.as_deref(), Some(ID));
         assert!(!lost.actions.iter().any(makes), "{:?}", lost.actions);
+    }
+}
+
+/// An object of the namespace `prod` whose group is in another one.
+fn tenant(mut spec: Value) -> Database {
+    spec["groupRef"] = json!({"name": "main", "namespace": "shared"});
+    database(spec)
+}
+
+fn with_uid(mut database: Database, uid: &str) -> Database {
+    database.metadata.uid = Some(uid.into());
+    database
+}
+
+/// What a node creates for this object.
+fn made_for(database: Database) -> Made {
+    let actions = plan(&observed(database, Seen::Known(None))).actions;
+    let [DatabaseAction::Create(wish)] = &actions[..] else {
+        panic!("{actions:?}")
+    };
+    Made {
+        id: DatabaseId::of_key(&wish.name, wish.idempotency_key.as_ref().expect("a key")),
+        name: wish.name.clone(),
+        ..made(ID)
+    }
+}
+
+#[test]
+fn a_tenant_adopts_only_what_was_made_for_its_namespace() {
+    let retained = made_for(with_uid(tenant(json!({})), "earlier"));
+    let of_the_groups_namespace = made_for(database(json!({"name": "prod.app"})));
+    let of_the_api = Made {
+        id: DatabaseId::random(),
+        ..retained.clone()
+    };
+    for (there, is_its_own) in [
+        (retained, true),
+        (of_the_groups_namespace, false),
+        (of_the_api, false),
+    ] {
+        let id = there.id.to_string();
+        let planned = |object| plan(&observed(object, Seen::Known(Some(there.clone()))));
+        for adopt in ["Existing", &id] {
+            let at_home = planned(database(json!({"adopt": adopt, "name": "prod.app"})));
+            assert_eq!(at_home.status.database_id.as_ref(), Some(&id));
+            let object = tenant(json!({"adopt": adopt, "deletionPolicy": "Delete"}));
+            let plan = planned(object.clone());
+            assert_eq!(plan.status.database_id, is_its_own.then(|| id.clone()));
+            if !is_its_own {
+                assert_eq!(plan.actions, []);
+                assert_eq!(ready_reason(&plan), reason::ADOPTION_REFUSED);
+                assert!(!drops(&planned(deleting(object))));
+            }
+        }
+    }
+}
+
+#[test]
+fn an_object_that_cannot_adopt_a_database_does_not_keep_it() {
+    let leaves = deleting(with_id(database(json!({"name": "prod.app"})), ID));
+    let keeps = |other| is_adopted(&leaves, &Seen::Unknown, || [with_uid(other, "uid-2")]);
+    for adopt in [ID, "Existing"] {
+        let heir = || database(json!({"adopt": adopt, "name": "prod.app"}));
+        assert!(keeps(heir()));
+        assert!(!keeps(with_id(heir(), OTHER)), "it has another one");
+        assert!(!keeps(database(json!({"adopt": adopt, "name": "other"}))));
+        assert!(!keeps(tenant(json!({"adopt": adopt}))));
+        let source = json!({"sqlDump": {"url": "https://a/b.sql"}});
+        assert!(!keeps(database(
+            json!({"adopt": adopt, "name": "prod.app", "source": source})
+        )));
+    }
+}
+
+#[test]
+fn a_database_whose_creation_was_not_recorded_is_dropped_with_its_object() {
+    let spec = json!({"deletionPolicy": "Delete"});
+    let adopts = database(json!({"deletionPolicy": "Delete", "adopt": "Existing"}));
+    for object in [database(spec.clone()), tenant(spec), adopts] {
+        let planned = |found| plan(&observed(deleting(object.clone()), found));
+        let own = planned(Seen::Known(Some(made_for(object.clone()))));
+        assert!(drops(&own) && !goes(&own), "{:?}", own.actions);
+        assert_eq!(planned(Seen::Unknown).actions, [], "it waits for the group");
+        for found in [None, Some(made_for(with_uid(object.clone(), "uid-2")))] {
+            assert_eq!(
+                planned(Seen::Known(found)).actions,
+                [DatabaseAction::RemoveFinalizer]
+            );
+        }
     }
 }
 

@@ -1,7 +1,6 @@
 //! Carries out what objects say, on the node that leads their group: look, plan, act, write the status. A pass that was cut
 //! off anywhere is begun anew by whoever leads next; each act may be repeated.
 
-use super::super::admin::operation;
 use super::object::{finalizers, is_deleting, with_finalizer, with_finalizers};
 use super::{DATABASES, GROUPS, Manifests, Scripts, broken, group_status, title, value};
 use crate::group::{Object, ObjectKey};
@@ -14,8 +13,8 @@ use orion_crds::database::condition::READY;
 use orion_crds::reference::GroupRef;
 use orion_crds::{Database, ReplicationGroup};
 use orion_plan::{
-    DatabaseAction, DatabaseObserved, FINALIZER, GroupSeen, Rotation, Seen, is_adopted, name_in_group,
-    note_limits, now, plan_database, shortened,
+    DatabaseAction, DatabaseObserved, FINALIZER, GroupSeen, Rotation, Seen, is_adopted, is_made_for,
+    name_in_group, note_limits, now, plan_database, shortened,
 };
 use serde_json::Value;
 use std::collections::BTreeSet;
@@ -199,12 +198,9 @@ impl Reconciler {
         let name = name_in_group(&database);
         let made = self.find(hosted, &name).await?;
         // Made for this object, and not written down: its server died, or somebody changed the object meanwhile.
-        let uid = database.metadata.uid.as_deref().unwrap_or_default();
-        if let (Some(made), Some(status)) = (&made, &mut database.status)
-            && status.database_id.is_none()
-            && is_made_for(made, uid)
-        {
-            status.database_id = Some(made.id.to_string());
+        if let Some(made) = made.as_ref().filter(|made| is_made_for(made, &database)) {
+            let status = database.status.get_or_insert_default();
+            status.database_id.get_or_insert_with(|| made.id.to_string());
         }
         let made = Seen::Known(made);
         let is_adopted = is_adopted(&database, &made, || databases_of(hosted));
@@ -319,11 +315,6 @@ impl Reconciler {
             .write(&hosted.group, key, Some(before), object)
             .await
     }
-}
-
-/// By its id, which follows from the object's: the same object never makes two.
-fn is_made_for(made: &Made, uid: &str) -> bool {
-    made.id.as_bytes() == operation(&made.name, uid).as_bytes()
 }
 
 fn read<T: serde::de::DeserializeOwned>(object: &Value) -> Result<T, Error> {
