@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 use std::time::{Duration, Instant};
 
 const DATABASES: &str = "databases";
+const GROUPS: &str = "replicationgroups";
 
 fn wish(name: &str) -> Value {
     json!({
@@ -17,8 +18,12 @@ fn wish(name: &str) -> Value {
 
 /// Applies it; where its answer got lost with the leader, it may be applied again.
 pub async fn apply(client: &Client, name: &str) {
+    apply_object(client, DATABASES, name, &wish(name)).await;
+}
+
+async fn apply_object(client: &Client, kind: &str, name: &str, object: &Value) {
     let until = Instant::now() + PATIENCE;
-    while let Err(error) = client.apply_object(DATABASES, name, &wish(name)).await {
+    while let Err(error) = client.apply_object(kind, name, object).await {
         assert_eq!(error.code(), Some(Code::CommitUnknown), "{error}");
         assert!(Instant::now() < until, "{error}");
     }
@@ -26,13 +31,17 @@ pub async fn apply(client: &Client, name: &str) {
 
 /// Waits until what it says is done.
 pub async fn until_ready(client: &Client, name: &str) -> Value {
+    until_status(client, DATABASES, name, |status| status["phase"] == "Ready").await
+}
+
+async fn until_status(client: &Client, kind: &str, name: &str, is_so: impl Fn(&Value) -> bool) -> Value {
     let until = Instant::now() + PATIENCE;
     loop {
         let object = client
-            .get_object(DATABASES, name)
+            .get_object(kind, name)
             .await
             .expect("it is known everywhere");
-        if object["status"]["phase"] == "Ready" {
+        if is_so(&object["status"]) {
             return object;
         }
         assert!(Instant::now() < until, "{object:#}");
@@ -93,4 +102,33 @@ async fn manifests_are_carried_out_by_whoever_leads() {
         .await
         .expect("a tombstone");
     assert!(dropped.deleted_at_ms.is_some());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_groups_status_counts_only_members_that_answer() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let mut cluster = Cluster::start(dir.path(), 3).await;
+    let leader = cluster.wait_for_leader().await;
+    let (client, follower) = (cluster.nodes[leader].client(), (leader + 1) % 3);
+    let group = json!({
+        "apiVersion": "orion-db.dev/v1alpha1", "kind": "ReplicationGroup", "metadata": {"name": "default"},
+        "spec": {
+            "memberSets": [{"name": "a", "replicas": 3, "storage": {"size": "10Gi"}}],
+            "objectStore": {"url": "file:///objects"}
+        }
+    });
+    apply_object(&client, GROUPS, "default", &group).await;
+    let is_whole = |status: &Value| status["ready"] == "3/3" && status["phase"] == "Ready";
+    until_status(&client, GROUPS, "default", is_whole).await;
+
+    cluster.nodes[follower].kill();
+    let object = until_status(&client, GROUPS, "default", |status| status["ready"] == "2/3").await;
+    let status = &object["status"];
+    assert_eq!(status["phase"], "Degraded");
+    assert_eq!(status["conditions"][0]["reason"], "MembersNotReady");
+    let members = status["members"].as_array().expect("members").iter();
+    assert_eq!(members.filter(|it| it["state"] == "Unreachable").count(), 1);
+
+    cluster.nodes[follower].start();
+    until_status(&client, GROUPS, "default", is_whole).await;
 }

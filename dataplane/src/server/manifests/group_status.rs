@@ -1,6 +1,7 @@
 //! What is said of a group without a cluster: what it is, and how that differs from what its manifest wishes. Members are
 //! processes that people start, so nothing is done about it.
 
+use orion_api::NodeId;
 use orion_api::admin::{Group, Role as MemberRole};
 use orion_crds::condition::Status;
 use orion_crds::group::{Databases, Leader, Member, Phase, ReplicationGroupStatus, Role, condition, reason};
@@ -11,14 +12,26 @@ use std::collections::BTreeSet;
 /// Most names of unmanaged databases that a status holds.
 const SAMPLE_MAX: usize = 100;
 
-/// The status. `databases` are the names of all that are in the group, `managed` those that an object manages.
-pub(super) fn status(
-    object: &ReplicationGroup,
-    group: &Group,
-    databases: &BTreeSet<String>,
-    managed: &BTreeSet<String>,
-    now: &str,
-) -> ReplicationGroupStatus {
+/// What the leader knows of its group.
+#[derive(Clone, Copy)]
+pub(super) struct Observed<'a> {
+    pub(super) group: &'a Group,
+    /// The members that answer.
+    pub(super) reached: &'a BTreeSet<NodeId>,
+    /// The names of all databases in the group.
+    pub(super) databases: &'a BTreeSet<String>,
+    /// The names of those that an object manages.
+    pub(super) managed: &'a BTreeSet<String>,
+}
+
+/// The status.
+pub(super) fn status(object: &ReplicationGroup, observed: Observed<'_>, now: &str) -> ReplicationGroupStatus {
+    let Observed {
+        group,
+        reached,
+        databases,
+        managed,
+    } = observed;
     let before = object.status.clone().unwrap_or_default();
     let generation = object.metadata.generation;
     let wished = |role: Role| -> u32 {
@@ -43,15 +56,10 @@ pub(super) fn status(
             )
         })
         .collect();
-    let ready = match group.leader {
-        Some(_) => Finding::new(condition::READY, Status::True, reason::AS_WISHED, "it serves"),
-        None => Finding::new(
-            condition::READY,
-            Status::False,
-            reason::QUORUM_LOST,
-            "nobody leads it",
-        ),
-    };
+    let members: Vec<Member> = group.members.iter().map(|one| member(one, reached)).collect();
+    let voters = group.members.iter().filter(|member| member.votes);
+    let voters_ready = voters.filter(|voter| reached.contains(&voter.node)).count();
+    let ready = readiness(group, &members);
     let placed = match differences.is_empty() {
         true => Finding::new(
             condition::PLACEMENT_SATISFIED,
@@ -69,7 +77,10 @@ pub(super) fn status(
             ),
         ),
     };
-    let phase = match (group.leader, differences.is_empty()) {
+    let phase = match (
+        group.leader,
+        differences.is_empty() && ready.status == Status::True,
+    ) {
         (None, _) => Phase::Failed,
         (Some(_), true) => Phase::Ready,
         (Some(_), false) => Phase::Degraded,
@@ -84,13 +95,13 @@ pub(super) fn status(
         observed_generation: generation,
         message,
         conditions: timed(vec![ready, placed], &before.conditions, generation, now),
-        ready: Some(format!("{}/{}", there(Role::Voter), wished(Role::Voter))),
+        ready: Some(format!("{voters_ready}/{}", wished(Role::Voter))),
         leader: group.leader.map(|leader| Leader {
             pod: None,
             node_id: Some(leader.to_string()),
             term: i64::try_from(group.term).ok(),
         }),
-        members: group.members.iter().map(member).collect(),
+        members,
         databases: Some(Databases {
             total: u32::try_from(databases.len()).ok(),
             unmanaged: u32::try_from(unmanaged.len()).ok(),
@@ -102,6 +113,23 @@ pub(super) fn status(
     }
 }
 
+fn readiness(group: &Group, members: &[Member]) -> Finding {
+    let silent = members
+        .iter()
+        .filter(|member| member.state == Some(MemberState::Unreachable));
+    let silent: Vec<&str> = silent.map(|member| member.pod.as_str()).collect();
+    let (status, reason, message) = match (group.leader, silent.is_empty()) {
+        (None, _) => (Status::False, reason::QUORUM_LOST, "nobody leads it".to_owned()),
+        (Some(_), true) => (Status::True, reason::AS_WISHED, "it serves".to_owned()),
+        (Some(_), false) => (
+            Status::False,
+            reason::MEMBERS_NOT_READY,
+            format!("the leader gets no answer from {}", silent.join(", ")),
+        ),
+    };
+    Finding::new(condition::READY, status, reason, message)
+}
+
 fn role_of(member: &orion_api::admin::Member) -> Role {
     match (member.votes, member.role) {
         (true, _) => Role::Voter,
@@ -110,7 +138,7 @@ fn role_of(member: &orion_api::admin::Member) -> Role {
     }
 }
 
-fn member(member: &orion_api::admin::Member) -> Member {
+fn member(member: &orion_api::admin::Member, reached: &BTreeSet<NodeId>) -> Member {
     Member {
         pod: member.address.clone().unwrap_or_else(|| member.node.to_string()),
         set: None,
@@ -118,6 +146,7 @@ fn member(member: &orion_api::admin::Member) -> Member {
         role: Some(role_of(member)),
         zone: None,
         state: Some(match member.votes || member.role != MemberRole::Voter {
+            _ if !reached.contains(&member.node) => MemberState::Unreachable,
             true => MemberState::Ready,
             false => MemberState::Joining,
         }),

@@ -7,7 +7,7 @@ use crate::group::{Object, ObjectKey};
 use crate::http::admin::{Admin, Created, Error};
 use crate::node::Hosted;
 use orion_api::admin::{Database as Made, DatabaseState};
-use orion_api::{Code, Kind};
+use orion_api::{Code, Kind, NodeId};
 use orion_crds::condition::{Status, find};
 use orion_crds::database::condition::READY;
 use orion_crds::reference::GroupRef;
@@ -29,6 +29,9 @@ const AGAIN_ALL: Duration = Duration::from_secs(60);
 /// When those are looked at again that are not as they are to be.
 const AGAIN_WAITING: Duration = Duration::from_secs(2);
 
+/// A member that answers no heartbeat for this long is reported as unreachable.
+const SILENCE_MAX: Duration = Duration::from_secs(3);
+
 /// Acts that lead to further ones, in one look: to make, or to drop and let go.
 const ROUNDS: usize = 4;
 
@@ -48,6 +51,8 @@ impl Reconciler {
         let mut leadership = hosted.group.leadership_changes();
         let mut waiting = BTreeSet::new();
         let mut all_at = None;
+        let group = group_key(&hosted);
+        let mut reached = BTreeSet::new();
         while !stop.is_cancelled() {
             // Also where another node leads: what was written before it led here is no news.
             let mut due = objects.take_written();
@@ -57,12 +62,18 @@ impl Reconciler {
                     all_at = Some(Instant::now() + AGAIN_ALL);
                     due.extend(objects.all().iter().map(|object| object.key.clone()));
                 }
-                waiting = self.look_at(&hosted, due).await;
+                let before = std::mem::replace(&mut reached, reachable(&hosted));
+                if before != reached {
+                    due.insert(group.clone());
+                }
+                waiting = self.look_at(&hosted, due, &reached).await;
             } else {
                 waiting.clear();
                 all_at = None;
             }
-            let again = match waiting.is_empty() {
+            // No event tells of a member that falls silent.
+            let watches_members = hosted.group.serves() && objects.get(&group).is_some();
+            let again = match waiting.is_empty() && !watches_members {
                 true => all_at.unwrap_or_else(|| Instant::now() + AGAIN_ALL),
                 false => Instant::now() + AGAIN_WAITING,
             };
@@ -77,20 +88,22 @@ impl Reconciler {
     }
 
     /// Returns those that are not as they are to be.
-    async fn look_at(&self, hosted: &Hosted, mut due: BTreeSet<ObjectKey>) -> BTreeSet<ObjectKey> {
+    async fn look_at(
+        &self,
+        hosted: &Hosted,
+        mut due: BTreeSet<ObjectKey>,
+        reached: &BTreeSet<NodeId>,
+    ) -> BTreeSet<ObjectKey> {
         let mut waiting = BTreeSet::new();
         // What becomes of databases is told of their group too.
-        let group = ObjectKey {
-            kind: GROUPS.to_owned(),
-            name: hosted.group.name.to_string(),
-        };
+        let group = group_key(hosted);
         let has_group = due.remove(&group) | !due.is_empty();
         for key in due.into_iter().chain(has_group.then_some(group)) {
             if !hosted.group.serves() {
                 // Whoever leads now looks at all of them.
                 break;
             }
-            match self.reconcile(hosted, &key).await {
+            match self.reconcile(hosted, &key, reached).await {
                 Ok(true) => {}
                 Ok(false) => drop(waiting.insert(key)),
                 // It was changed meanwhile, and is looked at again for that.
@@ -105,18 +118,28 @@ impl Reconciler {
     }
 
     /// True if all is as it is to be.
-    async fn reconcile(&self, hosted: &Hosted, key: &ObjectKey) -> Result<bool, Error> {
+    async fn reconcile(
+        &self,
+        hosted: &Hosted,
+        key: &ObjectKey,
+        reached: &BTreeSet<NodeId>,
+    ) -> Result<bool, Error> {
         let Some(object) = hosted.group.catalog.objects.get(key) else {
             return Ok(true);
         };
         match key.kind.as_str() {
             DATABASES => self.database(hosted, &object).await,
-            GROUPS => self.group(hosted, &object).await,
+            GROUPS => self.group(hosted, &object, reached).await,
             _ => Ok(true),
         }
     }
 
-    async fn group(&self, hosted: &Hosted, object: &Object) -> Result<bool, Error> {
+    async fn group(
+        &self,
+        hosted: &Hosted,
+        object: &Object,
+        reached: &BTreeSet<NodeId>,
+    ) -> Result<bool, Error> {
         let old = value(object);
         let wish: ReplicationGroup = read(&old)?;
         let group = self.admin.get_group(hosted.group.name.clone()).await?;
@@ -133,7 +156,13 @@ impl Reconciler {
                     .as_str()
                     .map(str::to_owned)
             });
-        let status = group_status::status(&wish, &group, &databases.collect(), &managed.collect(), &now());
+        let observed = group_status::Observed {
+            group: &group,
+            reached,
+            databases: &databases.collect(),
+            managed: &managed.collect(),
+        };
+        let status = group_status::status(&wish, observed, &now());
         self.write_status(hosted, object, old, &status).await?;
         Ok(true)
     }
@@ -185,10 +214,7 @@ impl Reconciler {
             name: hosted.group.name.to_string(),
             namespace: None,
         });
-        let group = ObjectKey {
-            kind: GROUPS.to_owned(),
-            name: hosted.group.name.to_string(),
-        };
+        let group = group_key(hosted);
         let group = hosted
             .group
             .catalog
@@ -315,6 +341,23 @@ impl Reconciler {
             .write(&hosted.group, key, Some(before), object)
             .await
     }
+}
+
+fn group_key(hosted: &Hosted) -> ObjectKey {
+    ObjectKey {
+        kind: GROUPS.to_owned(),
+        name: hosted.group.name.to_string(),
+    }
+}
+
+/// The members that answered this leader recently, and the leader itself.
+fn reachable(hosted: &Hosted) -> BTreeSet<NodeId> {
+    let metrics = hosted.group.metrics();
+    let answers = metrics.heartbeat.into_iter().flatten();
+    let recent = answers.filter_map(|(node, at)| {
+        (openraft::Instant::elapsed(&at?.into_inner()) < SILENCE_MAX).then_some(node)
+    });
+    recent.chain([metrics.id]).map(NodeId).collect()
 }
 
 fn read<T: serde::de::DeserializeOwned>(object: &Value) -> Result<T, Error> {
