@@ -23,6 +23,9 @@ use url::Url;
 /// When a script is read again that was refused: what lies there may have been mended.
 const AGAIN: Duration = Duration::from_secs(60);
 
+/// When a run is forgotten that nobody began again: its object is gone, or has the outcome in its status.
+const FORGOTTEN: Duration = Duration::from_secs(600);
+
 /// A script's results are empty, and an error's text is short.
 const REPLY_BYTES: u64 = 1 << 20;
 
@@ -31,25 +34,53 @@ pub(in crate::server) struct Scripts {
     databases: Arc<Databases>,
     service: Service<Arc<crate::database::Database>>,
     downloads: Downloads,
-    /// By the uid of the object.
-    runs: Mutex<HashMap<String, Run>>,
-    /// One of them ended.
+    runs: Mutex<Runs>,
+    /// One of them was loaded or refused.
     pub(super) ended: Notify,
     stop: CancellationToken,
 }
 
-enum Run {
-    Goes,
-    Ended { seen: SourceSeen, at: Instant },
+/// Runs of scripts, by the uid of the object.
+#[derive(Default)]
+struct Runs(HashMap<String, Run>);
+
+#[derive(Default)]
+struct Run {
+    /// The last outcome. It stands until another attempt has one.
+    seen: SourceSeen,
+    /// When the next attempt may begin; None while one is under way.
+    again: Option<Instant>,
 }
 
-impl Run {
-    /// What came of it, as long as that holds.
-    fn news(&self) -> Option<&SourceSeen> {
-        match self {
-            Run::Ended { seen, at } if at.elapsed() < AGAIN => Some(seen),
-            _ => None,
+impl Runs {
+    fn seen(&self, uid: &str) -> SourceSeen {
+        self.0.get(uid).map(|run| run.seen.clone()).unwrap_or_default()
+    }
+
+    /// Notes the start of an attempt; false if none is due.
+    fn begin(&mut self, uid: &str, now: Instant) -> bool {
+        self.0
+            .retain(|_, run| run.again.is_none_or(|at| now < at + FORGOTTEN));
+        let is_due = self
+            .0
+            .get(uid)
+            .is_none_or(|run| run.again.is_some_and(|at| at <= now));
+        if is_due {
+            self.0.entry(uid.to_owned()).or_default().again = None;
         }
+        is_due
+    }
+
+    /// Notes the end of an attempt; true if the reconciler is to be woken. An attempt without an outcome waits for the next
+    /// regular look: a reconciler that was woken for it would begin it again at once, in a busy loop.
+    fn end(&mut self, uid: &str, seen: SourceSeen, now: Instant) -> bool {
+        let run = self.0.entry(uid.to_owned()).or_default();
+        if seen == SourceSeen::Untried {
+            run.again = Some(now);
+            return false;
+        }
+        (run.seen, run.again) = (seen, Some(now + AGAIN));
+        true
     }
 }
 
@@ -77,20 +108,14 @@ impl Scripts {
         if script_of(database).is_some_and(|script| script.url.is_none()) {
             return SourceSeen::Unreadable;
         }
-        let runs = self.runs.lock();
-        let run = runs.get(uid(database));
-        run.and_then(Run::news).cloned().unwrap_or_default()
+        self.runs.lock().seen(uid(database))
     }
 
     /// Runs it in the database that was made for it, unless that goes on, or was refused a moment ago.
     pub(super) fn begin(self: &Arc<Scripts>, database: &Database, made: &Made) {
-        let mut runs = self.runs.lock();
-        runs.retain(|_, run| matches!(run, Run::Goes) || run.news().is_some());
-        let uid = uid(database).to_owned();
-        if runs.contains_key(&uid) {
+        if !self.runs.lock().begin(uid(database), Instant::now()) {
             return;
         }
-        runs.insert(uid.clone(), Run::Goes);
         let (scripts, database, made) = (Arc::clone(self), database.clone(), made.clone());
         tokio::spawn(async move {
             let ran = scripts
@@ -105,16 +130,9 @@ impl Scripts {
                 }
                 None => SourceSeen::Untried,
             };
-            let mut runs = scripts.runs.lock();
-            match seen {
-                SourceSeen::Untried => drop(runs.remove(&uid)),
-                seen => {
-                    let at = Instant::now();
-                    runs.insert(uid, Run::Ended { seen, at });
-                }
+            if scripts.runs.lock().end(uid(&database), seen, Instant::now()) {
+                scripts.ended.notify_waiters();
             }
-            drop(runs);
-            scripts.ended.notify_waiters();
         });
     }
 
@@ -180,5 +198,37 @@ fn not_read(why: &DownloadError) -> String {
             "this server reads no scripts from there; source_urls of its configuration says from where it does".into()
         }
         why => format!("sqlDump.url: {why}"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_refusal_stands_until_another_attempt_has_an_outcome() {
+        let (mut runs, start) = (Runs::default(), Instant::now());
+        let (refused, later) = (SourceSeen::Refused("404".into()), start + AGAIN);
+        assert!(runs.begin("a", start));
+        assert!(runs.end("a", refused.clone(), start));
+        assert!(!runs.begin("a", start + AGAIN / 2), "it is not due");
+        assert!(runs.begin("a", later));
+        assert_eq!(runs.seen("a"), refused);
+        runs.end("a", SourceSeen::Untried, later);
+        assert_eq!(runs.seen("a"), refused);
+        assert!(runs.begin("a", later));
+        assert!(runs.end("a", SourceSeen::Loaded, later));
+        assert_eq!(runs.seen("a"), SourceSeen::Loaded);
+        runs.begin("b", later + AGAIN + FORGOTTEN);
+        assert_eq!(runs.seen("a"), SourceSeen::Untried, "it is forgotten");
+    }
+
+    #[test]
+    fn an_attempt_without_an_outcome_wakes_nobody() {
+        let (mut runs, now) = (Runs::default(), Instant::now());
+        assert!(runs.begin("a", now));
+        assert!(!runs.begin("a", now), "one is under way");
+        assert!(!runs.end("a", SourceSeen::Untried, now));
+        assert!(runs.begin("a", now), "the next look tries again");
     }
 }
