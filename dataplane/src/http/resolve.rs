@@ -4,7 +4,7 @@
 //! 2. header `x-namespace`
 //! 3. the first segment of the path, on the routes that have one
 //! 4. the first labels of `Host`, where a database of that name exists: `app.team.svc` is `team.app`, as one is called whose group is in
-//!    another namespace, else `app`
+//!    another namespace, else `app`. So is `app.team`; with any third label but `svc` only the first counts
 //! 5. the configured default
 //!
 //! Pure but for the question whether a database exists. 1 to 3 are meant: a name that does not exist is an
@@ -70,7 +70,11 @@ fn names_of(host: &str) -> Option<Vec<String>> {
     }
     let mut labels = name.split('.').filter(|label| !label.is_empty());
     let first = labels.next()?;
-    let elsewhere = labels.next().map(|namespace| format!("{namespace}.{first}"));
+    let namespace = labels.next();
+    let is_service = matches!(labels.next(), None | Some("svc"));
+    let elsewhere = namespace
+        .filter(|_| is_service)
+        .map(|namespace| format!("{namespace}.{first}"));
     Some(elsewhere.into_iter().chain([first.to_owned()]).collect())
 }
 
@@ -124,6 +128,16 @@ mod tests {
         let names = vec!["example.four".into(), "four".into()];
         assert_eq!(resolve(&[host], None), Ok(Meant::Host(names)));
         assert_eq!(resolve(&[], None), Ok(Meant::Unsaid));
+    }
+
+    #[test]
+    fn only_the_host_of_a_service_names_a_namespace() {
+        for host in ["app.db", "app.db.svc:8091", "app.db.svc.cluster.local."] {
+            assert_eq!(names_of(host).expect("a name"), ["db.app", "app"], "{host}");
+        }
+        for host in ["app.db.example.com", "app.db.example:8091"] {
+            assert_eq!(names_of(host).expect("a name"), ["app"], "{host}");
+        }
     }
 
     #[test]
