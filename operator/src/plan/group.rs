@@ -7,6 +7,7 @@ use super::membership;
 use super::observed::{Observed, PodSeen};
 use super::roll::{self, Roll};
 use super::status::{self, Report};
+use super::store;
 use super::view::{Entry, Fate, entries, listed};
 use crate::names::{self, MemberName};
 use crate::render::{Context, MemberTemplate, template_hash};
@@ -121,6 +122,9 @@ pub(super) struct Planner<'a> {
 
 impl Planner<'_> {
     fn reconcile(&mut self, entries: &[Entry<'_>]) {
+        if store::is_refused(&self.observed.group) {
+            return;
+        }
         if self.must_recover() {
             return self.recover(entries);
         }
@@ -179,7 +183,8 @@ impl Planner<'_> {
         let has_begun = self.has_begun();
         // While nobody knows who is in Raft, one that is missing may be there.
         // And while nothing can be made at all, numbers that nobody gets would be a new status at each look.
-        let may_make = !self.observed.is_held && (!has_begun || self.observed.membership.known().is_some());
+        let is_held = self.observed.is_held || store::is_private(&self.observed.group);
+        let may_make = !is_held && (!has_begun || self.observed.membership.known().is_some());
         for set in &self.observed.group.spec.member_sets {
             let staying: Vec<&Entry<'_>> = entries
                 .iter()
@@ -390,7 +395,8 @@ impl Planner<'_> {
         let keeps = self.observed.group.spec.deletion_policy == orion_crds::group::DeletionPolicy::Retain;
         // Where the namespace goes its pods do, and nobody is left to delete the data.
         // So it is with a group that did not get as far as having any.
-        let keeps = keeps || self.observed.namespace_goes || self.must_recover();
+        let has_no_data = self.must_recover() || store::is_refused(&self.observed.group);
+        let keeps = keeps || self.observed.namespace_goes || has_no_data;
         match self.observed.referring.is_empty() && (keeps || is_empty) {
             true if keeps => End::Now,
             true if !is_paused => self.end_data(),

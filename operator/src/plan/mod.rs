@@ -25,6 +25,7 @@ mod observed;
 mod recovery;
 mod roll;
 mod status;
+mod store;
 mod view;
 
 pub use action::{Action, Restart};

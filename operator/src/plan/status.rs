@@ -7,6 +7,7 @@ use super::health;
 use super::keys::KeysSeen;
 use super::observed::{Certificates, Observed};
 use super::roll::{self, Roll};
+use super::store;
 use super::view::{Entry, Fate};
 use crate::names;
 use crate::render::Context;
@@ -130,6 +131,9 @@ fn findings(report: &Report<'_>, has_begun: bool) -> Vec<Finding> {
 
 /// Wishes that this version does not carry out, and that the group can do without; None where there are none.
 fn unsupported(report: &Report<'_>) -> Option<Finding> {
+    if store::is_private(&report.observed.group) {
+        return Some(store::refusal(condition::SPEC_SUPPORTED));
+    }
     let spec = &report.observed.group.spec;
     let GroupLimits {
         concurrent_moves: moves,
@@ -172,6 +176,9 @@ fn is_ready(report: &Report<'_>, has_begun: bool) -> Finding {
     let (ready, wanted) = (ready_count(report), wanted_count(observed) as usize);
     if observed.group.metadata.deletion_timestamp.is_some() {
         return no(reason::DELETING, "the group is being deleted".into());
+    }
+    if store::is_refused(&observed.group) {
+        return store::refusal(condition::READY);
     }
     let in_the_way = match (observed.foreign.first(), &observed.refused) {
         (Some(name), _) => {
@@ -285,6 +292,7 @@ fn progressing(report: &Report<'_>) -> Finding {
             reason::PAUSED,
             "the annotation orion-db.dev/paused is true",
         ),
+        _ if store::is_refused(&report.observed.group) => store::refusal(condition::PROGRESSING),
         (_, Roll::Halted { .. }, ..) => finding(
             Status::False,
             reason::ROLL_HALTED,
@@ -308,7 +316,11 @@ fn is_young(report: &Report<'_>) -> bool {
         return true;
     };
     let ready = find(&before.conditions, condition::READY);
-    let waits = [reason::HIBERNATED, reason::WAITING_FOR_MEMBERS];
+    let waits = [
+        reason::HIBERNATED,
+        reason::WAITING_FOR_MEMBERS,
+        reason::NOT_SUPPORTED,
+    ];
     matches!(
         before.phase,
         None | Some(Phase::Pending | Phase::Bootstrapping | Phase::Recovering)
@@ -451,7 +463,7 @@ fn phase(report: &Report<'_>, is_new: bool, ready: &Finding) -> Phase {
         (Status::True, _) if matches!(report.roll, Roll::Next(_) | Roll::Waiting) => Phase::Updating,
         (Status::True, _) => Phase::Ready,
         (_, reason::RECOVERING | reason::RECOVERY_FAILED) => Phase::Recovering,
-        (_, reason::QUORUM_LOST) => Phase::Failed,
+        (_, reason::QUORUM_LOST | reason::NOT_SUPPORTED) => Phase::Failed,
         (_, reason::NAME_TAKEN | reason::SECRET_MISSING | reason::SECRET_INVALID | reason::REFUSED) => {
             if is_new {
                 Phase::Pending

@@ -188,7 +188,7 @@ async fn make_group(stage: &Stage, more: Value) {
         "apiVersion": "orion-db.dev/v1alpha1", "kind": "ReplicationGroup", "metadata": {"name": "main"},
         "spec": {
             "memberSets": [{"name": "a", "replicas": 1, "storage": {"size": "1Gi"}}],
-            "objectStore": {"url": "file:///objects"}
+            "objectStore": {"url": "s3://bucket", "workloadIdentity": {"serviceAccountName": "cloud"}}
         }
     });
     for (key, value) in more.as_object().expect("fields of the spec") {

@@ -31,7 +31,7 @@ async fn make_group(stage: &Stage) {
         "apiVersion": "orion-db.dev/v1alpha1", "kind": "ReplicationGroup", "metadata": {"name": "main"},
         "spec": {
             "memberSets": [{"name": "a", "replicas": 3, "storage": {"size": "1Gi"}}],
-            "objectStore": {"url": "file:///objects"},
+            "objectStore": {"url": "s3://bucket", "workloadIdentity": {"serviceAccountName": "cloud"}},
             "tls": {"issuer": "CertManager", "issuerRef": {"name": "ours", "kind": "ClusterIssuer"}}
         }
     });

@@ -102,7 +102,7 @@ impl Ground {
             "apiVersion": "orion-db.dev/v1alpha1", "kind": "ReplicationGroup", "metadata": {"name": name},
             "spec": {
                 "memberSets": [{"name": "a", "replicas": 1, "storage": {"size": "1Gi"}}],
-                "objectStore": {"url": "file:///objects"}
+                "objectStore": {"url": "s3://bucket", "workloadIdentity": {"serviceAccountName": "cloud"}}
             }
         });
         let group = serde_json::from_value(group).expect("a group");

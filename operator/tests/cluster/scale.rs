@@ -6,6 +6,7 @@ use crate::nodes::Cluster;
 use crate::program::{Ground, Program};
 use crate::stage::until_within;
 use futures::{StreamExt, stream};
+use k8s_openapi::api::core::v1::Secret;
 use kube::api::{ListParams, Patch, PatchParams, PostParams};
 use kube::{Api, ResourceExt};
 use orion_apiserver::Controllers;
@@ -150,11 +151,18 @@ async fn run(scale: &Scale) -> Figures {
 }
 
 pub async fn make_group(ground: &Ground, namespace: &str) {
+    let secret = json!({
+        "metadata": {"name": "s3"}, "stringData": {"AWS_ACCESS_KEY_ID": "x", "AWS_SECRET_ACCESS_KEY": "y"}
+    });
+    let secret: Secret = serde_json::from_value(secret).expect("a Secret");
+    let secrets = Api::namespaced(ground.client.clone(), namespace);
+    let made = secrets.create(&PostParams::default(), &secret).await;
+    made.expect("it is taken");
     let group = json!({
         "apiVersion": "orion-db.dev/v1alpha1", "kind": "ReplicationGroup", "metadata": {"name": "main"},
         "spec": {
             "memberSets": [{"name": "a", "replicas": 3, "storage": {"size": "1Gi"}}],
-            "objectStore": {"url": "file:///objects"}
+            "objectStore": {"url": "s3://bucket", "credentialsSecret": {"name": "s3"}}
         }
     });
     let group: ReplicationGroup = serde_json::from_value(group).expect("a group");

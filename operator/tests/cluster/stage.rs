@@ -139,7 +139,7 @@ impl Stage {
             "apiVersion": "orion-db.dev/v1alpha1", "kind": "ReplicationGroup", "metadata": {"name": "main"},
             "spec": {
                 "memberSets": [{"name": "a", "replicas": replicas, "storage": {"size": "1Gi"}}],
-                "objectStore": {"url": "file:///objects"}
+                "objectStore": {"url": "s3://bucket", "workloadIdentity": {"serviceAccountName": "cloud"}}
             }
         });
         let group = serde_json::from_value(group).expect("a group");

@@ -129,6 +129,32 @@ fn a_group_that_is_refused_gives_out_no_numbers() {
 }
 
 #[test]
+fn a_group_whose_store_is_a_folder_is_not_started_and_can_be_deleted() {
+    let mut world = World::new(json!([voters("a", 1)]));
+    world.group.spec.object_store.url = "file:///tmp/objects".into();
+    let plan = world.plan();
+    assert_eq!(plan.actions, []);
+    assert_eq!(plan.status.phase, Some(Phase::Failed));
+    assert_eq!(reason_of(&world, "Ready"), reason::NOT_SUPPORTED);
+    assert!(plan.status.message.is_some_and(|it| it.contains("s3://")));
+    world.group.spec.deletion_policy = DeletionPolicy::Delete;
+    world.group.metadata.deletion_timestamp =
+        serde_json::from_value(json!("2026-01-01T00:00:00Z")).expect("a time");
+    assert!(world.plan().may_go);
+}
+
+#[test]
+fn a_group_that_began_with_a_folder_serves_and_gets_no_more_members() {
+    let mut world = settled(1);
+    world.group.spec.object_store.url = "file:///var/lib/orion/objects".into();
+    world.settle(40);
+    assert_eq!(phase(&world), Some(Phase::Ready));
+    assert_eq!(reason_of(&world, "SpecSupported"), reason::NOT_SUPPORTED);
+    world.change(json!([voters("a", 3)]));
+    assert_eq!(world.plan().actions, []);
+}
+
+#[test]
 fn a_wish_that_is_not_carried_out_is_said_and_the_group_serves() {
     let mut world = settled(1);
     assert!(!said_unsupported(&world).0);

@@ -122,7 +122,8 @@ pub fn voters(name: &str, replicas: u32) -> Value {
 impl World {
     pub fn new(sets: Value) -> World {
         let spec: ReplicationGroupSpec = serde_json::from_value(json!({
-            "image": "orion:1", "memberSets": sets, "objectStore": {"url": "file:///objects"}
+            "image": "orion:1", "memberSets": sets,
+            "objectStore": {"url": "s3://bucket", "workloadIdentity": {"serviceAccountName": "cloud"}}
         }))
         .expect("a spec");
         let mut group = ReplicationGroup::new("g", spec);
