@@ -16,8 +16,8 @@ use k8s_openapi::api::core::v1::{Node, PersistentVolumeClaim, Pod};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::Client;
 use orion_crds::{Database, ReplicationGroup};
-use std::collections::{BTreeMap, HashMap};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::collections::{BTreeMap, HashMap, HashSet};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
 
@@ -106,6 +106,8 @@ pub struct Caches {
     pub namespaces: Store<NamespaceSeen>,
     /// Objects of kinds that are not watched, and when they were found to be right.
     unwatched: Mutex<HashMap<Content, Instant>>,
+    /// Objects of kinds that are not watched, and that need not be removed again.
+    removed: Mutex<HashSet<Content>>,
 }
 
 /// For so long an object that is not watched is taken to be as it was found.
@@ -207,6 +209,11 @@ impl Caches {
         let unwatched = self.unwatched.lock().unwrap_or_else(PoisonError::into_inner);
         let time = unwatched.get(&content);
         time.is_some_and(|time| time.elapsed() < UNWATCHED)
+    }
+
+    /// Unwatched objects that were removed or found absent, and not written since.
+    pub(crate) fn removed(&self) -> MutexGuard<'_, HashSet<Content>> {
+        self.removed.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Databases that are in a group, or are to be.

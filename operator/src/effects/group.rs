@@ -299,8 +299,9 @@ impl<'a> Look<'a> {
             }
         }
         for object in &objects.unwanted {
-            // Kinds of others may not be installed.
-            if object["kind"] != "ServiceMonitor" {
+            if object["kind"] == "ServiceMonitor" {
+                self.objects().remove_unwatched(object).await?;
+            } else {
                 self.objects().remove(object, &DeleteParams::default()).await?;
             }
         }

@@ -61,6 +61,11 @@ fn content(wanted: &Value) -> Content {
     content
 }
 
+/// The same for all contents of one object of one owner.
+fn identity(object: &Value) -> Content {
+    content(&json!([object["kind"], name(object), owner(object)]))
+}
+
 impl<'a> Objects<'a> {
     /// With what all looks share.
     pub(crate) fn of(shared: &'a Shared) -> Objects<'a> {
@@ -87,7 +92,7 @@ impl<'a> Objects<'a> {
     pub(crate) fn is_right(&self, wanted: &Value) -> bool {
         match self.caches.look(text(&wanted["kind"]), &key(wanted)) {
             Owned::There(entry) => entry.owner.as_deref() == owner(wanted) && entry.holds(&content(wanted)),
-            Owned::Unwatched => self.caches.was_right(content(wanted)),
+            Owned::Unwatched => self.caches.was_right(content(wanted)) && !self.was_removed(wanted),
             Owned::Missing => false,
         }
     }
@@ -194,7 +199,30 @@ impl<'a> Objects<'a> {
             self.caches.wrote_set(serde_json::to_value(written)?)?;
         } else if !self.caches.wrote(kind, &written.metadata, content(wanted)) {
             self.caches.is_right(content(wanted));
+            self.caches.removed().remove(&identity(wanted));
         }
+        Ok(())
+    }
+
+    fn was_removed(&self, object: &Value) -> bool {
+        self.caches.removed().contains(&identity(object))
+    }
+
+    /// Deletes an object whose kind is not watched and may not be installed. The server is asked once, not at every look.
+    pub(crate) async fn remove_unwatched(&self, object: &Value) -> Result<(), Error> {
+        if self.was_removed(object) {
+            return Ok(());
+        }
+        match self.remove(object, &DeleteParams::default()).await {
+            Ok(_) => {}
+            Err(error) if error.is_not_found() => {}
+            // A role without rights on an optional kind must not hold up the group.
+            Err(error) if error.refusal().is_some() => {
+                tracing::warn!(object = title(object), %error, "if it exists, it is left in place");
+            }
+            Err(error) => return Err(error),
+        }
+        self.caches.removed().insert(identity(object));
         Ok(())
     }
 

@@ -9,6 +9,7 @@ mod keys;
 mod kubelet;
 mod lease;
 mod machines;
+mod monitor;
 mod nodes;
 mod program;
 mod reconcile;
