@@ -11,6 +11,7 @@ mod lease;
 mod machines;
 mod monitor;
 mod nodes;
+mod pause;
 mod program;
 mod reconcile;
 mod roles;
