@@ -9,8 +9,8 @@ use orion_crds::schema::yaml;
 use orion_crds::{Database, ReplicationGroup};
 use orion_operator::names;
 use orion_operator::render::{
-    Context, Home, MemberTemplate, NodeConfig, TokenSecret, certificate_names, config_text, database_objects,
-    group_objects, recovery_pod, restart_hash, statefulset, template_hash,
+    Context, Home, MemberTemplate, NodeConfig, TEMPLATE_REVISION, TokenSecret, certificate_names,
+    config_text, database_objects, group_objects, recovery_pod, restart_hash, statefulset, template_hash,
 };
 use serde_json::{Value, json};
 use std::path::PathBuf;
@@ -127,6 +127,26 @@ fn groups_are_rendered_as_before() {
         let members = [(first.clone(), true), (member("a", 1), false)];
         let objects = group_objects(&context, &members, 3);
         compare(&format!("{name}-group.yaml"), &objects.wanted);
+    }
+}
+
+/// Pods restart when their hash changes. These are not in a golden file, which `ORION_BLESS` would write over.
+#[test]
+fn the_template_of_a_released_revision_never_changes() {
+    const RELEASED: [[&str; 2]; TEMPLATE_REVISION as usize] = [[
+        "ec29b6a1bc0ee9f137b174ebf4d79018",
+        "6f80c73cb4c53f46faea87b5b110191d",
+    ]];
+    let first = member("a", 0);
+    for (revision, released) in (1..).zip(RELEASED) {
+        let hashes = [small(), full()].map(|group| {
+            let context = Context {
+                revision,
+                ..context(&group)
+            };
+            template_hash(&context, template(&group, &first))
+        });
+        assert_eq!(hashes, released, "add a revision instead of changing {revision}");
     }
 }
 
