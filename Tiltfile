@@ -16,7 +16,7 @@ def image(name, folders):
         skips_local_docker=True,
     )
 
-image('orion', ['dataplane'])
+image('orion', ['dataplane', 'crds', 'operator/plan'])
 image('orion-operator', ['operator', 'crds', 'dataplane/api'])
 
 k8s_yaml(kustomize('config/overlays/kind'))
