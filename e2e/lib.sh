@@ -1,4 +1,4 @@
-# What the scripts of a cluster share: its name and where its parts are. Read by `up`, `down`, `enter`, `load` and `run`.
+# What the scripts of a cluster share: its name and where its parts are. Read by `up`, `down`, `enter`, `load`, `run` and `kind/run`.
 # shellcheck shell=bash disable=SC2034
 
 # Several clusters may run at once, under different names: no address, process or file of one is another's.
@@ -29,5 +29,9 @@ fi
 # The processes of the cluster that runs; none if there is none.
 pids() { [[ ! -d $PIDS ]] || find "$PIDS" -name cgroup.procs -exec cat {} + 2>/dev/null; }
 
-say() { printf '%6.1f s  %s\n' "$(bc <<<"$EPOCHREALTIME - $BEGAN")" "$*" >&2; }
-BEGAN=$EPOCHREALTIME
+# In microseconds: the decimal mark is the locale's.
+BEGAN=${EPOCHREALTIME//[!0-9]/}
+say() {
+  local tenths=$(((${EPOCHREALTIME//[!0-9]/} - BEGAN) / 100000))
+  printf '%4d.%d s  %s\n' $((tenths / 10)) $((tenths % 10)) "$*" >&2
+}

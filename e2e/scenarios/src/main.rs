@@ -2,18 +2,21 @@
 //! install the later ones use. `e2e/run` makes the cluster and the images, and runs this.
 //!
 //! `orion-e2e` runs all; `--until NAME` ends after that scenario, `--from NAME` begins with it in a cluster that was kept. The
-//! first failure ends it: what follows would not mean anything. Each line says what was measured.
+//! first failure ends it: what follows would not mean anything. Each line says what was measured, or why it was skipped.
 
 mod load;
 mod machines;
+mod outcome;
 mod scenarios;
 mod stage;
 
 use anyhow::{Context, Result, bail};
+use outcome::Outcome;
 use stage::Stage;
 use std::future::Future;
 use std::io::Write;
 use std::pin::Pin;
+use std::process::ExitCode;
 use std::time::Instant;
 
 type Running<'a> = Pin<Box<dyn Future<Output = Result<String>> + 'a>>;
@@ -30,6 +33,7 @@ const SCENARIOS: &[Scenario] = scenarios![
     install::the_chart_installs,
     group::a_group_is_ready_in_time,
     group::columns_tell_what_there_is,
+    group::rw_leads_to_the_leader_and_ro_to_the_others,
     group::an_application_elsewhere_uses_secret_and_service,
     group::the_readme_holds,
     secrets::tokens_are_renewed_and_no_request_fails,
@@ -58,21 +62,29 @@ const SCENARIOS: &[Scenario] = scenarios![
 ];
 
 #[tokio::main]
-async fn main() -> Result<()> {
+async fn main() -> Result<ExitCode> {
     let chosen = chosen()?;
     let stage = Stage::new().await?;
+    let mut out = std::io::stdout();
+    let (mut outcomes, mut code) = (Vec::new(), ExitCode::SUCCESS);
     for (name, scenario) in chosen {
         let began = Instant::now();
-        let result = scenario(&stage).await;
+        let outcome = Outcome::of(scenario(&stage).await, &stage);
         let seconds = began.elapsed().as_secs_f32();
-        let mut out = std::io::stdout();
-        match &result {
-            Ok(measured) => writeln!(out, "ok   {seconds:6.1} s  {name}: {measured}")?,
-            Err(error) => writeln!(out, "FAIL {seconds:6.1} s  {name}: {error:#}\n{}", state(&stage))?,
+        let (word, said) = match &outcome {
+            Outcome::Passed(measured) => ("ok", measured.clone()),
+            Outcome::Failed(error) => ("FAIL", format!("{error:#}\n{}", state(&stage))),
+            Outcome::Skipped(lacks) => ("skip", lacks.to_string()),
+        };
+        writeln!(out, "{word:4} {seconds:6.1} s  {name}: {said}")?;
+        outcomes.push(outcome);
+        if let Some(Outcome::Failed(_)) = outcomes.last() {
+            code = ExitCode::FAILURE;
+            break;
         }
-        result?;
     }
-    Ok(())
+    writeln!(out, "{}", outcome::summary(&outcomes))?;
+    Ok(code)
 }
 
 /// The scenarios that the arguments name.

@@ -120,6 +120,12 @@ impl Stage {
         .await
     }
 
+    /// The pod that leads, as the group's status says.
+    pub async fn leader(&self) -> Result<String> {
+        let leader = self.group().await?.status.and_then(|status| status.leader?.pod);
+        leader.context("nobody leads")
+    }
+
     /// The group's pods.
     pub async fn members(&self) -> Result<Vec<Pod>> {
         self.pods(DATA, "orion-db.dev/group=main,app.kubernetes.io/name=orion")
@@ -151,8 +157,13 @@ impl Stage {
 
     /// Its URL, and the token that its Secret has now.
     pub async fn access(&self, name: &str) -> Result<(String, String)> {
+        self.access_through(GROUP, name).await
+    }
+
+    /// The same, through any of the group's Services.
+    pub async fn access_through(&self, service: &str, name: &str) -> Result<(String, String)> {
         let services: Api<Service> = Api::namespaced(self.client.clone(), DATA);
-        let service = services.get(GROUP).await?;
+        let service = services.get(service).await?;
         let address = service
             .spec
             .and_then(|spec| spec.cluster_ip)

@@ -4,6 +4,9 @@ use crate::stage::{DATA, Stage, until};
 use anyhow::{Context, Result, bail, ensure};
 use k8s_openapi::api::core::v1::Pod;
 use kube::Api;
+use orion_api::Value;
+use orion_api::client::{Client, SqlOptions};
+use orion_api::hrana::Statement;
 use std::time::{Duration, Instant};
 
 /// From `kubectl apply` to Ready with three members, images present.
@@ -44,6 +47,42 @@ pub async fn columns_tell_what_there_is(stage: &Stage) -> Result<String> {
     let expected = ["ledger", "Ready", "main", "http://main.data.svc:8091/ledger/"];
     ensure!(database[..4] == expected, "{databases}");
     Ok(format!("{} · {}", group[..4].join(" "), database[..4].join(" ")))
+}
+
+/// What is written through `-rw` is read through `-ro`. Any node would answer either, so the pods behind them are checked too.
+pub async fn rw_leads_to_the_leader_and_ro_to_the_others(stage: &Stage) -> Result<String> {
+    // Labels, endpoints and kube-proxy each follow with a delay.
+    const ROUTED: Duration = Duration::from_secs(60);
+    let behind = |service: &str| -> Result<Vec<String>> {
+        let names = stage.kubectl(&format!(
+            "-n data get endpointslices -l kubernetes.io/service-name={service} -o jsonpath={{..targetRef.name}}"
+        ))?;
+        Ok(names.split_whitespace().map(str::to_owned).collect())
+    };
+    until("each Service has its pods", ROUTED, || async {
+        let (leader, rw, ro) = (stage.leader().await?, behind("main-rw")?, behind("main-ro")?);
+        let are_right = rw == [leader.as_str()] && ro.len() == 2 && !ro.contains(&leader);
+        ensure!(are_right, "{leader} leads; -rw has {rw:?}, -ro has {ro:?}");
+        Ok(())
+    })
+    .await?;
+    let run = async |service: &str, sql: &str| {
+        let (url, token) = stage.access_through(service, "ledger").await?;
+        let client = Client::new(&url, Some(&token))?;
+        anyhow::Ok(
+            client
+                .execute(Statement::new(sql), &SqlOptions::default())
+                .await?
+                .rows,
+        )
+    };
+    for service in ["main-rw", "main-ro"] {
+        until(service, ROUTED, || run(service, "SELECT 1")).await?;
+    }
+    run("main-rw", "CREATE TABLE IF NOT EXISTS routed AS SELECT 42 AS v").await?;
+    let rows = run("main-ro", "SELECT v FROM routed").await?;
+    ensure!(rows == [[Value::Integer(42)]], "{rows:?}");
+    Ok("written through -rw, read through -ro".into())
 }
 
 /// A pod in another namespace has its database by the Secret and the Service that came with it, and nothing else.

@@ -1,5 +1,6 @@
 //! The operator comes, is exchanged, and comes from elsewhere: by the chart, and by kustomize.
 
+use crate::outcome::Lacks;
 use crate::stage::{OPERATOR, Stage, until};
 use anyhow::{Result, bail, ensure};
 use k8s_openapi::api::apps::v1::Deployment;
@@ -53,10 +54,38 @@ async fn has_field(stage: &Stage) -> Result<bool> {
     Ok(definition.pointer(FIELD).is_some())
 }
 
+/// The group's image and the generations of its StatefulSets, which change well before a pod does.
+async fn templates(stage: &Stage) -> Result<String> {
+    let image = stage.group().await?.status.and_then(|status| status.image);
+    let sets = stage.kubectl(
+        "-n data get statefulsets -l orion-db.dev/group=main --no-headers -o custom-columns=N:.metadata.name,G:.metadata.generation",
+    )?;
+    ensure!(image.is_some() && !sets.is_empty(), "no image or no StatefulSets");
+    Ok(format!("{image:?}\n{sets}"))
+}
+
+async fn a_label_is_put_back(stage: &Stage) -> Result<()> {
+    stage.kubectl("-n data label service main-rw orion-db.dev/group-")?;
+    let services: Api<k8s_openapi::api::core::v1::Service> = Api::namespaced(stage.client.clone(), "data");
+    until("the new operator works", Duration::from_secs(60), || async {
+        let labels = services.get("main-rw").await?.metadata.labels.unwrap_or_default();
+        ensure!(labels.contains_key("orion-db.dev/group"), "the label is not back");
+        Ok(())
+    })
+    .await?;
+    Ok(())
+}
+
 /// A new release of the operator brings the kinds up to itself, which Helm does not, and has a new default image; groups that are
 /// there keep theirs.
 pub async fn another_operator_restarts_nothing(stage: &Stage) -> Result<String> {
     let before = stage.identities().await?;
+    // Only a group that names no image could be given the new default.
+    stage.kubectl(r#"-n data patch rg main --type=merge -p {"spec":{"image":null}}"#)?;
+    stage
+        .group_is_ready(before.len(), Duration::from_secs(60))
+        .await?;
+    let templates_before = templates(stage).await?;
     // As a chart of before had installed them.
     let older = format!(r#"[{{"op":"remove","path":"{FIELD}"}}]"#);
     stage.run(
@@ -74,16 +103,16 @@ pub async fn another_operator_restarts_nothing(stage: &Stage) -> Result<String> 
     ensure!(!left.contains("-crds"), "the upgrade's Job left {left}");
     is_rolled_out(stage).await?;
     // A change that only the new one can have carried out.
-    stage.kubectl("-n data label service main-rw orion-db.dev/group-")?;
-    let services: Api<k8s_openapi::api::core::v1::Service> = Api::namespaced(stage.client.clone(), "data");
-    until("the new operator works", Duration::from_secs(60), || async {
-        let labels = services.get("main-rw").await?.metadata.labels.unwrap_or_default();
-        ensure!(labels.contains_key("orion-db.dev/group"), "the label is not back");
-        Ok(())
-    })
-    .await?;
-    ensure!(stage.identities().await? == before, "pods were made anew");
+    a_label_is_put_back(stage).await?;
     let took = began.elapsed().as_secs_f32();
+    // A look repairs Services before it writes the status and StatefulSets: after a second repair the first look has ended.
+    a_label_is_put_back(stage).await?;
+    let templates = templates(stage).await?;
+    ensure!(
+        templates == templates_before,
+        "{templates_before} became {templates}"
+    );
+    ensure!(stage.identities().await? == before, "pods were made anew");
     Ok(format!(
         "the new operator put a label back {took:.1} s after it was asked for, and no pod changed"
     ))
@@ -93,7 +122,9 @@ pub async fn another_operator_restarts_nothing(stage: &Stage) -> Result<String> 
 pub async fn kustomize_takes_over_from_the_chart(stage: &Stage) -> Result<String> {
     let before = stage.identities().await?;
     // Its pods may outlive their role by a moment.
-    the_operator_was_refused_nothing(stage).await?;
+    if stage.machines.is_some() {
+        the_operator_was_refused_nothing(stage).await?;
+    }
     stage.run("helm", &["uninstall", "orion", "--namespace", OPERATOR, "--wait"])?;
     stage.kubectl("apply --server-side --force-conflicts -k config/default")?;
     is_rolled_out(stage).await?;
@@ -109,9 +140,7 @@ pub async fn kustomize_takes_over_from_the_chart(stage: &Stage) -> Result<String
 
 /// After all scenarios: its role lacks nothing that it used.
 pub async fn the_operator_was_refused_nothing(stage: &Stage) -> Result<String> {
-    let Some(machines) = &stage.machines else {
-        return Ok("not looked at: the audit log is somebody else's".into());
-    };
+    let machines = stage.machines.as_ref().ok_or(Lacks("an audit log to read"))?;
     let refused = machines.refused()?;
     ensure!(refused.is_empty(), "the operator's role lacks: {refused:?}");
     Ok("no request was Forbidden".into())

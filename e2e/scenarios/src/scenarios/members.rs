@@ -1,6 +1,7 @@
 //! Members come and go, and are restarted, while they are used.
 
 use crate::load::Load;
+use crate::outcome::Lacks;
 use crate::stage::{DATA, Stage, until};
 use anyhow::{Result, ensure};
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
@@ -31,6 +32,10 @@ pub async fn the_group_scales_up_and_down(stage: &Stage) -> Result<String> {
 
 /// Larger disks, while the same pods use them.
 pub async fn disks_grow_while_they_are_used(stage: &Stage) -> Result<String> {
+    let grows = stage.kubectl("get storageclass -o jsonpath={.items[*].allowVolumeExpansion}")?;
+    if !grows.contains("true") {
+        return Err(Lacks("a storage class that lets disks grow").into());
+    }
     let before = stage.identities().await?;
     let load = Load::start(stage.database("ledger").await?).await?;
     let change = r#"[{"op":"replace","path":"/spec/memberSets/0/storage/size","value":"2Gi"}]"#;
@@ -75,11 +80,7 @@ pub async fn a_roll_fails_no_request(stage: &Stage) -> Result<String> {
         before.iter().zip(&after).all(is_new),
         "not all pods are new: {before:?} {after:?}"
     );
-    ensure!(
-        seen.failed_reads().is_empty(),
-        "{seen}: {:?}",
-        seen.failed_reads()
-    );
+    ensure!(seen.is_smooth(), "{seen}: {:?}", seen.failed_reads());
     // How long writes waited is a figure (docs/benchmarks.md), and not the same on any machine.
     Ok(format!(
         "{} pods in {:.1} s; {seen}",

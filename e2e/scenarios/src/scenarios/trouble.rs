@@ -1,16 +1,20 @@
 //! Bad days: processes are killed, machines are cut off or emptied, and what the group needs is away for a while.
 
 use crate::load::Load;
+use crate::outcome::Lacks;
 use crate::stage::{OPERATOR, Stage, until};
 use anyhow::{Context, Result, bail, ensure};
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
-use kube::api::DeleteParams;
+use kube::api::{DeleteParams, EvictParams};
 use kube::{Api, ResourceExt};
+use orion_api::Value;
+use orion_api::client::SqlOptions;
+use orion_api::hrana::Statement;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 const MENDED: Duration = Duration::from_secs(120);
-const NOT_OURS: &str = "left out: the machines are somebody else's";
+const NOT_OURS: Lacks = Lacks("machines that scenarios may cut off, or kill processes on");
 
 fn node_of(pod: &Pod) -> Result<String> {
     let node = pod.spec.as_ref().and_then(|spec| spec.node_name.clone());
@@ -19,9 +23,7 @@ fn node_of(pod: &Pod) -> Result<String> {
 
 /// The leader's process ends without a word.
 pub async fn a_killed_node_comes_back(stage: &Stage) -> Result<String> {
-    let Some(machines) = &stage.machines else {
-        return Ok(NOT_OURS.into());
-    };
+    let machines = stage.machines.as_ref().ok_or(NOT_OURS)?;
     let load = Load::start(stage.database("ledger").await?).await?;
     let leads = stage.pods("data", "orion-db.dev/leader=true").await?;
     let leader = leads.first().context("nobody leads")?;
@@ -49,9 +51,7 @@ pub async fn a_killed_node_comes_back(stage: &Stage) -> Result<String> {
 
 /// All replicas of the operator at once; afterwards it does what it is asked.
 pub async fn a_killed_operator_comes_back(stage: &Stage) -> Result<String> {
-    let Some(machines) = &stage.machines else {
-        return Ok(NOT_OURS.into());
-    };
+    let machines = stage.machines.as_ref().ok_or(NOT_OURS)?;
     let before = stage.identities().await?;
     for pod in stage
         .pods(OPERATOR, "app.kubernetes.io/name=orion-operator")
@@ -73,34 +73,72 @@ pub async fn a_killed_operator_comes_back(stage: &Stage) -> Result<String> {
     ))
 }
 
+/// Makes a pod the leader, and leaves the group free to choose the next one.
+async fn hand_over(stage: &Stage, pod: &str) -> Result<()> {
+    stage.kubectl(&format!(
+        "-n data annotate rg main orion-db.dev/leader={pod} --overwrite"
+    ))?;
+    let handed = until("the chosen pod leads", MENDED, || async {
+        let leader = stage.leader().await?;
+        ensure!(leader == pod, "{leader} leads");
+        Ok(())
+    })
+    .await;
+    stage.kubectl("-n data annotate rg main orion-db.dev/leader-")?;
+    handed.map(drop)
+}
+
+/// One short attempt on a new connection: the Service may still lead to a member that is cut off.
+async fn attempt(stage: &Stage, sql: &str) -> Result<()> {
+    let client = stage.database("ledger").await?.within(Duration::from_secs(3));
+    client
+        .execute(Statement::new(sql), &SqlOptions::default())
+        .await?;
+    Ok(())
+}
+
 /// A machine is off the network, with the leader on it, and comes back.
 pub async fn a_cut_off_node_is_done_without(stage: &Stage) -> Result<String> {
-    let Some(machines) = &stage.machines else {
-        return Ok(NOT_OURS.into());
-    };
+    let machines = stage.machines.as_ref().ok_or(NOT_OURS)?;
     let before = stage.identities().await?;
     // Not the first: the way of these scenarios to Services leads through it. Nor the object store's.
     let store = stage.pods("store", "app.kubernetes.io/name=s3").await?;
     let taken = node_of(store.first().context("no object store")?)?;
     let members = stage.members().await?;
-    let on = |pod: &&Pod| node_of(pod).is_ok_and(|node| node != "node1" && node != taken);
-    let node = node_of(members.iter().find(on).context("no member is on another node")?)?;
+    // Nor one with two members, which are the majority.
+    let nodes = members.iter().map(node_of).collect::<Result<Vec<_>>>()?;
+    let has_one = |node: &String| nodes.iter().filter(|other| *other == node).count() == 1;
+    let mut placed = members.iter().zip(nodes.clone());
+    let chosen = placed.find(|(_, node)| node != "node1" && *node != taken && has_one(node));
+    let (pod, node) = chosen.with_context(|| format!("no member is alone on another node: {nodes:?}"))?;
+    hand_over(stage, &pod.name_any()).await?;
     let load = Load::start(stage.database("ledger").await?).await?;
+    let mark = format!("cut_{}", uuid::Uuid::new_v4().simple());
+    let write = format!("CREATE TABLE IF NOT EXISTS {mark} AS SELECT 42 AS v");
     machines.link(&node, "down")?;
+    let written = until("a write is acknowledged during the cut", MENDED, || {
+        attempt(stage, &write)
+    });
     let noticed = until("the group says that a member lacks", MENDED, || async {
         let status = stage.group().await?.status.unwrap_or_default();
         ensure!(status.ready.as_deref() != Some("3/3"), "all are ready");
         Ok(())
-    })
-    .await;
+    });
+    let (written, noticed) = tokio::join!(written, noticed);
     machines.link(&node, "up")?;
-    let noticed = noticed?;
+    let (written, noticed) = (written?.as_secs_f32(), noticed?);
     let mended = stage.group_is_ready(3, MENDED).await?;
     let seen = load.end().await?;
     ensure!(stage.identities().await? == before, "pods were made anew");
+    let (ledger, read) = (stage.database("ledger").await?, format!("SELECT v FROM {mark}"));
+    let kept = ledger
+        .execute(Statement::new(read), &SqlOptions::default())
+        .await?
+        .rows;
+    ensure!(kept == [[Value::Integer(42)]], "{kept:?}");
     let (noticed, mended) = (noticed.as_secs_f32(), mended.as_secs_f32());
     Ok(format!(
-        "noticed after {noticed:.1} s, mended {mended:.1} s after it was back; {seen}"
+        "written after {written:.1} s, noticed after {noticed:.1} s, mended {mended:.1} s after it was back; {seen}"
     ))
 }
 
@@ -152,6 +190,22 @@ pub async fn a_destroyed_disk_is_made_up_for(stage: &Stage) -> Result<String> {
     ))
 }
 
+/// While the drained machine is cordoned its member cannot run, and no second one may be evicted. A dry run, which is refused in
+/// the same way and does no harm where it is not.
+async fn the_budget_keeps(pod: &str) -> Result<()> {
+    let mut config = kube::Config::infer().await?;
+    // The expected answer is one that clients retry.
+    config.default_retry = false;
+    let pods: Api<Pod> = Api::namespaced(config.try_into()?, "data");
+    let mut eviction = EvictParams::default();
+    eviction.post_options.dry_run = true;
+    match pods.evict(pod, &eviction).await {
+        Err(kube::Error::Api(status)) if status.code == 429 => Ok(()),
+        Err(error) => Err(error.into()),
+        Ok(_) => bail!("{pod} may be evicted while another member is away"),
+    }
+}
+
 /// `kubectl drain` of a machine after the other goes on only when the group can do without. Of machines with one member:
 /// where two are, the budget keeps the second one while the first one's disk, which is local, keeps it from running elsewhere.
 pub async fn a_drain_waits_for_the_group(stage: &Stage) -> Result<String> {
@@ -165,7 +219,13 @@ pub async fn a_drain_waits_for_the_group(stage: &Stage) -> Result<String> {
     let began = Instant::now();
     for node in members.keys() {
         let drain = format!("drain {node} --ignore-daemonsets --delete-emptydir-data --timeout=90s");
-        let drained = stage.kubectl(&drain);
+        let pods = stage.members().await?;
+        let other = pods.iter().find(|pod| node_of(pod).is_ok_and(|its| its != *node));
+        let other = other.context("no member is on another machine")?.name_any();
+        let drained = match stage.kubectl(&drain) {
+            Ok(_) => the_budget_keeps(&other).await,
+            Err(error) => Err(error),
+        };
         stage.kubectl(&format!("uncordon {node}"))?;
         drained?;
         stage.group_is_ready(3, MENDED).await?;
