@@ -107,6 +107,8 @@ struct Member {
     names: Option<(Pid, ThreadId)>,
     /// It gives way and ends with its task.
     is_heavy: bool,
+    /// It does not give way for now, whatever it uses.
+    is_urgent: bool,
 }
 
 /// What a thread is at.
@@ -245,6 +247,26 @@ impl SqlThreads {
         Ok(place)
     }
 
+    /// Does work that others wait for against a deadline: if this is one of the threads, it does not begin to give way meanwhile.
+    pub(crate) fn urgently<T>(&self, work: impl FnOnce() -> T) -> T {
+        let own = rustix::thread::gettid();
+        let set = |is_urgent| {
+            let state = &mut *self.shared.state.lock();
+            let mut crew = state.crew.values_mut();
+            if let Some(member) = crew.find(|member| member.names.is_some_and(|(tid, _)| tid == own)) {
+                member.is_urgent = is_urgent;
+                // What it used is not held against it afterwards.
+                if let Running::Long(before) = &mut member.runs {
+                    *before = cpu_time(own).unwrap_or_default();
+                }
+            }
+        };
+        set(true);
+        let done = work();
+        set(false);
+        done
+    }
+
     /// Threads that run something.
     pub(crate) fn busy(&self) -> usize {
         self.shared.busy.load(Ordering::Relaxed)
@@ -370,7 +392,7 @@ impl Shared {
     /// Lowers the priority of threads with heavy tasks, and puts others in their place.
     fn make_way(self: &Arc<Self>, state: &mut State) {
         let used_much = |member: &Member| match (member.runs, member.names) {
-            (Running::Long(before), Some((tid, _))) if !member.is_heavy => {
+            (Running::Long(before), Some((tid, _))) if !member.is_heavy && !member.is_urgent => {
                 cpu_time(tid).is_some_and(|now| now.saturating_sub(before) >= HEAVY)
             }
             _ => false,
@@ -463,6 +485,7 @@ impl State {
             return true;
         };
         let ran = std::mem::take(&mut member.runs);
+        member.is_urgent = false;
         if member.is_heavy {
             self.crew.remove(&thread);
             // Nobody waits for it: it ends by itself.
@@ -578,6 +601,22 @@ mod tests {
             assert_eq!(policy, GIVES_WAY);
         }
         stop.store(true, Ordering::Relaxed);
+        threads.stop();
+    }
+
+    #[test]
+    fn urgent_work_does_not_give_way() {
+        let threads = SqlThreads::start(1).expect("threads");
+        let (own, (done, waits)) = (Arc::clone(&threads), mpsc::channel());
+        let spins = || while cpu_time(rustix::thread::gettid()).expect("it is counted") < 10 * HEAVY {};
+        let task = move || {
+            own.urgently(spins);
+            let _ = done.send(own.gave_way());
+        };
+        threads.submit(&Lane::new(1, 1), task).expect("queued");
+        // One that waits, so that the threads are watched.
+        submit_one(&threads, &Lane::new(1, 1)).expect("queued");
+        assert_eq!(waits.recv_timeout(DEADLINE), Ok(0));
         threads.stop();
     }
 

@@ -113,6 +113,10 @@ impl Queue {
                         Err(_) => self.panicked(),
                     }
                     self.state.lock().turn_is_taken = false;
+                    // This thread may give way to all others by now, and the commit's deadline runs.
+                    if matches!(pace, Pace::Patient(_)) && pace.is_over() {
+                        return self.hand_over(None);
+                    }
                 }
             }
         }

@@ -108,7 +108,10 @@ impl Queue {
             parts,
             commit,
             images,
-        } = self.load(&takeoff);
+        } = match takeoff.flight.layer.bytes_max() > self.options.entry_bytes / 4 {
+            true => self.threads.urgently(|| self.load(&takeoff)),
+            false => self.load(&takeoff),
+        };
         let (version, requests) = (takeoff.flight.version, takeoff.requests.max(1));
         drop(takeoff);
         fail::fail_point!("queue::propose");
