@@ -447,12 +447,15 @@ pub fn voters_now(observed: &Observed) -> u32 {
 }
 
 /// Members that have a StatefulSet after a plan, with whether their nodes ask to vote by themselves: what the ConfigMap holds.
+///
+/// INVARIANT: a member that leaves asks for no vote. If its disk is lost its pod starts once more, as a new node, which would become
+/// one voter too many just as its StatefulSet goes. Tested by `a_member_that_leaves_asks_for_no_vote`.
 pub fn configured(observed: &Observed, actions: &[Action]) -> Vec<(MemberName, bool)> {
     let mut all: Vec<(MemberName, bool)> = observed
         .members
         .iter()
         .filter(|(_, seen)| seen.has_statefulset)
-        .map(|(member, seen)| (member.clone(), seen.joins_as_voter))
+        .map(|(member, seen)| (member.clone(), seen.joins_as_voter && !seen.is_leaving))
         .collect();
     let known: BTreeSet<MemberName> = all.iter().map(|(member, _)| member.clone()).collect();
     for action in actions {

@@ -4,7 +4,7 @@ use crate::world::{BROKEN, Disk, STRANGE, World, member, voters};
 use orion_api::NodeId;
 use orion_crds::group::{DeletionPolicy, Phase, reason};
 use orion_operator::names::{self, MemberName};
-use orion_operator::plan::{Action, Restart, voters_now};
+use orion_operator::plan::{Action, Restart, configured, voters_now};
 use serde_json::{Value, json};
 
 fn settled(replicas: u32) -> World {
@@ -445,6 +445,16 @@ fn a_lost_disk_is_replaced_by_another_member() {
         .filter(|action| matches!(action, Action::ChangeRoles { .. }))
         .count();
     assert_eq!(exchanges, 1, "one votes for the other at once");
+}
+
+#[test]
+fn a_member_that_leaves_asks_for_no_vote() {
+    let mut world = settled(3);
+    world.annotate(names::REPLACE, "g-a-1-0");
+    world.reconcile(usize::MAX);
+    let expected = [(0, true), (1, false), (2, true), (3, false)];
+    let expected = expected.map(|(number, votes)| (member("a", number), votes));
+    assert_eq!(configured(&world.observed(), &[]), expected);
 }
 
 #[test]
