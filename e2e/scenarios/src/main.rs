@@ -113,6 +113,7 @@ fn state(stage: &Stage) -> String {
         "-n data get rg main -o jsonpath={.status.conditions}",
         "-n orion-system logs -l app.kubernetes.io/name=orion-operator --tail=20 --prefix",
         "-n data logs -l orion-db.dev/group=main --tail=5 --prefix",
+        "-n data events --types=Warning",
     ];
     let shown = looks
         .iter()
