@@ -348,8 +348,12 @@ fn bearer(headers: &HeaderMap) -> Option<&str> {
 
 /// The body under `what`'s type, or an error that says where it is wrong.
 pub(super) fn parse<'a, T: serde::Deserialize<'a>>(body: &'a [u8], what: &str) -> Result<T, HttpError> {
-    serde_json::from_slice(body)
-        .map_err(|error| HttpError::new(Code::HranaProtoError, format!("the body is not {what}: {error}")))
+    let refuse = |why: &dyn std::fmt::Display| {
+        HttpError::new(Code::HranaProtoError, format!("the body is not {what}: {why}"))
+    };
+    // One check of the whole is cheaper than one of each key and string.
+    let text = std::str::from_utf8(body).map_err(|error| refuse(&error))?;
+    serde_json::from_str(text).map_err(|error| refuse(&error))
 }
 
 /// A value as JSON, or a fault of ours.

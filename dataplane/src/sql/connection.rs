@@ -16,7 +16,7 @@ use rusqlite::{Batch, Statement, TransactionState};
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 /// Steps of the virtual machine between two looks at the clock: about 10 to 100 µs.
 const OPERATIONS_BETWEEN_LOOKS: i32 = 1000;
@@ -150,7 +150,7 @@ impl Connection {
         let began = Instant::now();
         let result = self.enter(|connection| {
             let wanted = if want_rows { Wanted::Rows } else { Wanted::Columns };
-            let mut result = connection.execute_once(sql, args, wanted, budget, Facts::default());
+            let mut result = connection.execute_once(sql, args, wanted, budget, Facts::default(), began);
             if result.is_err() && connection.policy.take_outgrown() {
                 // It came out of the cache and was no more what was known of it, or runs statements that nobody saw. Nothing ran.
                 let limited = Facts {
@@ -158,15 +158,17 @@ impl Connection {
                     asks_auxiliaries: true,
                     ..Facts::default()
                 };
-                result = connection.execute_once(sql, args, wanted, budget, limited);
+                result = connection.execute_once(sql, args, wanted, budget, limited, began);
             }
             if result.is_ok() && is_begin_read_only(sql) {
                 connection.link.set_read_only(true);
             }
             result
         });
-        let rows = |result: &StatementResult| result.rows.len() as u64;
-        self.ended(sql, began, result.as_ref().map(rows));
+        match &result {
+            Ok(result) => self.ended(sql, result.duration, Ok(result.rows.len() as u64)),
+            Err(error) => self.ended(sql, began.elapsed(), Err(error)),
+        }
         result
     }
 
@@ -177,14 +179,15 @@ impl Connection {
         wanted: Wanted,
         budget: &mut Budget,
         more: Facts,
+        began: Instant,
     ) -> Result<StatementResult, Error> {
-        self.arm(budget);
+        self.arm(budget, began);
         let mut prepared = self.prepare(sql, For::Running)?;
         let mut facts = prepared.facts;
         facts.compares_polygons |= more.compares_polygons;
         facts.asks_auxiliaries |= more.asks_auxiliaries;
         arguments::bind(&mut prepared, args, |error| self.failed(error))?;
-        let result = self.run_prepared(&mut prepared, facts, wanted, budget);
+        let result = self.run_prepared(&mut prepared, facts, wanted, budget, began);
         if result.is_err() && self.policy.is_outgrown() {
             prepared.forget();
         }
@@ -196,12 +199,12 @@ impl Connection {
     }
 
     /// Counts what ended. What will go on elsewhere has not.
-    fn ended(&self, sql: &str, began: Instant, outcome: Result<u64, &Error>) {
+    fn ended(&self, sql: &str, took: Duration, outcome: Result<u64, &Error>) {
         let goes_on = |error: &Error| error.kind() == Kind::NeedsTurn || self.link.wants_patience();
         if let Some(observer) = &self.options.observer
             && !outcome.is_err_and(goes_on)
         {
-            observer.ended(sql, began.elapsed(), outcome);
+            observer.ended(sql, took, outcome);
         }
     }
 
@@ -221,7 +224,8 @@ impl Connection {
             let left = [&sql[*ran..], "\0"].concat();
             let mut batch = Batch::new(&connection.inner, &left);
             loop {
-                connection.arm(budget);
+                let began = Instant::now();
+                connection.arm(budget, began);
                 connection.policy.begin_prepare();
                 let next = batch.next();
                 let facts = connection.policy.end_prepare().unwrap_or_default();
@@ -235,11 +239,11 @@ impl Connection {
                 }
                 let text = connection.text_of(&statement)?;
                 debug_assert!(sql[*ran..].starts_with(&text));
-                connection.run_prepared(&mut statement, facts, Wanted::Nothing, budget)?;
+                connection.run_prepared(&mut statement, facts, Wanted::Nothing, budget, began)?;
                 *ran += text.len();
             }
         });
-        self.ended(sql, began, result.as_ref().map(|()| 0));
+        self.ended(sql, began.elapsed(), result.as_ref().map(|()| 0));
         result
     }
 
@@ -265,7 +269,7 @@ impl Connection {
     /// What the statement is and asks for, without running it.
     pub fn describe(&mut self, sql: &str, budget: &mut Budget) -> Result<Description, Error> {
         self.enter(|connection| {
-            connection.arm(budget);
+            connection.arm(budget, Instant::now());
             // SQLite looks at its clock in long texts only, and a request may ask for many short ones.
             if connection.watch.is_over() {
                 return Err(connection.ended_by_watch());
@@ -297,7 +301,7 @@ impl Connection {
     /// What SQLite says of the statement, without running it.
     pub fn classify(&mut self, sql: &str, budget: &Budget) -> Result<Classification, Error> {
         self.enter(|connection| {
-            connection.arm(budget);
+            connection.arm(budget, Instant::now());
             let prepared = connection.prepare(sql, For::Looking)?;
             Ok(Classification {
                 writes: !prepared.readonly(),
@@ -476,7 +480,7 @@ impl Connection {
 
     /// Runs `work` with this connection's temporary files, forgetting what failed before.
     fn enter<R>(&mut self, work: impl FnOnce(&Connection) -> Result<R, Error>) -> Result<R, Error> {
-        let link = Arc::clone(&self.link);
+        let link = &self.link;
         link.run(|| {
             link.take_fault();
             link.take_wants_turn();

@@ -27,7 +27,7 @@ pub struct StatementResult {
     pub rows_read: u64,
     /// Rows written, by triggers and foreign keys too.
     pub rows_written: u64,
-    /// How long it ran.
+    /// How long it took to prepare and run.
     pub duration: Duration,
 }
 

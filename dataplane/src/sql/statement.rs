@@ -146,7 +146,7 @@ impl Connection {
     /// Before a brief write, where modules have written on this connection: whether it would do so by one.
     fn look_for_modules(&self, text: &str, statement: &Statement<'_>, facts: Facts) -> Facts {
         let is_known = facts.writes_by_module.is_some() || statement.readonly();
-        if is_known || !self.watch.is_brief() || !self.policy.modules_write() {
+        if is_known || !self.policy.modules_write() || !self.watch.is_brief() {
             return facts;
         }
         self.policy.begin_internal();
@@ -198,8 +198,8 @@ impl Connection {
         }
     }
 
-    pub(super) fn arm(&self, budget: &Budget) {
-        let own = Instant::now() + self.options.limits.statement_time;
+    pub(super) fn arm(&self, budget: &Budget, began: Instant) {
+        let own = began + self.options.limits.statement_time;
         self.watch.arm(budget.deadline().min(own));
     }
 
@@ -232,12 +232,14 @@ impl Connection {
         error
     }
 
+    /// Its time, for the limit and in the result, counts from `began`, before it was prepared.
     pub(super) fn run_prepared(
         &self,
         statement: &mut Statement<'_>,
         facts: Facts,
         wanted: Wanted,
         budget: &mut Budget,
+        began: Instant,
     ) -> Result<StatementResult, Error> {
         if facts.touches_connection {
             self.marked.set(true);
@@ -250,7 +252,7 @@ impl Connection {
         // INVARIANT: no module writes while only small values may be: FTS5 and FTS4 take no notice when one of their own is refused, and
         // the index would lack it for ever. Tested by `a_full_text_index_is_never_written_briefly`.
         let may_lose = writes && self.policy.modules_write() && facts.writes_by_module != Some(false);
-        if self.watch.is_brief_over() || (is_brief && (facts.may_hold || may_lose)) {
+        if is_brief && (facts.may_hold || may_lose || self.watch.is_brief_over()) {
             self.link.set_wants_patience();
             return Err(Error::interrupted());
         }
@@ -267,12 +269,10 @@ impl Connection {
                 return Err(too_large());
             }
         }
-        let began = Instant::now();
         if facts.is_over_at_once() {
             self.watch.disarm();
         } else {
-            self.watch
-                .arm(budget.deadline().min(began + self.options.limits.statement_time));
+            self.arm(budget, began);
         }
         if facts.transaction.is_none() {
             self.watch.include_reads();

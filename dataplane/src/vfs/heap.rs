@@ -58,6 +58,11 @@ pub(super) struct Meter {
     refused: AtomicBool,
 }
 
+/// Reads a flag and clears it. Each statement asks several that are hardly ever set, and a load is cheaper than an exchange.
+pub(super) fn take_flag(flag: &AtomicBool) -> bool {
+    flag.load(Ordering::Relaxed) && flag.swap(false, Ordering::Relaxed)
+}
+
 impl Meter {
     pub(super) fn new(limit: u64, shared: Option<Arc<Quota>>) -> Meter {
         Meter {
@@ -76,7 +81,7 @@ impl Meter {
 
     /// True if memory was refused since the last call.
     pub(super) fn take_refused(&self) -> bool {
-        self.refused.swap(false, Ordering::Relaxed)
+        take_flag(&self.refused)
     }
 
     fn allows(&self, bytes: c_int) -> bool {

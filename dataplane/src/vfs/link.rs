@@ -3,7 +3,7 @@
 //! SQLite passes only a number from the file to the caller. The reason behind it is kept here as a
 //! [`Fault`], and `sql::Error` reads it.
 
-use super::heap::{Meter, Metered};
+use super::heap::{Meter, Metered, take_flag};
 use super::{Backend, Quota, ReadError, Refusal, TempSpace};
 use crate::page::PageNo;
 use parking_lot::Mutex;
@@ -134,12 +134,12 @@ impl Link {
 
     /// True if the last write was refused with `Refusal::NoTurn`; reading it clears it.
     pub fn take_wants_turn(&self) -> bool {
-        self.wants_turn.swap(false, Ordering::Relaxed)
+        take_flag(&self.wants_turn)
     }
 
     /// True if a commit was refused since the last call: SQLite has rolled the transaction back.
     pub fn take_commit_failed(&self) -> bool {
-        self.commit_failed.swap(false, Ordering::Relaxed)
+        take_flag(&self.commit_failed)
     }
 
     /// The backend took a commit since the last [`Link::take_committed`].
@@ -149,7 +149,7 @@ impl Link {
 
     /// The same; reading it clears it.
     pub fn take_committed(&self) -> bool {
-        self.committed.swap(false, Ordering::Relaxed)
+        take_flag(&self.committed)
     }
 
     /// A read transaction holds a view.
@@ -194,7 +194,7 @@ impl Link {
 
     /// True if the last statement was ended because it must not take long here; reading it clears it.
     pub fn take_wants_patience(&self) -> bool {
-        self.wants_patience.swap(false, Ordering::Relaxed)
+        take_flag(&self.wants_patience)
     }
 
     pub(super) fn set_pinned(&self, pinned: bool) {

@@ -107,12 +107,14 @@ impl<'de> Visitor<'de> for ValueVisitor {
                 }
             }
         }
-        let value = value.ok_or_else(|| A::Error::missing_field("value"));
+        let value = || value.ok_or_else(|| A::Error::missing_field("value"));
         match kind.ok_or_else(|| A::Error::missing_field("type"))? {
             Type::Null => Ok(Value::Null),
-            Type::Integer => value?.integer(),
-            Type::Float => value?.float(),
-            Type::Text => value?.text("a string").map(|text| Value::Text(text.into_owned())),
+            Type::Integer => value()?.integer(),
+            Type::Float => value()?.float(),
+            Type::Text => value()?
+                .text("a string")
+                .map(|text| Value::Text(text.into_owned())),
             Type::Blob => {
                 let text = base64
                     .ok_or_else(|| A::Error::missing_field("base64"))?
