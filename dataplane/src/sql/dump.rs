@@ -7,11 +7,11 @@
 //! tables' rows by way of `writable_schema`, which is denied here.) Reals are written so that they come
 //! back bit by bit, texts quoted, and those with a NUL as a cast blob, because SQL text ends at a NUL.
 //!
-//! LIMIT: rowids of ordinary tables without an INTEGER PRIMARY KEY are new. What an FTS5 table without content, or
-//! with content elsewhere, has indexed is not in it.
+//! LIMIT: what an FTS5 table without content has indexed is not in it. In the dump of a connection, as in all its results, bytes of a text
+//! that are no UTF-8 are U+FFFD.
 
 use super::arguments::borrowed;
-use super::{Args, Budget, Code, Connection, Error, Value};
+use super::{Args, Budget, Code, Connection, Error, Kind, Value};
 use rusqlite::types::ValueRef;
 use std::io::{self, Write};
 
@@ -135,7 +135,7 @@ fn whole(source: impl Source, out: &mut impl Write) -> Result<(), DumpError> {
 pub(super) enum For {
     /// To be read, by people too, and run as a whole.
     Reading,
-    /// To be run in parts: all rowids stay, and nothing that takes as long as a table is large comes after its rows.
+    /// To be run in parts: nothing that takes as long as a table is large comes after its rows.
     Copying,
 }
 
@@ -159,6 +159,7 @@ struct Dump<'a, S, W> {
 
 impl<S: Source, W: Write> Dump<'_, S, W> {
     fn write(mut self) -> Result<(), DumpError> {
+        self.must_hide_no_table()?;
         for name in ["application_id", "user_version"] {
             let rows = self.rows(&format!("PRAGMA {name}"), &Args::NONE)?;
             if let Some([Value::Integer(set @ (..=-1 | 1..))]) = rows.first().map(Vec::as_slice) {
@@ -192,6 +193,20 @@ impl<S: Source, W: Write> Dump<'_, S, W> {
         )
     }
 
+    /// Shadow tables are left out, and SQLite knows them by their names alone. FTS5 and FTS4 number the columns of their own.
+    fn must_hide_no_table(&mut self) -> Result<(), Error> {
+        let hidden = "SELECT s.name FROM pragma_table_list s WHERE s.schema = 'main' AND s.type = 'shadow' AND s.name GLOB '*_content'
+                      AND NOT EXISTS (SELECT 1 FROM pragma_table_info(s.name) c WHERE c.cid = 1 AND c.name GLOB 'c0*')";
+        let hidden = self.rows(hidden, &Args::NONE)?;
+        let Some([Value::Text(table)]) = hidden.first().map(Vec::as_slice) else {
+            return Ok(());
+        };
+        let message = format!(
+            "SQLite takes the table {table} for a part of a full-text index, because of its name: rename it before"
+        );
+        Err(Error::new(Code::ArgsInvalid, Kind::Invalid, message))
+    }
+
     /// The statements that made these parts of the schema.
     fn made_by(&mut self, which: &str, args: &Args) -> Result<(), DumpError> {
         let sql = format!(
@@ -209,8 +224,17 @@ impl<S: Source, W: Write> Dump<'_, S, W> {
         self.line.clear();
         self.line.extend_from_slice(sql.as_bytes());
         // A view's text may end in a comment.
-        let end: &[u8] = if sql.contains("--") { b"\n;\n" } else { b";\n" };
-        self.line.extend_from_slice(end);
+        if sql.contains("--") {
+            self.line.push(b'\n');
+        }
+        if sql
+            .rsplit_once("/*")
+            .is_some_and(|(_, rest)| !rest.contains("*/"))
+        {
+            // Closes one that is open, and is an empty one otherwise.
+            self.line.extend_from_slice(b" /**/");
+        }
+        self.line.extend_from_slice(b";\n");
         self.out.write_all(&self.line)
     }
 
@@ -232,7 +256,7 @@ impl<S: Source, W: Write> Dump<'_, S, W> {
         Ok(())
     }
 
-    /// All rows of a table. Those of a virtual table keep their rowids, by which for example FTS5 knows the row of another table.
+    /// All rows of a table. They keep their rowids, by which for example FTS5 knows the row of another table.
     fn table(&mut self, name: &str, is_virtual: bool) -> Result<(), DumpError> {
         // Hidden 0 is a plain column; 1 is a virtual table's hidden one; 2 and 3 are generated.
         let args = Args::positional(vec![Value::Text(name.to_owned())]);
@@ -252,7 +276,7 @@ impl<S: Source, W: Write> Dump<'_, S, W> {
         if is_virtual && !self.source.takes_rows(&table) {
             return Ok(());
         }
-        if is_virtual || (self.purpose == For::Copying && !self.has_own_rowid(name)?) {
+        if is_virtual || !self.has_own_rowid(name)? {
             columns.splice(..0, rowid.map(str::to_owned));
         }
         if is_virtual {
@@ -303,9 +327,10 @@ impl<S: Source, W: Write> Dump<'_, S, W> {
     /// Whether a column is the rowid.
     fn has_own_rowid(&mut self, name: &str) -> Result<bool, DumpError> {
         let args = Args::positional(vec![Value::Text(name.to_owned())]);
-        let keys = "SELECT type = 'INTEGER' COLLATE NOCASE FROM pragma_table_xinfo(?) WHERE pk > 0";
-        let keys = self.rows(keys, &args)?;
-        Ok(matches!(keys.as_slice(), [key] if key[..] == [Value::Integer(1)]))
+        // Every other primary key has an index.
+        let key = "SELECT 1 FROM pragma_table_xinfo(?1) WHERE pk > 0
+                   AND NOT EXISTS (SELECT 1 FROM pragma_index_list(?1) WHERE origin = 'pk')";
+        Ok(!self.rows(key, &args)?.is_empty())
     }
 
     /// A name of the rowid that no column has taken, if the table has a rowid.
@@ -360,8 +385,10 @@ fn write_literal(out: &mut impl Write, value: ValueRef<'_>) -> io::Result<()> {
         // The shortest digits that mean this number, with the point that makes it a real.
         ValueRef::Real(real) => write!(out, "{real:?}"),
         ValueRef::Text(bytes) => match std::str::from_utf8(bytes) {
-            Ok(text) if !text.contains('\0') => out.write_all(quoted(text, '\'').as_bytes()),
-            // SQL ends at a NUL, and SQLite keeps what is no UTF-8 too.
+            Ok(text) if !text.contains('\0') && !text.contains("\r\n") => {
+                out.write_all(quoted(text, '\'').as_bytes())
+            }
+            // SQL ends at a NUL, SQLite's shell drops a CR at a line's end, and SQLite keeps what is no UTF-8 too.
             _ => {
                 out.write_all(b"CAST(")?;
                 write_blob(out, bytes)?;

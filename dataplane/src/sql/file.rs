@@ -52,32 +52,14 @@ struct File(Connection);
 impl File {
     /// INVARIANT: nothing of a file is left out silently. Tested by `what_cannot_be_copied_is_said`.
     fn check(&mut self) -> Result<(), Error> {
-        // Tables whose names make SQLite take them for a module's own, and what lies beside each virtual table.
-        let beside = "SELECT v.name, s.name, (SELECT group_concat(name) FROM pragma_table_info(s.name))
-                      FROM pragma_table_list v JOIN pragma_table_list s ON s.type = 'shadow' AND s.schema = 'main'
-                      WHERE v.type = 'virtual' AND v.schema = 'main'
-                        AND s.name IN (v.name || '_content', v.name || '_docsize')";
-        let mut with_content = Vec::new();
-        let mut with_sizes = Vec::new();
-        for row in self.rows(beside, &Args::NONE)? {
-            let [Value::Text(index), Value::Text(table), Value::Text(columns)] = row.as_slice() else {
-                continue;
-            };
-            if table.ends_with("_docsize") {
-                with_sizes.push(index.clone());
-                continue;
-            }
-            with_content.push(index.clone());
-            // FTS5 and FTS4 call their columns so.
-            if !columns.starts_with("id,c0") && !columns.starts_with("docid,c0") {
-                let message = format!(
-                    "SQLite takes the table {table} for a part of the full-text index {index}, because of its name: rename it before"
-                );
-                return Err(Error::new(Code::ArgsInvalid, Kind::Invalid, message));
-            }
-        }
-        for index in with_sizes {
-            if !with_content.contains(&index) && self.forgets_its_texts(&index)? {
+        let without_content =
+            "WITH shadows AS (SELECT name FROM pragma_table_list WHERE schema = 'main' AND type = 'shadow')
+                               SELECT name FROM pragma_table_list WHERE schema = 'main' AND type = 'virtual'
+                               AND name || '_docsize' IN shadows AND name || '_content' NOT IN shadows";
+        for row in self.rows(without_content, &Args::NONE)? {
+            if let [Value::Text(index)] = row.as_slice()
+                && self.forgets_its_texts(index)?
+            {
                 let message = format!(
                     "the full-text index {index} does not keep its texts, so that it cannot be copied: drop it in a copy of the file, and make it anew afterwards"
                 );

@@ -49,8 +49,9 @@ pub(super) fn run(options: &Options, out: &mut impl Write) -> anyhow::Result<()>
 }
 
 async fn script(session: &mut Session, input: impl BufRead, out: &mut impl Write) -> anyhow::Result<()> {
-    for line in input.lines() {
-        if session.line(&line?, out).await? == Flow::Quit {
+    // Not `lines`: a CR before the LF may be part of a text.
+    for line in input.split(b'\n') {
+        if session.line(&String::from_utf8(line?)?, out).await? == Flow::Quit {
             break;
         }
     }

@@ -210,3 +210,10 @@ async fn an_expired_stream_is_replaced_unless_a_transaction_was_open() {
     session.line("SELECT a", &mut out).await.expect("waits");
     assert_eq!(session.prompt(), "  ...> ");
 }
+
+#[tokio::test]
+async fn a_carriage_return_in_a_text_stays() {
+    let (out, result) = shell(".timer off\r\nSELECT hex('a\r\nb');\r\n").await;
+    result.expect("no error");
+    assert_eq!(out, "610D0A62\n");
+}

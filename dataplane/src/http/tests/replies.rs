@@ -149,7 +149,9 @@ async fn a_dump_is_sql() {
     let reply = server.send("GET", "/app/dump", &[], "").await;
     assert_eq!(reply.status, 200);
     assert!(
-        reply.body.contains("INSERT INTO \"t\"(\"a\") VALUES('it''s');"),
+        reply
+            .body
+            .contains("INSERT INTO \"t\"(rowid,\"a\") VALUES(1,'it''s');"),
         "{}",
         reply.body
     );

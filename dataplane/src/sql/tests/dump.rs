@@ -24,6 +24,10 @@ const CONTENT: &str = "
     INSERT INTO notes(rowid, title, body) VALUES (7, 'hello', 'world');
     CREATE VIRTUAL TABLE about USING fts5(name, content='parent', content_rowid='id');
     INSERT INTO about(about) VALUES ('rebuild');
+    CREATE TABLE gaps(word, no_rowid INTEGER PRIMARY KEY DESC);
+    INSERT INTO gaps(rowid, word) VALUES (2, 'b'), (3, 'c'), (9, char(13, 10));
+    CREATE VIRTUAL TABLE of_gaps USING fts5(word, content='gaps');
+    INSERT INTO of_gaps(of_gaps) VALUES ('rebuild');
     CREATE VIRTUAL TABLE shapes USING geopoly(label);
     INSERT INTO shapes(rowid, _shape, label) VALUES (5, '[[0,0],[1,0],[0,1],[0,0]]', 'corner');
     INSERT INTO boxes VALUES (1, 0.5, 1.5);
@@ -31,7 +35,9 @@ const CONTENT: &str = "
     WITH RECURSIVE n(i) AS (VALUES (1) UNION ALL SELECT i+1 FROM n WHERE i<1200) INSERT INTO \"or'der\" SELECT i, i, i FROM n;
     ANALYZE;";
 
-const QUERIES: [&str; 11] = [
+const QUERIES: [&str; 13] = [
+    "SELECT rowid, word FROM gaps",
+    "SELECT word FROM of_gaps('b')",
     "SELECT rowid FROM about WHERE about MATCH 'it'",
     "SELECT rowid, label, geopoly_json(_shape) FROM shapes",
     "SELECT type, name, tbl_name, sql FROM sqlite_schema WHERE name NOT LIKE 'sqlite_stat%' ORDER BY type, name",
@@ -57,6 +63,7 @@ fn a_dump_makes_an_equal_database() {
     script(&mut connection, CONTENT);
     let text = dumped(&mut connection);
     assert!(connection.is_autocommit());
+    assert!(!text.contains("\r\n"));
     let (_, mut copy) = writer();
     script(&mut copy, &text);
     for sql in QUERIES {
@@ -108,4 +115,31 @@ fn rows_larger_than_a_part_of_the_budget_are_dumped_one_by_one() {
     let mut out = Vec::new();
     dump(&mut connection, &small, &mut out).expect("dumps");
     assert_eq!(String::from_utf8_lossy(&out).matches("INSERT").count(), 20);
+}
+
+#[test]
+fn a_comment_that_a_view_ends_in_swallows_nothing() {
+    for end in ["/* open", "-- line", "-- /*", ", '/*'"] {
+        let (_, mut connection) = writer();
+        script(&mut connection, &format!("CREATE VIEW v AS SELECT 1 {end}"));
+        let (_, mut copy) = writer();
+        script(&mut copy, &dumped(&mut connection));
+        assert!(copy.is_autocommit(), "{end}");
+        assert_eq!(rows(&mut copy, "SELECT * FROM v").len(), 1, "{end}");
+    }
+}
+
+#[test]
+fn a_table_that_is_named_like_a_shadow_is_not_left_out_silently() {
+    let (_, mut connection) = writer();
+    script(
+        &mut connection,
+        "CREATE TABLE f_content(id INTEGER PRIMARY KEY, x)",
+    );
+    script(
+        &mut connection,
+        "CREATE VIRTUAL TABLE f USING fts5(x, content=f_content, content_rowid=id)",
+    );
+    let refused = dump(&mut connection, &budget(), &mut Vec::new()).expect_err("it would lack a table");
+    assert!(crate::causes::text(&refused).contains("f_content"), "{refused:?}");
 }
