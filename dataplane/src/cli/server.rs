@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::Context;
+use std::io::IsTerminal;
 use tracing_subscriber::EnvFilter;
 
 use crate::config::{self, Config, Live, Log, LogFormat, Overrides};
@@ -65,7 +66,8 @@ pub(super) fn init_log(log: &Log) -> anyhow::Result<()> {
         .with_env_filter(filter)
         .with_writer(std::io::stderr);
     match log.format {
-        LogFormat::Text => lines.init(),
+        LogFormat::Text if std::io::stderr().is_terminal() => lines.init(),
+        LogFormat::Text => lines.with_ansi(false).init(),
         LogFormat::Json => lines.json().init(),
     }
     Ok(())

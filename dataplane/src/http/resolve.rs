@@ -59,13 +59,13 @@ pub fn meant(headers: &HeaderMap, uri: &Uri, path: Option<&str>) -> Result<Meant
         .map_or(Meant::Unsaid, Meant::Host))
 }
 
-/// Databases that a host may stand for; an address stands for none.
+/// Databases that a host may stand for; an address stands for none, nor does `localhost`.
 fn names_of(host: &str) -> Option<Vec<String>> {
     if host.starts_with('[') {
         return None;
     }
     let name = host.split_once(':').map_or(host, |(name, _)| name);
-    if name.parse::<IpAddr>().is_ok() {
+    if name == "localhost" || name.parse::<IpAddr>().is_ok() {
         return None;
     }
     let mut labels = name.split('.').filter(|label| !label.is_empty());
@@ -150,7 +150,14 @@ mod tests {
 
     #[test]
     fn addresses_have_no_label() {
-        for host in ["127.0.0.1:8091", "127.0.0.1", "[::1]:8091", "[::1]", ""] {
+        for host in [
+            "127.0.0.1:8091",
+            "127.0.0.1",
+            "[::1]:8091",
+            "[::1]",
+            "localhost:8091",
+            "",
+        ] {
             assert_eq!(resolve(&[("host", host)], None), Ok(Meant::Unsaid), "{host}");
         }
         for host in ["app", "app:8091", "app."] {
