@@ -97,7 +97,7 @@ impl Disk {
         if !SEGMENT_BYTES.contains(&options.segment_bytes) {
             return Err(Error::SegmentBytes(options.segment_bytes));
         }
-        std::fs::create_dir_all(dir).map_err(Error::io("create", dir))?;
+        crate::durable::make_folder(dir).map_err(Error::io("create", dir))?;
         let lock = lock(dir)?;
         let recovered = recovery::recover(dir)?;
         if options.must_exist && recovered.segments.is_empty() {
@@ -131,6 +131,7 @@ impl Disk {
         if let Some(last) = segments.back() {
             let synced = last.file.sync_all();
             synced.map_err(Error::io("sync", &last.path))?;
+            segment::sync_parent(&last.path)?;
         }
         let is_new = segments.is_empty();
         if is_new {
@@ -195,6 +196,11 @@ impl Disk {
     /// still fits.
     pub fn is_writable(&self) -> bool {
         self.core.is_writable()
+    }
+
+    /// True while something that was accepted cannot be written for lack of room.
+    pub fn waits_for_room(&self) -> bool {
+        self.core.waits_for_room.load(Ordering::Acquire)
     }
 
     /// True after a write failed: the process must be started again.

@@ -109,6 +109,12 @@ pub(super) struct Frame<'a> {
     pub(super) len: usize,
 }
 
+/// Whether the header of frame `number` is at `at`, whatever follows it.
+pub(super) fn begins(segment: &[u8], at: usize, number: u64) -> bool {
+    let header = segment.get(at..at + HEADER);
+    header.is_some_and(|header| u32_at(header, 0) == MAGIC && u64_at(header, 8) == number)
+}
+
 /// The frame at `at`, if there is a valid one with this salt.
 pub(super) fn read(segment: &[u8], at: usize, salt: u64) -> Option<Frame<'_>> {
     let header = segment.get(at..at.checked_add(HEADER)?)?;

@@ -199,6 +199,13 @@ impl Recovered {
         if !is_last && frames == 0 {
             return Err(corrupt(segment, at, "a segment before the last holds nothing"));
         }
+        if is_last && frame::begins(bytes, at, self.next_frame) {
+            tracing::warn!(
+                file = %segment.path.display(),
+                offset = at,
+                "the log's last write fails its checksum and is discarded: a crash tore it before it was acknowledged, or the disk has damaged it since"
+            );
+        }
         Ok(())
     }
 
