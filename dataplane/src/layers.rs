@@ -54,8 +54,9 @@ fn every_module_has_its_place() {
     let declared = text.lines().filter(|line| line.ends_with(';'));
     let declared = declared.filter_map(|line| line.trim_end_matches(';').rsplit_once("mod "));
     for (_, module) in declared {
-        let is_known =
-            order.iter().any(|one| one == module) || GROUND.contains(&module) || module == "layers";
+        let is_known = order.iter().any(|one| one == module)
+            || GROUND.contains(&module)
+            || matches!(module, "layers" | "model");
         assert!(is_known, "{module} has no place in DESIGN.md's order");
     }
 }

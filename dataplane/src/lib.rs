@@ -28,6 +28,8 @@ mod layers;
 pub mod log;
 pub(crate) mod materialize;
 pub(crate) mod metrics;
+#[cfg(test)]
+mod model;
 pub mod node;
 pub(crate) mod overlay;
 pub mod owner;

@@ -52,6 +52,8 @@ use object_store::path::Path;
 use orion_api::{DatabaseId, DatabaseName, GroupName, Version};
 
 pub(crate) use recover::Recovery;
+#[cfg(test)]
+pub(crate) use recover::starting_point;
 pub(crate) use replayed::{End, Replayed};
 pub use writer::Options;
 pub(crate) use writer::{Archiver, Counters};

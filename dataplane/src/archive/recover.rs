@@ -279,14 +279,10 @@ impl Recovery {
             Err(error) if is_loss(&error) => return lost(snapshot.version),
             Err(error) => return Err(error.into()),
         };
-        let newest = there.iter().max_by_key(|checkpoint| checkpoint.version).copied();
-        let from = match (named, newest) {
-            (_, Some(newest)) if newest.version > snapshot.version => newest,
-            (Some(named), _) if there.contains(&named) => named,
-            // The named one was given up, because a newer one had taken its place.
-            (Some(named), Some(newest)) if newest.version > named.version => newest,
-            (Some(named), _) => return lost(named.version),
-            (None, _) => return Ok(Choice::Nothing),
+        let from = match starting_point(snapshot.version, named, &there) {
+            Ok(Some(from)) => from,
+            Ok(None) => return Ok(Choice::Nothing),
+            Err(version) => return lost(version),
         };
         match self.bases().header(&from).await {
             Ok(_) => Ok(Choice::From(from)),
@@ -496,6 +492,24 @@ impl Recovery {
 
     fn bases(&self) -> &Bases {
         &self.pages.bases
+    }
+}
+
+/// Which of the checkpoints that are `there` a database is recovered from, whose archive reaches `replayed` and names `named`. None if
+/// the archive has all of it; the error is the version whose pages are lost.
+pub(crate) fn starting_point(
+    replayed: Version,
+    named: Option<Checkpoint>,
+    there: &[Checkpoint],
+) -> Result<Option<Checkpoint>, Version> {
+    let newest = there.iter().max_by_key(|checkpoint| checkpoint.version).copied();
+    match (named, newest) {
+        (_, Some(newest)) if newest.version > replayed => Ok(Some(newest)),
+        (Some(named), _) if there.contains(&named) => Ok(Some(named)),
+        // The named one was given up, because a newer one had taken its place.
+        (Some(named), Some(newest)) if newest.version > named.version => Ok(Some(newest)),
+        (Some(named), _) => Err(named.version),
+        (None, _) => Ok(None),
     }
 }
 

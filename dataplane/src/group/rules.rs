@@ -1,6 +1,6 @@
 //! What a committed entry may do to a database: functions of both and of nothing else, so that every member decides the
 //! same. The state machine steps them, and so does the model of two nodes that both think they lead
-//! (`materialize/model.rs`).
+//! (`model/`).
 
 use crate::overlay::Snapshot;
 use crate::raft::Refused;

@@ -17,8 +17,6 @@
 
 mod job;
 mod merges;
-#[cfg(test)]
-mod model;
 mod scheduler;
 
 #[cfg(test)]

@@ -40,6 +40,8 @@ pub use chains::{Chains, Created};
 pub use groups::{Founded, Founding, Life, Plan, Recovered, Taking, Wish};
 pub use names::{NameClaim, NameRelease};
 pub use owners::{Cause, Claim, Incarnation, Owner};
+#[cfg(test)]
+pub(crate) use {owners::follows, owners::outcome, sequence::Added};
 
 /// A chain could not be read or extended.
 #[derive(Debug, thiserror::Error)]

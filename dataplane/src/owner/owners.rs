@@ -126,7 +126,7 @@ impl Chains {
 }
 
 /// Whether an epoch may follow its predecessor: the tombstone that forbids it, or an error if there is none before it.
-pub(super) fn follows(next: &Owner, last: Option<Owner>) -> Result<Option<Owner>, Error> {
+pub(crate) fn follows(next: &Owner, last: Option<Owner>) -> Result<Option<Owner>, Error> {
     match (next.epoch.0, last) {
         (1, _) => Ok(None),
         (2.., Some(last)) => Ok(last.is_dropped().then_some(last)),
@@ -138,7 +138,7 @@ pub(super) fn follows(next: &Owner, last: Option<Owner>) -> Result<Option<Owner>
 }
 
 /// What it means for a claim how its object was put.
-pub(super) fn outcome(next: &Owner, added: Added<Owner>) -> Claim {
+pub(crate) fn outcome(next: &Owner, added: Added<Owner>) -> Claim {
     match added {
         Added::Now => Claim::Won,
         Added::Before => Claim::AlreadyOurs(next.clone()),

@@ -14,7 +14,7 @@ pub(super) struct Sequence<'a, T> {
 }
 
 /// What happened to an entry that was to be added.
-pub(super) enum Added<T> {
+pub(crate) enum Added<T> {
     /// It is there, by this call.
     Now,
     /// It is there, by an earlier call or attempt; there may be higher ones by now.
