@@ -42,7 +42,7 @@ mod snapshotter;
 mod upkeep;
 mod writer;
 
-use crate::owner::{Owner, Recovered};
+use crate::owner::{Incarnation, Owner, Recovered};
 use crate::store::Store;
 #[cfg(test)]
 pub(crate) use chain::Chain;
@@ -203,4 +203,11 @@ pub(crate) async fn fetch_seed(
     let stored = snapshots::Stored::at(folder.clone()).filter(|stored| stored.index == recovered.index);
     let stored = stored.ok_or_else(|| Error::damaged(&folder, "it is no snapshot's folder"))?;
     snapshots::download(store, &stored, file).await.map(drop)
+}
+
+/// The index behind everything that is archived of an incarnation. Two lists and a read.
+pub(crate) async fn reach(store: &Store, group: &GroupName, incarnation: Incarnation) -> Result<u64, Error> {
+    let (store, group) = (store.clone(), group.clone());
+    let life = object::Life { group, incarnation };
+    chain::Chain { store, life }.reach().await
 }

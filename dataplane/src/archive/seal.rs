@@ -32,8 +32,7 @@ impl Chain {
             if !self.seal_at(end, operation).await? {
                 continue;
             }
-            let snapshots = snapshots::list(&self.store, &self.life).await?;
-            let held = snapshots.last().map_or(0, |newest| newest.index + 1);
+            let held = self.held().await?;
             if held <= end || self.seal_at(held, operation).await? {
                 return Ok(end);
             }
@@ -45,6 +44,18 @@ impl Chain {
         let seal = encode_seal(&self.life, index, operation);
         let found = self.put(index, seal).await?;
         Ok(!matches!(found, Some(Object::Entries(_))))
+    }
+
+    /// The index behind everything that is archived.
+    pub(super) async fn reach(&self) -> Result<u64, Error> {
+        let (end, held) = tokio::try_join!(self.end(), self.held())?;
+        Ok(end.max(held))
+    }
+
+    /// The index behind the newest snapshot; 0 if there is none.
+    async fn held(&self) -> Result<u64, Error> {
+        let snapshots = snapshots::list(&self.store, &self.life).await?;
+        Ok(snapshots.last().map_or(0, |newest| newest.index + 1))
     }
 
     /// The index behind the newest object, whatever is missing before it; a seal's own. 0 if there is none.

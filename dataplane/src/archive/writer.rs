@@ -281,8 +281,8 @@ impl Archiver {
     async fn begin(&self) -> Result<Lead, Error> {
         let term = self.group.certain_term();
         let known = self.group.archived_below();
-        let next = match self.end().await {
-            Ok(end) => end.unwrap_or(known),
+        let next = match self.resumption(known).await {
+            Ok(next) => next,
             // It counts as a gap: a snapshot is put, and all is well from there on.
             Err(error @ Error::Damaged { .. }) => {
                 tracing::error!(group = %self.group.name, error = causes::text(&error), "the newest object of the log archive is damaged");
@@ -299,6 +299,21 @@ impl Archiver {
             bytes: 0,
             told: (known, now),
         })
+    }
+
+    /// Behind the newest object, of a member that was told that all before `known` is archived.
+    ///
+    /// INVARIANT: the store has the last word. It may be a copy that was made a moment too early. Tested by
+    /// `what_a_copy_of_the_store_lacks_is_archived_again`.
+    async fn resumption(&self, known: u64) -> Result<u64, Error> {
+        if let Some(end) = self.end().await? {
+            return Ok(end);
+        }
+        let reach = self.chain.reach().await?;
+        if reach < known {
+            tracing::warn!(group = %self.group.name, from = reach, to = known, "the object store lacks entries that were archived; they are archived again");
+        }
+        Ok(reach.min(known))
     }
 
     /// The index behind an object that is there.

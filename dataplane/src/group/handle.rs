@@ -66,6 +66,8 @@ pub(crate) struct Start<L = GroupLog> {
     pub(crate) format_level: u32,
     /// Its log.
     pub(crate) log: L,
+    /// Entries before this index are known from elsewhere to be committed.
+    pub(crate) committed_below: u64,
     /// What it counts promises to the other members by.
     pub(crate) clock: Clock,
     /// Where its local snapshot lies.
@@ -109,6 +111,8 @@ pub(crate) struct Group {
     pub(super) changing_members: tokio::sync::Mutex<()>,
     /// Until then no vote is given, because one that was given before a restart is forgotten.
     pub(super) votes_from: Instant,
+    /// See [`Start::committed_below`].
+    committed_below: u64,
     /// Bytes applied when the newest local snapshot was taken.
     pub(super) snapshot_bytes: AtomicU64,
 }
@@ -133,14 +137,15 @@ impl Group {
             incarnation,
             node,
             format_level,
-            log,
+            mut log,
+            committed_below,
             clock,
             dir,
             pages,
             peers,
             options,
         } = start;
-        std::fs::create_dir_all(&dir).map_err(|source| Error::Io {
+        crate::durable::make_folder(&dir).map_err(|source| Error::Io {
             what: "create",
             path: dir.clone(),
             source,
@@ -172,6 +177,12 @@ impl Group {
         let leadership = tasks.scope(watch).await;
         let is_known = raft.is_initialized().await.map_err(|error| stopped(&error))?;
         let others = raft.voter_ids().any(|voter| voter != node.0);
+        let newest = log
+            .get_log_state()
+            .await
+            .map_err(|error| stopped(&error))?
+            .last_log_id;
+        let is_behind = newest.map_or(0, |id| id.index + 1) < committed_below;
         let votes_from = Instant::now()
             + if is_known && others {
                 FORGOTTEN_VOTE
@@ -196,6 +207,7 @@ impl Group {
             awaited: parking_lot::Mutex::default(),
             changing_members: tokio::sync::Mutex::default(),
             votes_from,
+            committed_below,
             snapshot_bytes: AtomicU64::new(0),
             deferred: peers.is_some().then(Arc::default),
             peers,
@@ -208,6 +220,10 @@ impl Group {
             group.hand_on_deferred(Arc::clone(deferred));
         }
         match (is_known, others) {
+            (true, false) if is_behind => {
+                group.stop().await;
+                return Err(Error::Behind);
+            }
             (false, _) if group.peers.is_none() => group.initialize(String::new()).await?,
             (false, _) => group.raft.runtime_config().elect(true),
             (true, true) => group.campaign_later(),
@@ -242,15 +258,29 @@ impl Group {
     }
 
     /// Lets this node campaign once no vote that it may have given before its restart counts any more.
+    ///
+    /// INVARIANT: nobody leads whose log lacks what is known to be committed. Raft sees to that unless a majority of disks was restored from
+    /// a backup; then the log would fork. Tested by `a_data_directory_from_a_backup_does_not_start` and
+    /// `members_that_were_restored_from_a_backup_elect_nobody`.
     fn campaign_later(self: &Arc<Group>) {
         let group = Arc::downgrade(self);
         let from = self.votes_from;
+        let (wait, committed) = (self.raft.wait(None), self.committed_below.checked_sub(1));
         tokio::spawn(async move {
             tokio::time::sleep_until(from).await;
+            let caught_up = wait.metrics(|metrics| metrics.last_log_index >= committed, "what is archived");
+            if caught_up.await.is_err() {
+                return;
+            }
             if let Some(group) = group.upgrade() {
                 group.raft.runtime_config().elect(true);
             }
         });
+    }
+
+    /// The log still lacks what the archive had at the start.
+    pub(crate) fn is_behind(&self) -> bool {
+        self.metrics().last_log_index < self.committed_below.checked_sub(1)
     }
 
     /// Never asks to lead from now on: it is about to end. It still votes.

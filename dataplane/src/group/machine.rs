@@ -26,7 +26,7 @@ use std::sync::atomic::Ordering;
 
 /// LIMIT: notes of a group's materialized pages, of about 60 bytes each. Else every page that was ever written
 /// would cost memory. Tested by `notes_of_materialized_pages_are_bounded_over_all_databases`, for which they are few.
-const NOTES_MAX: u64 = if cfg!(test) { 200 } else { 500_000 };
+const GROUP_NOTES_MAX: u64 = if cfg!(test) { 200 } else { 500_000 };
 
 /// openraft's side of the catalog.
 pub(crate) struct Machine {
@@ -327,8 +327,8 @@ impl Machine {
             drop(before);
         };
         aside_if(is_large, publish);
-        if self.catalog.notes() > NOTES_MAX {
-            aside_if(true, || self.catalog.shed_notes(NOTES_MAX / 4 * 3));
+        if self.catalog.notes() > GROUP_NOTES_MAX {
+            aside_if(true, || self.catalog.shed_notes(GROUP_NOTES_MAX / 4 * 3));
         }
         Ok(())
     }

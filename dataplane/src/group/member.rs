@@ -47,6 +47,7 @@ impl Member for Group {
             leader: metrics.current_leader.unwrap_or(0),
             members: members.collect(),
             incarnation: self.incarnation.0,
+            is_full: !self.has_disk_room(),
         }
     }
 

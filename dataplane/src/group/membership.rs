@@ -20,8 +20,8 @@ use orion_api::NodeId;
 use orion_api::admin::Role;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
+use tokio::sync::MutexGuard;
 
 /// A learner that lacks no more entries than this may vote.
 const CAUGHT_UP: u64 = 1000;
@@ -29,16 +29,13 @@ const CAUGHT_UP: u64 = 1000;
 /// How long those who are to vote have to write what is in the log by then.
 const WRITE: Duration = Duration::from_secs(2);
 
-/// How long a successor has to take over.
-const HAND_OVER: Duration = Duration::from_secs(2);
-
-/// How long what was proposed has to be applied.
-const LAND: Duration = Duration::from_millis(500);
+/// How long Raft has to show a change that it has answered.
+const SHOWN: Duration = Duration::from_secs(2);
 
 type Change = ChangeMembers<u64, Place>;
 type Metrics = RaftMetrics<crate::raft::Types>;
 
-fn voters(metrics: &Metrics) -> BTreeSet<u64> {
+pub(super) fn voters(metrics: &Metrics) -> BTreeSet<u64> {
     metrics.membership_config.membership().voter_ids().collect()
 }
 
@@ -81,8 +78,7 @@ impl Group {
         if !self.serves() {
             return Ok(not_yet("this node does not lead the group"));
         }
-        let _one = self.changing_members.lock().await;
-        let metrics = self.metrics();
+        let (_one, metrics) = self.begin_change().await?;
         let membership = metrics.membership_config.membership();
         let level = self.catalog.format_level();
         if join.format_level < level {
@@ -97,7 +93,23 @@ impl Group {
                 );
                 return Err(Error::Membership(message));
             }
+            // INVARIANT: all members have one object store. Tested by `a_node_with_another_groups_store_is_not_taken_in`.
+            if let Some(founder) = join
+                .founder
+                .map(NodeId)
+                .filter(|founder| self.never_had(*founder))
+            {
+                return Err(Error::Membership(format!(
+                    "the newcomer's object store has another group of this name, begun by node {founder}; give it the object_store.url of the members"
+                )));
+            }
             self.receive_newcomer().await?;
+            // One that is not to vote asks no second time: a replica whose disk it replaces leaves now.
+            let voters = voters(&metrics);
+            let replaced = membership
+                .nodes()
+                .filter(|(id, node)| !join.votes && node.address == join.address && !voters.contains(id));
+            let replaced = ChangeMembers::RemoveNodes(replaced.map(|(id, _)| *id).collect());
             let place = Place {
                 address: join.address,
                 role: if join.votes {
@@ -107,8 +119,9 @@ impl Group {
                 },
                 format_level: join.format_level,
             };
-            let added = BTreeMap::from([(join.node, place)]);
-            self.change(ChangeMembers::AddNodes(added), true).await?;
+            let added = ChangeMembers::AddNodes(BTreeMap::from([(join.node, place)]));
+            self.change(ChangeMembers::Batch(vec![replaced, added]), true)
+                .await?;
             return Ok(not_yet("it learns"));
         };
         if known.address != join.address || known.format_level != join.format_level {
@@ -141,6 +154,27 @@ impl Group {
             done: true,
             detail: String::new(),
         })
+    }
+
+    /// The turn to change members, and who they are.
+    ///
+    /// INVARIANT: a change is judged by one set of voters. Half-way through an earlier one those who are about to go would count too. Tested
+    /// by `a_voter_that_is_half_way_out_counts_for_no_later_quorum`.
+    async fn begin_change(&self) -> Result<(MutexGuard<'_, ()>, Metrics), Error> {
+        let one = self.changing_members.lock().await;
+        self.end_half().await?;
+        Ok((one, self.metrics()))
+    }
+
+    /// Leaves a change of voters half-way, as a leader does that dies in it.
+    #[cfg(test)]
+    pub(crate) async fn change_half_way(&self, voters: BTreeSet<u64>) {
+        let changed = self.members_changed();
+        tokio::select! {
+            biased;
+            () = changed => assert!(is_joint(&self.metrics())),
+            ended = self.raft.change_membership(voters, true) => panic!("{ended:?}"),
+        }
     }
 
     /// Some begin to vote, others leave, at once.
@@ -179,8 +213,7 @@ impl Group {
 
     async fn set_all_roles(self: &Arc<Group>, roles: &BTreeMap<NodeId, Role>) -> Result<(), Error> {
         self.check_leads()?;
-        let _one = self.changing_members.lock().await;
-        let metrics = self.metrics();
+        let (_one, metrics) = self.begin_change().await?;
         let membership = metrics.membership_config.membership();
         let now = voters(&metrics);
         let mut places = BTreeMap::new();
@@ -284,13 +317,22 @@ impl Group {
 
     async fn remove(&self, node: NodeId) -> Result<(), Error> {
         self.check_leads()?;
-        let _one = self.changing_members.lock().await;
-        let metrics = self.metrics();
+        let (_one, metrics) = self.begin_change().await?;
         if metrics.membership_config.membership().get_node(&node.0).is_none() {
             return Ok(());
         }
         self.exchange(BTreeSet::new(), &BTreeSet::from([node.0]), &voters(&metrics))
             .await
+    }
+
+    /// True if the node certainly never was a member. Of one that is on its way out nobody knows until that is applied.
+    pub(crate) fn never_had(&self, node: NodeId) -> bool {
+        let metrics = self.metrics();
+        let members = &metrics.membership_config;
+        let is_applied = members
+            .log_id()
+            .is_some_and(|id| id.index <= self.applied_index().0);
+        is_applied && members.membership().get_node(&node.0).is_none() && !self.catalog.has_left(node.0)
     }
 
     /// Only the leader may go on.
@@ -344,7 +386,7 @@ impl Group {
             .map_err(|error| Error::Membership(error.to_string()))?
             .log_id;
         // Whoever asks next is to see it: Raft tells of it a moment after it answers.
-        let wait = self.raft.wait(Some(HAND_OVER));
+        let wait = self.raft.wait(Some(SHOWN));
         let told = wait.metrics(
             |metrics| {
                 metrics
@@ -357,73 +399,6 @@ impl Group {
         told.await
             .map(drop)
             .map_err(|error| Error::Stopped(error.to_string()))
-    }
-
-    /// Lets another voter lead, the furthest; answers whether it does.
-    pub(crate) async fn hand_over(self: &Arc<Group>) -> bool {
-        self.hand_over_to(|_| true).await
-    }
-
-    /// The same, to one that `may`.
-    ///
-    /// INVARIANT: it goes to its end, also where whoever asked for it has left: half-way this node still leads and serves no
-    /// more, and nobody would ever be elected in its place. Tested by `a_hand_over_that_nobody_waits_for_goes_to_its_end`.
-    pub(crate) async fn hand_over_to(
-        self: &Arc<Group>,
-        may: impl Fn(NodeId) -> bool + Send + Sync + 'static,
-    ) -> bool {
-        let group = Arc::clone(self);
-        let handing_over = tokio::spawn(async move { group.hand_over_to_one(may).await });
-        handing_over.await.unwrap_or(false)
-    }
-
-    async fn hand_over_to_one(&self, may: impl Fn(NodeId) -> bool) -> bool {
-        let metrics = self.metrics();
-        let voters = voters(&metrics);
-        let progress = metrics.replication.unwrap_or_default();
-        let furthest = progress
-            .into_iter()
-            .filter(|(id, _)| voters.contains(id) && *id != self.node.0)
-            .filter(|(id, _)| may(NodeId(*id)))
-            .max_by_key(|(_, matched)| matched.as_ref().map(|id| id.index));
-        let Some((successor, Some(_))) = furthest else {
-            return false;
-        };
-        // Nothing new is proposed; what was proposed gets its outcome here, so that nobody hears of an unknown one.
-        self.leadership.give_away();
-        self.wait_until_landed().await;
-        if let Err(error) = self.raft.trigger().transfer_leader(successor).await {
-            tracing::warn!(group = %self.name, %error, "leadership was not handed over");
-            self.take_back().await;
-            return false;
-        }
-        let is_taken = async {
-            while self.leader().is_none_or(|leader| leader == self.node) {
-                self.leader_changed().await;
-            }
-        };
-        let taken = tokio::time::timeout(HAND_OVER, is_taken).await.is_ok();
-        if !taken {
-            tracing::warn!(group = %self.name, "member {} did not take over", NodeId(successor));
-            self.take_back().await;
-        }
-        taken
-    }
-
-    /// A leader that openraft has told to hand over takes nothing more in its term, whether anybody took over or not: it
-    /// asks for votes in a new one.
-    async fn take_back(&self) {
-        self.leadership.take_back();
-        if let Err(error) = self.raft.trigger().elect(false).await {
-            tracing::error!(group = %self.name, %error, "no election after a hand-over that failed");
-        }
-    }
-
-    async fn wait_until_landed(&self) {
-        let landed = self.wait_applied(|| self.log.proposals().load(Ordering::Relaxed) == 0);
-        if tokio::time::timeout(LAND, landed).await.is_err() {
-            tracing::warn!(group = %self.name, "leadership is handed over while commits are under way");
-        }
     }
 }
 

@@ -10,6 +10,7 @@ mod catalog;
 mod deferred;
 mod format_level;
 mod groups;
+mod hand_over;
 mod handle;
 mod leadership;
 mod machine;
@@ -71,6 +72,11 @@ pub enum Error {
         /// What this release reads.
         reads: u32,
     },
+    /// The object store has more of the log than this member.
+    #[error(
+        "the log archive in the object store is newer than this data directory; a leader sends the rest, but if all members were restored from a backup, run `orion recover` and start with empty directories; if object_store.url was changed, change it back"
+    )]
+    Behind,
     /// Raft stopped, or cannot start.
     #[error("Raft stopped: {0}")]
     Stopped(String),

@@ -150,7 +150,7 @@ pub(crate) fn found(from: &Path, dir: &Path, node: NodeId, place: Place) -> Resu
         databases,
         objects,
     } = seed.load()?;
-    std::fs::create_dir_all(dir).map_err(|source| Error::Io {
+    crate::durable::make_folder(dir).map_err(|source| Error::Io {
         what: "create",
         path: dir.to_owned(),
         source,

@@ -2,7 +2,7 @@
 //!
 //! Whatever the order in which nodes start, the group is begun once: by the one that claims it in the object store. The others
 //! look for it at the addresses that they were given, and ask its leader to take them in. A member that has moved says so to
-//! its peers and to the leader.
+//! its peers and to the leader. A leader whose disk is full lets another one lead.
 
 use super::options::Cluster;
 use super::troubles::Unsettled;
@@ -24,6 +24,9 @@ const PAUSE: Duration = Duration::from_millis(200);
 
 /// The same while all is well.
 const WATCH: Duration = Duration::from_secs(5);
+
+/// The same while the disk is full: this node may be elected, or handed over to.
+const WATCH_FULL: Duration = Duration::from_secs(1);
 
 /// How long the leader has to take a node in.
 const ANSWER: Duration = Duration::from_secs(10);
@@ -83,7 +86,11 @@ impl Companion {
                 None => return,
                 Some(Ok(())) => {
                     self.unsettled.clear();
-                    WATCH
+                    if self.group.has_disk_room() {
+                        WATCH
+                    } else {
+                        WATCH_FULL
+                    }
                 }
                 Some(Err(error)) => {
                     let text = causes::text(&error);
@@ -106,6 +113,18 @@ impl Companion {
     }
 
     async fn step(&self) -> Result<(), Error> {
+        if self.group.serves() && !self.group.has_disk_room() {
+            self.make_way().await;
+        }
+        let settled = self.settle().await;
+        // Not for long where somebody leads; a restarted member names the leader of its last vote either way.
+        match self.group.is_behind() {
+            true => Err(group::Error::Behind.into()),
+            false => settled,
+        }
+    }
+
+    async fn settle(&self) -> Result<(), Error> {
         if self.is_settled() {
             return Ok(());
         }
@@ -136,6 +155,31 @@ impl Companion {
             }
         }
         self.join(&known, self.group.node).await
+    }
+
+    /// A full disk stops no heartbeat, so nobody would replace this leader, which refuses all writes. Tested by
+    /// `a_leader_with_a_full_disk_makes_way_for_a_majority_with_room`.
+    ///
+    /// Only where a majority has room: an election needs votes on disks, and among full ones it could cost the leader that
+    /// still answers strong reads.
+    async fn make_way(&self) {
+        let metrics = self.group.metrics();
+        let voters: BTreeSet<u64> = metrics.membership_config.membership().voter_ids().collect();
+        let has_room = |known: &Known| {
+            known
+                .groups
+                .iter()
+                .any(|group| self.is_ours(group) && !group.is_full)
+        };
+        let with_room = self.greet().await.into_iter().filter(has_room);
+        let able = &with_room
+            .filter_map(|known| Some(known.own?.node))
+            .collect::<BTreeSet<_>>()
+            & &voters;
+        if 2 * able.len() > voters.len() && self.group.hand_over_to(move |node| able.contains(&node.0)).await
+        {
+            tracing::warn!(group = %self.group.name, "the disk is full: another node leads now");
+        }
     }
 
     /// True if a peer is a member of a group of this name, in whichever of its lives.
@@ -193,6 +237,10 @@ impl Companion {
             Some((NodeId(leader.node), leader.address.clone()))
         });
         let mut candidates: Vec<(NodeId, String)> = leaders.collect();
+        if candidates.is_empty() && self.group.serves() {
+            // An only member has no peer that would name it.
+            candidates.push((self.group.node, self.cluster.advertise.clone()));
+        }
         candidates.dedup();
         let is_reached = |founder: NodeId| {
             let mut own = known.iter().filter_map(|known| known.own.as_ref());
@@ -205,10 +253,10 @@ impl Companion {
         for (leader, address) in candidates {
             let joined = if leader == self.group.node {
                 // The leader that has moved notes it itself.
-                self.group.take_in(self.wish()).await?
+                self.group.take_in(self.wish(founder)).await?
             } else {
                 self.peers.links.learn_from_membership(leader, &address);
-                match self.ask(leader).await {
+                match self.ask(leader, founder).await {
                     Ok(joined) => joined,
                     Err(error) => {
                         answer = Err(error);
@@ -229,21 +277,25 @@ impl Companion {
         group.name == self.group.name.as_str() && group.incarnation == self.group.incarnation.0
     }
 
-    fn wish(&self) -> Join {
+    fn wish(&self, founder: NodeId) -> Join {
         Join {
             node: self.group.node.0,
             address: self.cluster.advertise.clone(),
             votes: self.cluster.votes,
+            founder: (founder != self.group.node).then_some(founder.0),
             format_level: self.group.reads_format,
         }
     }
 
-    async fn ask(&self, leader: NodeId) -> Result<Joined, Error> {
+    async fn ask(&self, leader: NodeId, founder: NodeId) -> Result<Joined, Error> {
         let Some(link) = self.peers.links.to(leader) else {
             return Err(Error::NobodyLeads(leader));
         };
         let mut control = link.control.clone();
-        let request = link.request(Some((&self.group.name, self.group.incarnation)), self.wish());
+        let request = link.request(
+            Some((&self.group.name, self.group.incarnation)),
+            self.wish(founder),
+        );
         match tokio::time::timeout(ANSWER, control.join(request)).await {
             Err(_) => Err(Error::NotYet("no answer in time".into())),
             Ok(Err(status)) => Err(Error::NotYet(status.message().to_owned())),

@@ -4,6 +4,7 @@
 use super::cluster::Companion;
 use super::ending::Archivers;
 use super::troubles::Unsettled;
+use super::witness::Witness;
 use super::{Error, Options, first_entries, incarnation};
 use crate::archive::{self, Archiver};
 use crate::clock::Clock;
@@ -66,7 +67,7 @@ impl Shared {
     /// Starts the node's member of a group. Where nobody else can be, it leads when this returns.
     pub(super) async fn host(&self, name: &GroupName) -> Result<Arc<Hosted>, Error> {
         let options = &self.options;
-        let group = self.start_group(name).await?;
+        let (group, witness) = self.start_group(name).await?;
         let (stop, tasks) = (&self.stop, &self.tasks);
         self.groups.add(Arc::clone(&group));
         let unsettled = Arc::<Unsettled>::default();
@@ -82,6 +83,10 @@ impl Shared {
                 tasks.spawn(companion.run(stop.clone()));
             }
             _ => group.wait_until_serving().await?,
+        }
+        if let Err(error) = witness.must_know(&group) {
+            group.stop().await;
+            return Err(error);
         }
         tasks.spawn(first_entries::keep_secret(Arc::clone(&group), stop.clone()));
         tasks.spawn(first_entries::end_changes(Arc::clone(&group), stop.clone()));
@@ -129,7 +134,7 @@ impl Shared {
         Ok(hosted)
     }
 
-    async fn start_group(&self, name: &GroupName) -> Result<Arc<Group>, Error> {
+    async fn start_group(&self, name: &GroupName) -> Result<(Arc<Group>, Witness), Error> {
         let log = self.disk.group(name.as_str());
         let start = incarnation::Start {
             options: &self.options,
@@ -139,7 +144,7 @@ impl Shared {
             store: &self.store,
             is_begun: log.is_begun(),
         };
-        let incarnation = start.incarnation().await?;
+        let (incarnation, witness) = start.incarnation().await?;
         if self.peers.is_none() && incarnation == Incarnation(1) && !log.is_begun() {
             let founding = Founding::first(name.clone(), self.node);
             if let Founded::By(founder) = self.chains.begin(&founding).await? {
@@ -153,6 +158,7 @@ impl Shared {
             node: self.node,
             format_level: self.options.format_level,
             log,
+            committed_below: witness.committed_below,
             clock: Clock::default(),
             dir: self.options.group_dir(name),
             pages: Arc::clone(&self.pages),
@@ -161,7 +167,8 @@ impl Shared {
         };
         // Where Raft's tasks are to run.
         let started = self.raft.spawn(Group::start(start)).await;
-        Ok(started.unwrap_or_else(|error| Err(group::Error::Stopped(error.to_string())))?)
+        let group = started.unwrap_or_else(|error| Err(group::Error::Stopped(error.to_string())))?;
+        Ok((group, witness))
     }
 }
 

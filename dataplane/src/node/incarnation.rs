@@ -8,13 +8,14 @@
 
 use super::Error;
 use super::options::Options;
+use super::witness::Witness;
 use crate::archive;
 use crate::causes;
 use crate::durable::NumberFile;
 use crate::group;
 use crate::owner::{Chains, Founded, Founding, Incarnation, Life, Recovered};
 use crate::raft::Place;
-use crate::store::Store;
+use crate::store::{SILENCE, Store};
 use orion_api::admin::Role;
 use orion_api::{GroupName, NodeId};
 use std::io::ErrorKind;
@@ -22,7 +23,7 @@ use std::path::Path;
 use std::time::Duration;
 
 /// How long a node that has a log waits for the object store to say whether its incarnation is over.
-const LOOK: Duration = Duration::from_secs(2);
+pub(super) const LOOK: Duration = Duration::from_secs(2);
 
 /// What the start of a group's member looks at.
 pub(super) struct Start<'a> {
@@ -37,7 +38,7 @@ pub(super) struct Start<'a> {
 
 impl Start<'_> {
     /// The incarnation that this node is in, or is to be in. A new one begins here if this node is the first to claim it.
-    pub(super) async fn incarnation(&self) -> Result<Incarnation, Error> {
+    pub(super) async fn incarnation(&self) -> Result<(Incarnation, Witness), Error> {
         let group = self.group;
         let dir = self.options.group_dir(group);
         let path = dir.join("incarnation");
@@ -51,10 +52,12 @@ impl Start<'_> {
                 _ => io("read", &path)(source),
             })?;
             let own = own.map_or(Incarnation(1), Incarnation);
-            self.must_not_be_over(own).await?;
-            return Ok(own);
+            let (over, witness) = tokio::join!(self.must_not_be_over(own), Witness::ask(self, own));
+            return over.map(|()| (own, witness));
         }
-        let life = self.chains.life(group).await?;
+        // Nobody can ask a node that starts what is wrong: it says so by ending, and not only after all retries.
+        let life = tokio::time::timeout(SILENCE, self.chains.life(group)).await;
+        let life = life.map_err(|_| Error::StoreSilent(SILENCE))??;
         let own = life.incarnation();
         match &life {
             Life::BeingRecovered(_) => return Err(Error::BeingRecovered(group.clone())),
@@ -64,7 +67,7 @@ impl Start<'_> {
         if own != Incarnation(1) {
             file.write(own.0).map_err(io("write", &path))?;
         }
-        Ok(own)
+        Ok((own, Witness::default()))
     }
 
     async fn must_not_be_over(&self, own: Incarnation) -> Result<(), Error> {
@@ -112,7 +115,7 @@ impl Start<'_> {
                 });
             }
         }
-        std::fs::create_dir_all(dir).map_err(io("create", dir))?;
+        crate::durable::make_folder(dir).map_err(io("create", dir))?;
         let seed = dir.join("seed");
         archive::fetch_seed(self.store, recovered, &seed).await?;
         let cluster = self.options.cluster.as_ref();

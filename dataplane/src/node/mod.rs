@@ -18,6 +18,7 @@ mod simulation;
 pub(crate) mod tests;
 mod threads;
 mod troubles;
+mod witness;
 
 use crate::base::Bases;
 use crate::database::{Databases, SqlThreads};
@@ -103,6 +104,16 @@ pub enum Error {
     /// The object store.
     #[error("the object store's settings")]
     Store(#[from] crate::store::ConfigError),
+    /// The data directory was used with another object store.
+    #[error(
+        "this data directory has databases of a group {0} that was not begun in this object store; go back to the object_store.url of before, or copy all its objects to this one first, or begin anew with an empty data directory"
+    )]
+    OtherStore(GroupName),
+    /// The first request of a new node got no answer.
+    #[error(
+        "the object store gave no answer within {0:?}; check its endpoint, and that no firewall drops what is sent there"
+    )]
+    StoreSilent(Duration),
     /// The beginning of the group could not be claimed.
     #[error("the object store did not say who began the group")]
     Owner(#[from] crate::owner::Error),
@@ -146,7 +157,7 @@ impl Node {
             let path = path.to_owned();
             move |source| Error::Io { what, path, source }
         };
-        std::fs::create_dir_all(dir).map_err(io("create", dir))?;
+        crate::durable::make_folder(dir).map_err(io("create", dir))?;
         // Opening the log locks the directory; nothing else is touched before.
         let id_path = dir.join("node-id");
         // INVARIANT: a node that lost its log is another node, as one that lost its disk is: it forgot votes and entries that it
@@ -278,8 +289,10 @@ impl Node {
 
     /// True while strong reads and writes of all groups are served, here or by passing them on.
     pub fn is_ready(&self) -> bool {
+        // Who cannot write down a vote does not learn of a new leader, and would pass requests on to the old one.
+        let follows = self.peers().is_some() && !self.disk().waits_for_room();
         let is_served = |group: &Group| {
-            let serves = group.serves() || (self.peers().is_some() && group.leader().is_some());
+            let serves = group.serves() || (follows && group.leader().is_some());
             serves && group.catalog.secret().is_known()
         };
         self.groups.all().iter().all(|group| is_served(group)) && !self.disk().is_poisoned()

@@ -129,6 +129,7 @@ impl NodeAdmin {
             let of_others = metrics.replication.as_ref()?.get(&member)?;
             (member != self.node.id().0).then_some(index(*of_others))
         };
+        let reachable = metrics.state.is_leader().then(|| group.reachable());
         let members = membership.nodes().map(|(id, node)| Member {
             node: NodeId(*id),
             role: node.role,
@@ -136,6 +137,7 @@ impl NodeAdmin {
             address: (!node.address.is_empty()).then(|| node.address.clone()),
             format_level: node.format_level,
             matched_index: matched(*id),
+            reachable: reachable.as_ref().map(|all| all.contains(&NodeId(*id))),
         });
         Group {
             name: group.name.clone(),

@@ -81,6 +81,7 @@ impl Error {
         };
         match self {
             Error::Node(N::Owner(error)) => of_store(error.kind()),
+            Error::Node(N::StoreSilent(_)) => exit::OBJECT_STORE_UNAVAILABLE,
             Error::Node(N::Store(ConfigError::Credentials(_))) => exit::OBJECT_STORE_DENIED,
             Error::Node(N::OtherFounder { .. } | N::Over { .. }) => exit::GROUP_ELSEWHERE,
             _ => OTHER_FAILURE,

@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use std::time::{Duration, Instant};
 
 /// Requests that wait for so long, with no answer to any of them, are not answered.
-const SILENCE: Duration = Duration::from_secs(8);
+pub(crate) const SILENCE: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Default)]
 struct State {

@@ -31,6 +31,7 @@ pub use credentials::CredentialsError;
 pub use error::{Corruption, Error, Kind};
 #[cfg(test)]
 pub(crate) use garbled::Garbled;
+pub(crate) use health::SILENCE;
 pub use metrics::{Area, Count, Metrics, Operation};
 pub use put_if_absent::PutOutcome;
 

@@ -4,7 +4,7 @@ use crate::ground::Ground;
 use crate::laws::{Told, any, ask, at, integer, same_everywhere, surely};
 use crate::nodes::{Cluster, PATIENCE, vote};
 use orion_api::Code;
-use orion_api::admin::{ChangeMembers, Role};
+use orion_api::admin::{ChangeMembers, Role, TroubleKind};
 use orion_api::client::SqlOptions;
 use orion_api::hrana::{ReadPolicy, Statement};
 use rand::SeedableRng;
@@ -446,4 +446,105 @@ async fn all_who_vote_give_way_at_once() {
         })
         .await;
     write(&cluster, 5).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_leader_with_a_full_disk_makes_way_for_a_majority_with_room() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let ground = Ground {
+        disk_mib: Some(256),
+        ..Ground::default()
+    };
+    let mut cluster = Cluster::start_on(ground, dir.path(), 3).await;
+    write(&cluster, 1).await;
+    let full = cluster.wait_for_leader().await;
+    assert!(cluster.nodes[full].place.fill());
+    let other = [cluster.nodes[(full + 1) % 3].url.clone()];
+    // The log has some room in advance.
+    for round in 0.. {
+        assert!(round < 200, "the disk never is full");
+        surely(&other, "UPDATE t SET v = randomblob(1000000)").await;
+        let troubles = cluster.nodes[full]
+            .group()
+            .await
+            .map(|group| group.troubles)
+            .unwrap_or_default();
+        if troubles
+            .iter()
+            .any(|trouble| trouble.kind == TroubleKind::DiskFull)
+        {
+            break;
+        }
+    }
+    surely(&other, "UPDATE t SET v = 1").await;
+    assert_ne!(cluster.wait_for_leader().await, full);
+    // When the last of its room is used up it asks for no more requests.
+    for round in 0.. {
+        assert!(round < 200, "it stays ready");
+        surely(&other, "UPDATE t SET v = randomblob(1000000)").await;
+        if cluster.nodes[full].client().text("/readyz").await.is_err() {
+            break;
+        }
+    }
+    cluster.repair().await;
+    same_everywhere::check(&urls(&cluster)).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_leader_says_whom_it_does_not_reach() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let cluster = Cluster::start(dir.path(), 3).await;
+    let leader = cluster.wait_for_leader().await;
+    cluster.links.isolate(leader);
+    let is_alone = |group: &orion_api::admin::Group| {
+        group
+            .members
+            .iter()
+            .all(|member| member.reachable == Some(Some(member.node) == group.node))
+    };
+    cluster
+        .wait_for_group(leader, "it reaches only itself", is_alone)
+        .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn members_that_were_restored_from_a_backup_elect_nobody() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let mut cluster = Cluster::start(dir.path(), 3).await;
+    write(&cluster, 1).await;
+    cluster.nodes.iter_mut().for_each(|node| node.kill());
+    let backup = |node: usize| dir.path().join(format!("backup{node}"));
+    for node in 0..2 {
+        let copied = std::process::Command::new("cp")
+            .arg("-a")
+            .args([cluster.data(node), backup(node)])
+            .status();
+        assert!(copied.expect("cp").success());
+    }
+    cluster.repair().await;
+    write(&cluster, 5).await;
+    crate::archive::check_replay(&cluster, &urls(&cluster)).await;
+    assert_eq!(count(&cluster, 2, ReadPolicy::Strong).await, 6);
+    // Stopped and not killed, and last: it has all that is archived.
+    for node in &mut cluster.nodes {
+        node.terminate().await;
+    }
+    for node in 0..2 {
+        cluster.lose_disk(node);
+        std::fs::rename(backup(node), cluster.data(node)).expect("restored");
+        cluster.nodes[node].start();
+    }
+    let says_why = |group: &orion_api::admin::Group| {
+        group
+            .troubles
+            .iter()
+            .any(|trouble| trouble.message.contains("orion recover"))
+    };
+    cluster
+        .wait_for_group(0, "it says why nobody leads", says_why)
+        .await;
+    assert_eq!(cluster.leader().await, None);
+    cluster.repair().await;
+    assert_eq!(count(&cluster, 0, ReadPolicy::Strong).await, 6);
+    same_everywhere::check(&urls(&cluster)).await;
 }

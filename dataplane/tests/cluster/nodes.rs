@@ -100,7 +100,7 @@ impl Cluster {
         cluster
     }
 
-    fn data(&self, number: usize) -> PathBuf {
+    pub fn data(&self, number: usize) -> PathBuf {
         self.dir.join(format!("node{number}"))
     }
 

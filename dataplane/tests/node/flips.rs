@@ -252,7 +252,7 @@ fn find_files(dir: &Path, files: &mut Vec<PathBuf>) {
     }
 }
 
-fn copy_folder(from: &Path, to: &Path) {
+pub fn copy_folder(from: &Path, to: &Path) {
     let status = Command::new("cp")
         .args(["-a", "--sparse=always"])
         .args([from, to])

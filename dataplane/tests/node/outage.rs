@@ -236,7 +236,7 @@ async fn an_unreadable_folder_of_objects_stops_only_writes_and_only_at_the_limit
 #[tokio::test(flavor = "multi_thread")]
 async fn a_lost_base_is_not_begun_anew() {
     let dir = tempfile::tempdir().expect("a folder");
-    let (objects, aside) = (dir.path().join("objects"), dir.path().join("aside"));
+    let (objects, aside) = (dir.path().join("objects/db"), dir.path().join("aside"));
     let oracle = Oracle::default();
     let node = Running::start(config(dir.path(), SETTINGS))
         .await
@@ -255,7 +255,7 @@ async fn a_lost_base_is_not_begun_anew() {
         }
     }
     node.stop().await;
-    // A file system that is not mounted: the folder is there and empty.
+    // The bases alone: on a store that has lost all a node does not start.
     std::fs::rename(&objects, &aside).expect("moved aside");
     let node = Running::start(config(dir.path(), SETTINGS))
         .await

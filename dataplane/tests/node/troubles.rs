@@ -1,5 +1,6 @@
 //! A node says what keeps it from doing its part: by its admin API while it runs, by the number it ends with where it cannot.
 
+use crate::flips::copy_folder;
 use crate::port::free_port;
 use crate::running::{PATIENCE, Running, config};
 use crate::s3::{KEY_ID, S3Server, SECRET, Trouble};
@@ -9,7 +10,7 @@ use std::path::Path;
 use std::process::{Command, Output};
 use std::time::{Duration, Instant};
 
-/// Runs a server until it ends by itself, on a new disk.
+/// Runs a server until it ends by itself.
 async fn end_of(dir: &Path, more: &str) -> Output {
     let text = format!(
         "data_dir: {}\nlisten: 127.0.0.1:0\n{more}",
@@ -35,6 +36,10 @@ fn on_s3(endpoint: &str, credentials: &Path, keys: &[(&str, &str)]) -> String {
         "object_store:\n  url: s3://bucket/root\n  endpoint: {endpoint}\n  path_style: true\n  allow_http: true\n  credentials_dir: {}\n",
         credentials.display()
     )
+}
+
+fn objects_in(dir: &Path) -> String {
+    format!("object_store:\n  url: file://{}\n", dir.join("objects").display())
 }
 
 fn assert_ended(output: &Output, code: u8, said: &str) {
@@ -63,15 +68,59 @@ async fn a_start_that_is_not_possible_says_why_by_its_number() {
     let ended = end_of(dir.path(), &on_s3(&nobody, &credentials, &keys)).await;
     assert_ended(&ended, exit::OBJECT_STORE_UNAVAILABLE, "does not answer");
 
-    let objects = format!(
-        "object_store:\n  url: file://{}\n",
-        dir.path().join("objects").display()
-    );
+    let mute = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
+    let endpoint = format!("http://{}", mute.local_addr().expect("an address"));
+    let ended = end_of(dir.path(), &on_s3(&endpoint, &credentials, &keys)).await;
+    assert_ended(&ended, exit::OBJECT_STORE_UNAVAILABLE, "no answer within 5s");
+
     let first = Running::start(config(dir.path(), "")).await.expect("starts");
     first.stop().await;
     let other = tempfile::tempdir().expect("a folder");
-    let ended = end_of(other.path(), &objects).await;
+    let ended = end_of(other.path(), &objects_in(dir.path())).await;
     assert_ended(&ended, exit::GROUP_ELSEWHERE, "was begun by node");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_does_not_start_on_another_object_store() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let node = Running::start(config(dir.path(), "")).await.expect("starts");
+    node.create("appdb").await;
+    node.run("appdb", "CREATE TABLE t (x)").await.expect("written");
+    node.stop().await;
+    let ended = end_of(dir.path(), "object_store:\n  url: memory:///\n").await;
+    assert_ended(&ended, 1, "not begun in this object store");
+    let other = tempfile::tempdir().expect("a folder");
+    Running::start(config(other.path(), ""))
+        .await
+        .expect("starts")
+        .stop()
+        .await;
+    let ended = end_of(dir.path(), &objects_in(other.path())).await;
+    assert_ended(&ended, 1, "not begun in this object store");
+    let node = Running::start(config(dir.path(), ""))
+        .await
+        .expect("starts on its own");
+    node.run("appdb", "SELECT * FROM t").await.expect("it is there");
+    node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_data_directory_from_a_backup_does_not_start() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let node = Running::start(config(dir.path(), "")).await.expect("starts");
+    node.create("appdb").await;
+    node.stop().await;
+    let backup = dir.path().join("backup");
+    std::fs::create_dir(&backup).expect("a folder");
+    copy_folder(&dir.path().join("data"), &backup.join("data"));
+    let node = Running::start(config(dir.path(), "")).await.expect("starts");
+    node.run("appdb", "CREATE TABLE t (x)").await.expect("written");
+    node.stop().await;
+    // A start that is refused adds no entry, by which the log would catch up.
+    for _ in 0..5 {
+        let ended = end_of(&backup, &objects_in(dir.path())).await;
+        assert_ended(&ended, 1, "orion recover");
+    }
 }
 
 /// Kinds of what a node says, until they are these.

@@ -123,6 +123,7 @@ impl Shared {
             address: Some(address.to_owned()),
             format_level: TOKEN_KEYS_FORMAT,
             matched_index: None,
+            reachable: None,
         };
         self.members.insert(node, member);
         self.elect();

@@ -126,6 +126,9 @@ pub struct Member {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<u64>)]
     pub matched_index: Option<LogIndex>,
+    /// Whether it answered the leader within the last 3 s; known to the leader only.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reachable: Option<bool>,
 }
 
 /// What a member is there for.

@@ -105,6 +105,7 @@ impl Member {
             name: world.name.clone(),
             incarnation: Incarnation(1),
             node: NodeId(self.id),
+            committed_below: 0,
             format_level: level,
             log: Log::open(&self.platter, &world.chance, world.broken, ends.clone())?,
             clock: Clock::simulated(Arc::clone(&self.clock) as Arc<dyn crate::clock::Simulated>),

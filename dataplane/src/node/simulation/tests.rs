@@ -6,6 +6,7 @@ use super::member::Life;
 use super::{Broken, LOOKS, Outcome, World, nemesis, on_one_thread, run};
 use crate::lapse::{self, Lapse};
 use crate::raft::LEASE;
+use orion_api::NodeId;
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -205,4 +206,51 @@ fn a_leader_that_hears_nobody_for_a_moment_loses_no_write() {
             );
         });
     }
+}
+
+#[test]
+fn a_voter_that_is_half_way_out_counts_for_no_later_quorum() {
+    on_one_thread(0, async {
+        let (world, leader) = three_voters(0).await;
+        world.add(None, false).await;
+        tokio::time::sleep(Duration::from_secs(5)).await;
+        let voters = nemesis::voters(&leader);
+        let mut nodes = world.lives().into_iter().map(|life| life.node);
+        let comes = nodes.find(|node| !voters.contains(node)).expect("a replica");
+        let stays = *voters
+            .iter()
+            .find(|node| **node != leader.node)
+            .expect("a follower");
+        lapse::make(Some(Lapse::ChangeIsLeftHalfWay));
+        leader
+            .group
+            .change_half_way([leader.node, stays, comes].into())
+            .await;
+        nemesis::isolate(&world, comes, true, true);
+        assert_eq!(commit(&leader, 0, 2).await, Told::Done);
+        let removed =
+            tokio::time::timeout(Duration::from_secs(60), leader.group.remove_member(NodeId(stays))).await;
+        lapse::make(None);
+        let refused = removed
+            .expect("it does not hang")
+            .expect_err("one of two would be away");
+        assert!(refused.to_string().contains("no majority"), "{refused}");
+        assert_eq!(commit(&leader, 0, 3).await, Told::Done);
+    });
+}
+
+#[test]
+fn a_member_that_is_away_is_not_handed_over_to() {
+    on_one_thread(0, async {
+        let (world, leader) = three_voters(0).await;
+        let away = nemesis::voters(&leader)
+            .into_iter()
+            .find(|node| *node != leader.node)
+            .expect("a follower");
+        nemesis::isolate(&world, away, true, true);
+        tokio::time::sleep(Duration::from_secs(5)).await;
+        assert_eq!(leader.group.reachable().len(), 2);
+        assert!(!leader.group.hand_over_to(move |node| node.0 == away).await);
+        assert_eq!(commit(&leader, 0, 2).await, Told::Done, "it leads on");
+    });
 }

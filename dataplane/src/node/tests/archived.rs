@@ -348,6 +348,27 @@ async fn after_a_gap_or_damage_nothing_is_missing() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn what_a_copy_of_the_store_lacks_is_archived_again() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let node = node(dir.path()).await;
+    let mut writer = Writer::new(&node, Options::default());
+    create_with(&node, "app", &["CREATE TABLE t (v)"]).await;
+    writer.tick().await;
+    run(&node, "app", &["INSERT INTO t VALUES (1)"]).await;
+    writer.tick().await;
+    let chain = chain(node.store(), 1);
+    let newest = chain.parts(0).await.expect("listed").pop().expect("one");
+    node.store()
+        .delete_all(vec![chain.life.object(newest.first)])
+        .await
+        .expect("deleted");
+    run(&node, "app", &["INSERT INTO t VALUES (2)"]).await;
+    Writer::new(&node, Options::default()).tick().await;
+    assert_replays(&node, dir.path()).await;
+    node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn what_is_old_goes_and_the_rest_replays() {
     let dir = tempfile::tempdir().expect("a folder");
     let node = node(dir.path()).await;

@@ -155,6 +155,7 @@ async fn who_was_removed_is_not_taken_in_again() {
         .find(|node| node.id() != first.id())
         .expect("another");
     let wish = Join {
+        founder: None,
         node: removed.id().0,
         address: removed
             .options()
@@ -250,6 +251,7 @@ async fn the_level_is_raised_when_all_members_read_it() {
     // Now there is no way back: not by the log, and not for who comes with an empty disk.
     let first = leader(&nodes).await;
     let newcomer = Join {
+        founder: None,
         node: 1,
         address: free_address().to_string(),
         votes: true,
@@ -790,5 +792,72 @@ async fn a_read_replica_answers_strong_reads_itself() {
     let members = voter.home.group.metrics().membership_config;
     assert_eq!(members.voter_ids().collect::<Vec<_>>(), [voter.id().0]);
     nodes.push(replica);
+    stop(nodes).await;
+}
+
+fn members_of(node: &Node) -> BTreeMap<u64, String> {
+    let metrics = node.home.group.metrics();
+    let members = metrics.membership_config.membership().nodes();
+    members.map(|(id, place)| (*id, place.address.clone())).collect()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_replica_that_lost_its_disk_takes_the_place_of_its_old_id() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let addresses = [free_address(), free_address()];
+    let nodes = group(dir.path(), &addresses[..1]).await;
+    let group = &leader(&nodes).await.home.group;
+    for node in [7, 8] {
+        let join = Join {
+            founder: None,
+            node,
+            address: addresses[1].to_string(),
+            votes: false,
+            format_level: group.reads_format,
+        };
+        group.take_in(join).await.expect("taken in");
+        let members = members_of(&nodes[0]);
+        assert!(members.len() == 2 && members.contains_key(&node), "{members:?}");
+    }
+    stop(nodes).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_only_member_notes_that_it_has_moved() {
+    let dir = tempfile::tempdir().expect("a folder");
+    stop(group(dir.path(), &[free_address()]).await).await;
+    let address = free_address();
+    let node = start(dir.path(), &[address], 0).await;
+    wait(&node, "it is noted", || {
+        members_of(&node).into_values().eq([address.to_string()])
+    })
+    .await;
+    node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_with_another_groups_store_is_not_taken_in() {
+    let [ours, other] = [(); 2].map(|()| tempfile::tempdir().expect("a folder"));
+    stop(group(other.path(), &[free_address()]).await).await;
+    let addresses = [free_address(), free_address()];
+    let nodes = group(ours.path(), &addresses[..1]).await;
+    leader(&nodes).await;
+    let stranger = start(other.path(), &addresses, 1).await;
+    let is_told = || {
+        stranger
+            .troubles(&stranger.home)
+            .iter()
+            .any(|trouble| trouble.message.contains("another group of this name"))
+    };
+    let (mut looks, until) = (
+        tokio::time::interval(LEASE),
+        Instant::now() + Duration::from_secs(30),
+    );
+    while !is_told() {
+        assert_eq!(members_of(&nodes[0]).len(), 1, "it was taken in");
+        assert!(Instant::now() < until, "it is not told why");
+        looks.tick().await;
+    }
+    stranger.stop().await;
     stop(nodes).await;
 }

@@ -56,6 +56,9 @@ pub(crate) struct KnownGroup {
     /// Which life of its log.
     #[prost(uint64, tag = "4")]
     pub(crate) incarnation: u64,
+    /// This member's log cannot grow.
+    #[prost(bool, tag = "5")]
+    pub(crate) is_full: bool,
 }
 
 /// A member, and where its peers reach it.
@@ -88,6 +91,9 @@ pub(crate) struct Join {
     /// The newest log format that it can read.
     #[prost(uint32, tag = "4")]
     pub(crate) format_level: u32,
+    /// Who began the group, by the caller's object store, if it has looked.
+    #[prost(fixed64, optional, tag = "5")]
+    pub(crate) founder: Option<u64>,
 }
 
 /// What became of a [`Join`].

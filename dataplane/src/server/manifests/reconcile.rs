@@ -29,9 +29,6 @@ const AGAIN_ALL: Duration = Duration::from_secs(60);
 /// When those are looked at again that are not as they are to be.
 const AGAIN_WAITING: Duration = Duration::from_secs(2);
 
-/// A member that answers no heartbeat for this long is reported as unreachable.
-const SILENCE_MAX: Duration = Duration::from_secs(3);
-
 /// Acts that lead to further ones, in one look: to make, or to drop and let go.
 const ROUNDS: usize = 4;
 
@@ -62,7 +59,7 @@ impl Reconciler {
                     all_at = Some(Instant::now() + AGAIN_ALL);
                     due.extend(objects.all().iter().map(|object| object.key.clone()));
                 }
-                let before = std::mem::replace(&mut reached, reachable(&hosted));
+                let before = std::mem::replace(&mut reached, hosted.group.reachable());
                 if before != reached {
                     due.insert(group.clone());
                 }
@@ -348,16 +345,6 @@ fn group_key(hosted: &Hosted) -> ObjectKey {
         kind: GROUPS.to_owned(),
         name: hosted.group.name.to_string(),
     }
-}
-
-/// The members that answered this leader recently, and the leader itself.
-fn reachable(hosted: &Hosted) -> BTreeSet<NodeId> {
-    let metrics = hosted.group.metrics();
-    let answers = metrics.heartbeat.into_iter().flatten();
-    let recent = answers.filter_map(|(node, at)| {
-        (openraft::Instant::elapsed(&at?.into_inner()) < SILENCE_MAX).then_some(node)
-    });
-    recent.chain([metrics.id]).map(NodeId).collect()
 }
 
 fn read<T: serde::de::DeserializeOwned>(object: &Value) -> Result<T, Error> {

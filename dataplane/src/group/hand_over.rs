@@ -1,0 +1,96 @@
+//! A leader lets another voter lead (Ongaro, "Consensus: bridging theory and practice", 3.10).
+
+use super::Group;
+use super::membership::voters;
+use orion_api::NodeId;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+/// How long a successor has to take over.
+const HAND_OVER: Duration = Duration::from_secs(2);
+
+/// How long what was proposed has to be applied.
+const LAND: Duration = Duration::from_millis(500);
+
+/// A member that answers no heartbeat for this long is taken to be away.
+const SILENCE_MAX: Duration = Duration::from_secs(3);
+
+impl Group {
+    /// The members that answered this leader recently, and the leader itself.
+    pub(crate) fn reachable(&self) -> BTreeSet<NodeId> {
+        let answers = self.metrics().heartbeat.into_iter().flatten();
+        let recent = answers.filter_map(|(node, at)| {
+            (openraft::Instant::elapsed(&at?.into_inner()) < SILENCE_MAX).then_some(NodeId(node))
+        });
+        recent.chain([self.node]).collect()
+    }
+
+    /// Lets another voter lead, the furthest of those that are reachable; answers whether it does.
+    pub(crate) async fn hand_over(self: &Arc<Group>) -> bool {
+        self.hand_over_to(|_| true).await
+    }
+
+    /// The same, to one that `may`.
+    ///
+    /// INVARIANT: it goes to its end, also where whoever asked for it has left: half-way this node still leads and serves no
+    /// more, and nobody would ever be elected in its place. Tested by `a_hand_over_that_nobody_waits_for_goes_to_its_end`.
+    pub(crate) async fn hand_over_to(
+        self: &Arc<Group>,
+        may: impl Fn(NodeId) -> bool + Send + Sync + 'static,
+    ) -> bool {
+        let group = Arc::clone(self);
+        let handing_over = tokio::spawn(async move { group.hand_over_to_one(may).await });
+        handing_over.await.unwrap_or(false)
+    }
+
+    async fn hand_over_to_one(&self, may: impl Fn(NodeId) -> bool) -> bool {
+        let metrics = self.metrics();
+        let (voters, reachable) = (voters(&metrics), self.reachable());
+        let progress = metrics.replication.unwrap_or_default();
+        let furthest = progress
+            .into_iter()
+            .filter(|(id, _)| voters.contains(id) && *id != self.node.0)
+            .filter(|(id, _)| reachable.contains(&NodeId(*id)) && may(NodeId(*id)))
+            .max_by_key(|(_, matched)| matched.as_ref().map(|id| id.index));
+        let Some((successor, Some(_))) = furthest else {
+            return false;
+        };
+        // Nothing new is proposed; what was proposed gets its outcome here, so that nobody hears of an unknown one.
+        self.leadership.give_away();
+        self.wait_until_landed().await;
+        if let Err(error) = self.raft.trigger().transfer_leader(successor).await {
+            tracing::warn!(group = %self.name, %error, "leadership was not handed over");
+            self.take_back().await;
+            return false;
+        }
+        let is_taken = async {
+            while self.leader().is_none_or(|leader| leader == self.node) {
+                self.leader_changed().await;
+            }
+        };
+        let taken = tokio::time::timeout(HAND_OVER, is_taken).await.is_ok();
+        if !taken {
+            tracing::warn!(group = %self.name, "member {} did not take over", NodeId(successor));
+            self.take_back().await;
+        }
+        taken
+    }
+
+    /// A leader that openraft has told to hand over takes nothing more in its term, whether anybody took over or not, and ignores the
+    /// call for an election. It sends no heartbeats either, so another voter is elected. This is for one that has lost its term meanwhile.
+    async fn take_back(&self) {
+        self.leadership.take_back();
+        if let Err(error) = self.raft.trigger().elect(false).await {
+            tracing::error!(group = %self.name, %error, "no election after a hand-over that failed");
+        }
+    }
+
+    async fn wait_until_landed(&self) {
+        let landed = self.wait_applied(|| self.log.proposals().load(Ordering::Relaxed) == 0);
+        if tokio::time::timeout(LAND, landed).await.is_err() {
+            tracing::warn!(group = %self.name, "leadership is handed over while commits are under way");
+        }
+    }
+}
