@@ -513,6 +513,14 @@ spec:
                 description: "Public part of the key that signed the tokens in its Secrets, url-safe base64: the group's, or one of its own."
                 maxLength: 64
                 type: string
+              version:
+                description: "Its newest committed version at `versionTime`. A sample, renewed about every ten minutes; `orion db get` has the present one."
+                format: int64
+                type: integer
+              versionTime:
+                description: "When `version` was first seen, RFC 3339."
+                format: date-time
+                type: string
             type: object
         required:
         - spec

@@ -865,7 +865,7 @@ spec:
                       maxLength: 64
                       type: string
                     zone:
-                      description: Zone of its machine.
+                      description: Zone of its machine, where Kubernetes copies that label to pods (PodTopologyLabelsAdmission).
                       maxLength: 63
                       type: string
                   required:

@@ -41,6 +41,13 @@ pub struct DatabaseStatus {
     /// Ownership counter.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub epoch: Option<i64>,
+    /// Its newest committed version at `versionTime`. A sample, renewed about every ten minutes; `orion db get` has the present one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub version: Option<i64>,
+    /// When `version` was first seen, RFC 3339.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("format" = "date-time"))]
+    pub version_time: Option<String>,
     /// URL that clients take as it stands.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 512))]

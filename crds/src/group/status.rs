@@ -126,7 +126,7 @@ pub struct Member {
     /// What it is in Raft now.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub role: Option<Role>,
-    /// Zone of its machine.
+    /// Zone of its machine, where Kubernetes copies that label to pods (PodTopologyLabelsAdmission).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 63))]
     pub zone: Option<String>,

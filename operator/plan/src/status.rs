@@ -4,6 +4,7 @@ use crate::finding::{Finding, shortened, timed};
 use crate::limits::{limits_named, shown_size};
 use crate::place::present_group;
 use crate::steps::Planner;
+use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use orion_api::admin::Database as Made;
 use orion_crds::condition::Status;
 use orion_crds::database::{DatabaseStatus, Phase, condition, reason};
@@ -14,6 +15,20 @@ const ADVICE: [&str; 3] = [
     condition::TOKENS_ROTATED,
     condition::SPEC_SUPPORTED,
 ];
+
+/// How long a version stays in a status of which nothing else changes.
+const VERSION_KEPT: SignedDuration = SignedDuration::from_mins(10);
+
+/// LIMIT: commits alone cause one write of a status in [`VERSION_KEPT`], and an idle database none. Tested by
+/// `the_version_in_a_status_is_a_sample`.
+fn is_version_due(before: &DatabaseStatus, made: &Made, now: &str) -> bool {
+    let time = |text: &str| text.parse::<Timestamp>().ok();
+    let times = before.version_time.as_deref().and_then(time).zip(time(now));
+    let is_old = times.is_none_or(|(then, now)| now.duration_since(then).abs() >= VERSION_KEPT);
+    let is_written_anyway =
+        before.epoch != i64::try_from(made.epoch.0).ok() || before.size != Some(shown_size(made.size_bytes));
+    before.version != i64::try_from(made.version.0).ok() && (is_old || is_written_anyway)
+}
 
 impl Planner<'_> {
     pub(super) fn status(&mut self, made: Option<&Made>, now: &str) -> DatabaseStatus {
@@ -49,6 +64,10 @@ impl Planner<'_> {
         let message = (ready.status != Status::True).then(|| shortened(&ready.message, 256));
         let findings = std::iter::once(ready).chain(self.findings.drain(..)).collect();
         let group = present_group(database);
+        let (version, version_time) = match made.filter(|made| is_version_due(&before, made, now)) {
+            Some(made) => (i64::try_from(made.version.0).ok(), Some(now.to_owned())),
+            None => (before.version, before.version_time),
+        };
         DatabaseStatus {
             phase: Some(self.phase),
             observed_generation: database.metadata.generation,
@@ -61,6 +80,8 @@ impl Planner<'_> {
             epoch: made
                 .and_then(|made| i64::try_from(made.epoch.0).ok())
                 .or(before.epoch),
+            version,
+            version_time,
             handled_group_ref: match made {
                 Some(_) => Some(group.clone()),
                 None => before.handled_group_ref,

@@ -123,6 +123,32 @@ fn a_database_is_made_once_and_then_kept() {
 }
 
 #[test]
+fn the_version_in_a_status_is_a_sample() {
+    let mut database = with_id(database(json!({})), ID);
+    let at = |minute: u32| format!("2026-01-01T00:{minute:02}:00Z");
+    for (minute, version, size_bytes, (shown, since), why) in [
+        (0, 7, 8192, (7, 0), "the first"),
+        (9, 8, 8192, (7, 0), "too early"),
+        (10, 9, 8192, (9, 10), "due"),
+        (11, 10, 16384, (10, 11), "with another size"),
+        (59, 10, 16384, (10, 11), "idle"),
+    ] {
+        let made = Made {
+            version: Version(version),
+            size_bytes,
+            ..made(ID)
+        };
+        let status = plan_database(&observed(database.clone(), Seen::Known(Some(made))), &at(minute)).status;
+        assert_eq!(
+            (status.version, &status.version_time),
+            (Some(shown), &Some(at(since))),
+            "{why}"
+        );
+        database.status = Some(status);
+    }
+}
+
+#[test]
 fn the_finalizer_comes_before_the_database() {
     let mut database = database(json!({"deletionPolicy": "Delete"}));
     database.metadata.finalizers = None;
