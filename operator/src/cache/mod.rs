@@ -106,9 +106,12 @@ pub struct Caches {
     pub namespaces: Store<NamespaceSeen>,
     /// Objects of kinds that are not watched, and when they were found to be right.
     unwatched: Mutex<HashMap<Content, Instant>>,
-    /// Objects of kinds that are not watched, and that need not be removed again.
-    removed: Mutex<HashSet<Content>>,
+    /// Objects of kinds that are not watched, and that need not be removed again; kept until their owner goes.
+    removed: Mutex<HashSet<Identity>>,
 }
+
+/// The uid of an object's owner, and its own kind and name.
+pub(crate) type Identity = (Option<String>, String);
 
 /// For so long an object that is not watched is taken to be as it was found.
 const UNWATCHED: Duration = Duration::from_secs(300);
@@ -212,7 +215,7 @@ impl Caches {
     }
 
     /// Unwatched objects that were removed or found absent, and not written since.
-    pub(crate) fn removed(&self) -> MutexGuard<'_, HashSet<Content>> {
+    pub(crate) fn removed(&self) -> MutexGuard<'_, HashSet<Identity>> {
         self.removed.lock().unwrap_or_else(PoisonError::into_inner)
     }
 

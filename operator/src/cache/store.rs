@@ -123,6 +123,11 @@ impl<T> Store<T> {
         self.entries.write().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// How many there are.
+    pub fn count(&self) -> usize {
+        self.read().len()
+    }
+
     /// One of them.
     pub fn entry(&self, key: &ObjectKey) -> Option<Arc<Entry<T>>> {
         self.read().get(key).cloned()

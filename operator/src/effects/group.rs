@@ -48,6 +48,10 @@ pub async fn reconcile_group(shared: &Shared, group: &ReplicationGroup) -> Resul
     let written = status::write(&api, &shared.writes, group, before, &plan.status).await?;
     if plan.may_go {
         status::finalize(&api, &shared.writes, written.as_ref().unwrap_or(group), false).await?;
+        shared
+            .caches
+            .removed()
+            .retain(|(owner, _)| *owner != group.metadata.uid);
         shared.kept.catalogs.forget(&key);
         shared.kept.refusals.forget(&key);
         shared.kept.authorities.forget(&key);
@@ -76,9 +80,16 @@ pub async fn reconcile_group(shared: &Shared, group: &ReplicationGroup) -> Resul
         (true, _) if rotates => Duration::from_secs(1),
         (true, false) if is_only_refused => AGAIN_REFUSED,
         (true, false) => Duration::from_secs(2),
-        // What only nodes know is said within ten seconds.
-        (true, true) => Duration::from_secs(8),
+        (true, true) => again_ready(shared.caches.groups.count(), shared.caches.databases.count()),
     })
+}
+
+/// When a ready group is asked for what only its nodes know. They take 5 s to notice a silent object store, so 4 s here say it within ten.
+///
+/// LIMIT: a look costs CPU by the group and by the database. From 25 groups or 2,500 databases on looks get rarer, down to one in 8 s.
+fn again_ready(groups: usize, databases: usize) -> Duration {
+    let load = groups.max(databases / 100).clamp(25, 50);
+    Duration::from_millis(160 * load as u64)
 }
 
 /// While a disruption budget lets no pod go.

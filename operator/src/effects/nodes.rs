@@ -163,6 +163,7 @@ impl Nodes {
                 role: role_of(member.role),
                 votes: member.votes,
                 is_caught_up: has.map(|has| has + CAUGHT_UP >= committed),
+                is_reachable: member.reachable,
                 is_gone: name
                     .as_ref()
                     .and_then(|name| own_ids.get(name))

@@ -8,7 +8,7 @@
 //! `a_foreign_object_is_reported_and_not_written`.
 
 use super::{Error, Shared, Writes};
-use crate::cache::{Caches, Content, ObjectKey, Owned};
+use crate::cache::{Caches, Content, Identity, ObjectKey, Owned};
 use crate::names::MANAGER;
 use kube::api::{DeleteParams, DynamicObject, Patch, PatchParams, PostParams};
 use kube::core::{ApiResource, GroupVersionKind};
@@ -62,8 +62,8 @@ fn content(wanted: &Value) -> Content {
 }
 
 /// The same for all contents of one object of one owner.
-fn identity(object: &Value) -> Content {
-    content(&json!([object["kind"], name(object), owner(object)]))
+fn identity(object: &Value) -> Identity {
+    (owner(object).map(str::to_owned), title(object))
 }
 
 impl<'a> Objects<'a> {

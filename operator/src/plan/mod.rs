@@ -24,6 +24,7 @@ mod notices;
 mod observed;
 mod recovery;
 mod roll;
+mod roster;
 mod status;
 mod store;
 mod view;

@@ -204,6 +204,8 @@ pub struct RaftMember {
     pub votes: bool,
     /// Whether it has nearly all that is committed. None: nobody knows.
     pub is_caught_up: Option<bool>,
+    /// Whether it answers the leader. None: nobody knows.
+    pub is_reachable: Option<bool>,
     /// Its member says that it is another node by now: the disk of this one is lost, and its vote with it.
     pub is_gone: bool,
 }

@@ -7,6 +7,7 @@ use super::health;
 use super::keys::KeysSeen;
 use super::observed::{Certificates, Observed};
 use super::roll::{self, Roll};
+use super::roster::{is_arriving, is_young, leader, members, quorum, version};
 use super::store;
 use super::view::{Entry, Fate};
 use crate::names;
@@ -14,8 +15,7 @@ use crate::render::Context;
 use orion_api::admin::POLICY_FORMAT;
 use orion_crds::condition::{Status, find};
 use orion_crds::group::{
-    Databases, Failover, GroupLimits, Lag, Leader, Member, MemberState, Mode, Phase, ReplicationGroupStatus,
-    Role, condition, reason,
+    Databases, Failover, GroupLimits, Mode, Phase, ReplicationGroupStatus, condition, reason,
 };
 use orion_plan::{Finding, shortened, timed};
 
@@ -265,7 +265,7 @@ fn trouble_of(report: &Report<'_>, member: &str) -> String {
     trouble.map_or_else(String::new, |why| format!(": {}", why.message))
 }
 
-/// Of a member that is not ready: what the kubelet or the scheduler says, or the node itself.
+/// Of a member that is not ready: what the kubelet or the scheduler says, or the node itself, or the leader.
 fn first_trouble(report: &Report<'_>) -> String {
     let mut unready = report.entries.iter().filter(|entry| !entry.is_ready());
     let trouble = unready.find_map(|entry| {
@@ -273,7 +273,11 @@ fn first_trouble(report: &Report<'_>) -> String {
         let of_node = report.observed.answers.get(entry.name);
         let of_node = of_node.and_then(|troubles| troubles.first());
         let words = of_pod.map(|trouble| &trouble.message);
-        let words = words.or(of_node.map(|trouble| &trouble.message))?;
+        let words = words.or(of_node.map(|trouble| &trouble.message));
+        let is_cut_off = entry.is_reachable() == Some(false);
+        let words = words
+            .map(String::as_str)
+            .or(is_cut_off.then_some("the leader gets no answer from it"))?;
         Some(format!("; {}: {words}", entry.name))
     });
     trouble.unwrap_or_default()
@@ -307,54 +311,6 @@ fn progressing(report: &Report<'_>) -> Finding {
         }
         (_, _, true, false) => finding(Status::False, reason::AS_WISHED, "nothing is to be done"),
         _ => finding(Status::True, reason::SCALING, "members come or go"),
-    }
-}
-
-/// Whether it did not serve yet, or not since it hibernated: then no majority is nothing that was lost.
-fn is_young(report: &Report<'_>) -> bool {
-    let Some(before) = &report.observed.group.status else {
-        return true;
-    };
-    let ready = find(&before.conditions, condition::READY);
-    let waits = [
-        reason::HIBERNATED,
-        reason::WAITING_FOR_MEMBERS,
-        reason::NOT_SUPPORTED,
-    ];
-    matches!(
-        before.phase,
-        None | Some(Phase::Pending | Phase::Bootstrapping | Phase::Recovering)
-    ) || ready.is_some_and(|ready| waits.contains(&ready.reason.as_str()))
-}
-
-fn quorum(report: &Report<'_>) -> Finding {
-    let finding =
-        |status, reason, message: String| Finding::new(condition::QUORUM_HEALTHY, status, reason, message);
-    let Some(membership) = report.observed.membership.known() else {
-        return finding(Status::Unknown, reason::UNKNOWN, "no node could be asked".into());
-    };
-    let voters = membership.members.values().filter(|node| node.votes).count();
-    let ready = report
-        .entries
-        .iter()
-        .filter(|entry| entry.votes() && entry.is_ready())
-        .count();
-    match membership.leader.is_some() && 2 * ready > voters {
-        true => finding(
-            Status::True,
-            reason::AS_WISHED,
-            format!("{ready} of {voters} voters are ready"),
-        ),
-        false if is_young(report) => finding(
-            Status::False,
-            reason::WAITING_FOR_MEMBERS,
-            format!("{ready} of {voters} voters are ready yet"),
-        ),
-        false => finding(
-            Status::False,
-            reason::QUORUM_LOST,
-            format!("{ready} of {voters} voters are ready; nothing can be written"),
-        ),
     }
 }
 
@@ -477,86 +433,21 @@ fn phase(report: &Report<'_>, is_new: bool, ready: &Finding) -> Phase {
         // Members are not ready: for what was asked, or by themselves.
         _ if !matches!(report.roll, Roll::Done) => Phase::Updating,
         _ if !report.is_settled => Phase::Scaling,
+        (_, reason::MEMBERS_NOT_READY) if only_probes_are_left(report) => Phase::Scaling,
         _ => Phase::Degraded,
     }
 }
 
-fn leader(report: &Report<'_>, context: &Context<'_>) -> Option<Leader> {
-    let membership = report.observed.membership.known()?;
-    let id = membership.leader?;
-    let pod = membership.members.get(&id).and_then(|node| node.member.as_ref());
-    Some(Leader {
-        pod: pod.map(|member| member.pod(context.name())),
-        node_id: Some(id.to_string()),
-        term: i64::try_from(membership.term).ok(),
-    })
-}
-
-fn members(report: &Report<'_>, context: &Context<'_>) -> Vec<Member> {
-    let is_known = report.observed.membership.known().is_some();
-    let before = report.observed.group.status.as_ref();
-    let member = |entry: &Entry<'_>| {
-        let pod = entry.name.pod(context.name());
-        // What was known of it last, while nobody can say anything.
-        let old = before
-            .and_then(|status| status.members.iter().find(|old| old.pod == pod))
-            .filter(|_| !is_known);
-        let node_id = entry.node.map(|(id, _)| id.to_string());
-        Member {
-            set: Some(entry.name.set.clone()),
-            node_id: node_id.or_else(|| old.and_then(|old| old.node_id.clone())),
-            role: entry
-                .node
-                .map(|(_, node)| role_now(node))
-                .or(old.and_then(|old| old.role)),
-            zone: entry.seen.pod.as_ref().and_then(|pod| pod.zone.clone()),
-            state: Some(state(entry, is_known)),
-            lag: Some(lag(entry)),
-            version: entry.seen.pod.as_ref().and_then(|pod| pod.version.clone()),
-            pod,
-        }
-    };
-    report.entries.iter().take(64).map(member).collect()
-}
-
-fn role_now(node: &super::RaftMember) -> Role {
-    match (node.votes, node.role) {
-        (true, _) => Role::Voter,
-        // It is to vote and does not yet.
-        (false, Role::Voter) => Role::Learner,
-        (false, role) => role,
-    }
-}
-
-fn lag(entry: &Entry<'_>) -> Lag {
-    match entry.node.and_then(|(_, node)| node.is_caught_up) {
-        Some(true) => Lag::None,
-        Some(false) => Lag::Behind,
-        None => Lag::Unknown,
-    }
-}
-
-fn state(entry: &Entry<'_>, is_known: bool) -> MemberState {
-    match (entry.fate, entry.node, entry.is_ready()) {
-        (Fate::Lost, ..) => MemberState::Lost,
-        (Fate::Leaves, ..) => MemberState::Leaving,
-        (Fate::Stays, ..) if entry.seen.has_statefulset && !entry.seen.runs => MemberState::Fenced,
-        (Fate::Stays, None, _) if is_known => MemberState::Joining,
-        (Fate::Stays, Some((_, node)), true) if node.role == Role::Voter && !node.votes => {
-            MemberState::CatchingUp
-        }
-        (Fate::Stays, _, true) => MemberState::Ready,
-        (Fate::Stays, _, false) => MemberState::Unreachable,
-    }
-}
-
-/// The version of all, if it is one.
-fn version(entries: &[Entry<'_>]) -> Option<String> {
-    let mut versions = entries
-        .iter()
-        .filter_map(|entry| entry.seen.pod.as_ref().and_then(|pod| pod.version.as_ref()));
-    let first = versions.next()?;
-    versions.all(|version| version == first).then(|| first.clone())
+/// The last moment of a group's growth.
+fn only_probes_are_left(report: &Report<'_>) -> bool {
+    let before = report
+        .observed
+        .group
+        .status
+        .as_ref()
+        .and_then(|status| status.phase);
+    let is_there = |entry: &Entry<'_>| entry.is_ready() || is_arriving(report, entry);
+    matches!(before, Some(Phase::Bootstrapping | Phase::Scaling)) && report.entries.iter().all(is_there)
 }
 
 fn databases(report: &Report<'_>) -> Option<Databases> {

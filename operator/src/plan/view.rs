@@ -31,9 +31,14 @@ pub(super) enum Fate {
 }
 
 impl Entry<'_> {
+    /// The kubelet says so, and the leader nothing else: a probe passes also where the network between members is cut.
     pub(super) fn is_ready(&self) -> bool {
         let is_ready = |pod: &super::PodSeen| pod.is_ready && !pod.is_terminating;
-        self.seen.pod.as_ref().is_some_and(is_ready)
+        self.seen.pod.as_ref().is_some_and(is_ready) && self.is_reachable() != Some(false)
+    }
+
+    pub(super) fn is_reachable(&self) -> Option<bool> {
+        self.node?.1.is_reachable
     }
 
     pub(super) fn has_pod(&self) -> bool {

@@ -4,7 +4,7 @@ use crate::world::{BROKEN, Disk, STRANGE, World, member, voters};
 use orion_api::NodeId;
 use orion_crds::group::{DeletionPolicy, Phase, reason};
 use orion_operator::names::{self, MemberName};
-use orion_operator::plan::{Action, Restart, configured, voters_now};
+use orion_operator::plan::{Action, Observed, Restart, Seen, configured, voters_now};
 use serde_json::{Value, json};
 
 fn settled(replicas: u32) -> World {
@@ -36,6 +36,64 @@ fn a_group_begins_once_and_becomes_ready() {
     assert_eq!(status.next_member, Some(3));
     assert_eq!(status.members.len(), 3);
     assert!(world.plan().actions.is_empty(), "nothing is to be done any more");
+}
+
+/// What kubelets and the leader say of so many followers.
+fn with_followers(world: &World, many: usize, is_ready: bool, is_reachable: bool) -> Observed {
+    let mut observed = world.observed();
+    let Seen::Known(membership) = &mut observed.membership else {
+        panic!("nobody answers")
+    };
+    let followers = membership
+        .members
+        .iter_mut()
+        .filter(|(id, _)| Some(**id) != membership.leader);
+    for (_, node) in followers.take(many) {
+        node.is_reachable = Some(is_reachable);
+        let seen = observed
+            .members
+            .get_mut(node.member.as_ref().expect("no stranger"));
+        seen.and_then(|seen| seen.pod.as_mut()).expect("a pod").is_ready = is_ready;
+    }
+    observed
+}
+
+#[test]
+fn a_quorum_is_of_those_whom_the_leader_reaches() {
+    let mut world = settled(3);
+    world.group.status.as_mut().expect("a status").phase = Some(Phase::Scaling);
+    for (many, is_ready, is_reachable, phase, said) in [
+        (2, true, true, Phase::Ready, "all members are ready"),
+        (2, false, true, Phase::Scaling, "1 of 3 members are ready"),
+        (1, true, false, Phase::Degraded, "the leader gets no answer"),
+        (2, true, false, Phase::Failed, "nothing can be written"),
+    ] {
+        let status = world
+            .plan_of(&with_followers(&world, many, is_ready, is_reachable))
+            .status;
+        assert_eq!(status.phase, Some(phase), "{said}");
+        assert!(status.conditions[0].message.contains(said), "{status:?}");
+    }
+}
+
+#[test]
+fn a_roll_waits_for_a_ready_pod_that_the_leader_does_not_reach() {
+    let world = settled(3);
+    for is_reachable in [true, false] {
+        let mut observed = with_followers(&world, 1, true, is_reachable);
+        let nodes = observed.membership.known().expect("known").members.values();
+        for node in nodes.filter(|node| node.is_reachable.is_none()) {
+            let seen = observed
+                .members
+                .get_mut(node.member.as_ref().expect("no stranger"));
+            seen.and_then(|seen| seen.pod.as_mut()).expect("a pod").template = Some("older".into());
+        }
+        let actions = world.plan_of(&observed).actions;
+        let restarts = actions
+            .iter()
+            .any(|action| matches!(action, Action::RestartPod { .. }));
+        assert_eq!(restarts, is_reachable, "{actions:?}");
+    }
 }
 
 fn recovers(world: &mut World, policy: &str) {

@@ -265,6 +265,7 @@ impl World {
                 role: node.role,
                 votes: node.votes,
                 is_caught_up: self.leader.map(|_| node.lacks == 0),
+                is_reachable: None,
                 is_gone: self.is_running(&node.member)
                     && self.disks.get(&node.member).is_some_and(|disk| disk.node != *id),
             };
@@ -310,11 +311,14 @@ impl World {
     }
 
     pub fn plan(&self) -> Plan {
-        let observed = self.observed();
+        self.plan_of(&self.observed())
+    }
+
+    pub fn plan_of(&self, observed: &Observed) -> Plan {
         let image = self.image();
         let context = self.context(&image);
-        let plan = plan_group(&observed, &context, "2026-01-01T00:00:00Z");
-        let objections = lint(&observed, &plan.actions);
+        let plan = plan_group(observed, &context, "2026-01-01T00:00:00Z");
+        let objections = lint(observed, &plan.actions);
         assert!(
             objections.is_empty(),
             "{objections:?} in {:?} for {observed:#?}",
