@@ -59,6 +59,8 @@ const SCENARIOS: &[Scenario] = scenarios![
     deletion::a_group_takes_its_data_along,
     deletion::a_namespace_goes_with_all_that_is_in_it,
     install::the_operator_was_refused_nothing,
+    anew::kustomize_alone_runs_a_group_in_three_zones,
+    anew::the_chart_brings_a_group_along,
 ];
 
 #[tokio::main]

@@ -1,5 +1,6 @@
 //! The scenarios, by what they are about. Each returns what it measured, in a sentence.
 
+pub mod anew;
 pub mod deletion;
 pub mod group;
 pub mod install;
