@@ -3,7 +3,6 @@
 use super::Group;
 use super::membership::voters;
 use orion_api::NodeId;
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -14,19 +13,7 @@ const HAND_OVER: Duration = Duration::from_secs(2);
 /// How long what was proposed has to be applied.
 const LAND: Duration = Duration::from_millis(500);
 
-/// A member that answers no heartbeat for this long is taken to be away.
-const SILENCE_MAX: Duration = Duration::from_secs(3);
-
 impl Group {
-    /// The members that answered this leader recently, and the leader itself.
-    pub(crate) fn reachable(&self) -> BTreeSet<NodeId> {
-        let answers = self.metrics().heartbeat.into_iter().flatten();
-        let recent = answers.filter_map(|(node, at)| {
-            (openraft::Instant::elapsed(&at?.into_inner()) < SILENCE_MAX).then_some(NodeId(node))
-        });
-        recent.chain([self.node]).collect()
-    }
-
     /// Lets another voter lead, the furthest of those that are reachable; answers whether it does.
     pub(crate) async fn hand_over(self: &Arc<Group>) -> bool {
         self.hand_over_to(|_| true).await

@@ -107,6 +107,8 @@ pub(crate) struct Group {
     pub(super) read_indexes: ReadIndexes,
     /// When somebody last had to wait for an entry to be applied.
     pub(super) awaited: parking_lot::Mutex<Option<Instant>>,
+    /// When a leader last called.
+    pub(super) called: Arc<parking_lot::Mutex<Option<Instant>>>,
     /// Held while the membership is changed.
     pub(super) changing_members: tokio::sync::Mutex<()>,
     /// Until then no vote is given, because one that was given before a restart is forgotten.
@@ -206,6 +208,7 @@ impl Group {
             read_indexes: ReadIndexes::default(),
             awaited: parking_lot::Mutex::default(),
             changing_members: tokio::sync::Mutex::default(),
+            called: Arc::default(),
             votes_from,
             committed_below,
             snapshot_bytes: AtomicU64::new(0),
@@ -306,6 +309,11 @@ impl Group {
             error = self.outgrown() => error,
             why = self.leadership.wait_until_stopped() => Error::Stopped(why),
         }
+    }
+
+    /// Serves no more, and lets [`Group::failed`] say this.
+    pub(crate) fn fail(&self, why: &str) {
+        self.leadership.end(why);
     }
 
     /// Tells when [`Group::serves`] changes.

@@ -16,6 +16,7 @@ use openraft::raft::{
 };
 use openraft::type_config::alias::SnapshotOf;
 use std::error::Error as StdError;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
@@ -55,6 +56,8 @@ impl Member for Group {
         &self,
         requests: BoxStream<'static, AppendEntriesRequest<Types>>,
     ) -> BoxStream<'static, Result<StreamAppendResult<Types>, Gone>> {
+        let called = Arc::clone(&self.called);
+        let requests = requests.inspect(move |_| *called.lock() = Some(Instant::now()));
         let answers = self.raft.stream_append(requests);
         answers.map(|answer| answer.map_err(|error| gone(&error))).boxed()
     }
@@ -71,6 +74,7 @@ impl Member for Group {
         &self,
         request: AppendEntriesRequest<Types>,
     ) -> Result<AppendEntriesResponse<Types>, Gone> {
+        *self.called.lock() = Some(Instant::now());
         let leader = request.vote;
         let durable = self.raft.append_entries(request);
         // Raft takes one message after the other: when this has its turn, the heartbeat had it.

@@ -7,6 +7,7 @@
 
 mod archived;
 mod catalog;
+mod contact;
 mod deferred;
 mod format_level;
 mod groups;

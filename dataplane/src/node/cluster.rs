@@ -60,6 +60,8 @@ enum Error {
         "peers are in a group of this name, and this node's object store knows of none: either that group has ended (stop all of its members, and this node begins another one), or the node has another object store than they"
     )]
     LeftOver,
+    #[error("no voter has begun the group in this node's object store")]
+    NotBegun,
     #[error("the leader has not taken this node in yet: {0}")]
     NotYet(String),
 }
@@ -144,6 +146,9 @@ impl Companion {
                 Some(founder) if founder != self.group.node => return self.join(&known, founder).await,
                 // Members are there only after somebody began it: the store has forgotten that at the group's end, or is another one.
                 None if self.is_left_over(&known) => return Err(Error::LeftOver),
+                // INVARIANT: who is only to join begins nothing. On a wrong store it would be a second group behind the same address. Tested by
+                // `a_replica_begins_no_group`.
+                None if !self.cluster.votes => return Err(Error::NotBegun),
                 _ => {}
             }
             match self.chains.begin(&founding).await? {

@@ -20,6 +20,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize};
 use std::time::Duration;
 use tokio::runtime::Handle;
+use tokio::sync::SetOnce;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -40,6 +41,8 @@ pub(crate) struct Hosted {
     /// Held while an object of a manifest is read and changed.
     pub(crate) changing_objects: tokio::sync::Mutex<()>,
     pub(super) store: Store,
+    /// Set when the store has shown that it is this group's.
+    pub(super) trusted: Arc<SetOnce<()>>,
     pub(super) archivers: Archivers,
     /// The group has ended, and this node has deleted the last of it.
     pub(super) is_empty: AtomicBool,
@@ -49,6 +52,8 @@ pub(crate) struct Hosted {
 pub(super) struct Shared {
     pub(super) options: Options,
     pub(super) node: NodeId,
+    /// The data directory was never started on before.
+    pub(super) is_new: bool,
     pub(super) disk: Disk,
     pub(super) store: Store,
     pub(super) chains: Chains,
@@ -88,6 +93,11 @@ impl Shared {
             group.stop().await;
             return Err(error);
         }
+        let trusted = Arc::new(SetOnce::new_with(witness.has_answered().then_some(())));
+        if !trusted.initialized() {
+            let insists = witness.insist(Arc::clone(&group), self.chains.clone(), Arc::clone(&trusted));
+            tasks.spawn(stop.clone().run_until_cancelled_owned(insists));
+        }
         tasks.spawn(first_entries::keep_secret(Arc::clone(&group), stop.clone()));
         tasks.spawn(first_entries::end_changes(Arc::clone(&group), stop.clone()));
         tasks.spawn(first_entries::keep_format_level(
@@ -101,7 +111,7 @@ impl Shared {
             Arc::clone(&self.groups),
             options.materialize(),
         );
-        tasks.spawn_on(scheduler.run(stop.clone()), &self.upkeep);
+        tasks.spawn_on(once(&trusted, stop, scheduler.run(stop.clone())), &self.upkeep);
         let archived = Arc::<archive::Counters>::default();
         let archivers = Archivers {
             stop: stop.child_token(),
@@ -115,7 +125,8 @@ impl Shared {
             let upkeep = archiver.upkeep.clone().run(stop.clone());
             tasks.spawn_on(own.track_future(snapshots), &self.upkeep);
             tasks.spawn_on(own.track_future(upkeep), &self.upkeep);
-            tasks.spawn_on(own.track_future(archiver.run(stop.clone())), &self.upkeep);
+            let archives = once(&trusted, stop, archiver.run(stop.clone()));
+            tasks.spawn_on(own.track_future(archives), &self.upkeep);
         }
         let hosted = Arc::new(Hosted {
             group,
@@ -127,10 +138,15 @@ impl Shared {
             changing_limits: tokio::sync::Mutex::default(),
             changing_objects: tokio::sync::Mutex::default(),
             store: self.store.clone(),
+            trusted: Arc::clone(&trusted),
             archivers,
             is_empty: AtomicBool::new(false),
         });
-        tasks.spawn(Arc::clone(&hosted).purge_dropped(stop.clone()));
+        tasks.spawn(once(
+            &trusted,
+            stop,
+            Arc::clone(&hosted).purge_dropped(stop.clone()),
+        ));
         Ok(hosted)
     }
 
@@ -142,6 +158,7 @@ impl Shared {
             node: self.node,
             chains: &self.chains,
             store: &self.store,
+            is_new: self.is_new,
             is_begun: log.is_begun(),
         };
         let (incarnation, witness) = start.incarnation().await?;
@@ -169,6 +186,22 @@ impl Shared {
         let started = self.raft.spawn(Group::start(start)).await;
         let group = started.unwrap_or_else(|error| Err(group::Error::Stopped(error.to_string())))?;
         Ok((group, witness))
+    }
+}
+
+/// `work`, which ends by `stop` itself, from when the store is trusted.
+fn once<W: Future<Output = ()>>(
+    trusted: &Arc<SetOnce<()>>,
+    stop: &CancellationToken,
+    work: W,
+) -> impl Future<Output = ()> + use<W> {
+    let (trusted, stop) = (Arc::clone(trusted), stop.clone());
+    async move {
+        tokio::select! {
+            biased;
+            _ = trusted.wait() => work.await,
+            () = stop.cancelled() => {}
+        }
     }
 }
 

@@ -32,6 +32,8 @@ pub(super) struct Start<'a> {
     pub(super) node: NodeId,
     pub(super) chains: &'a Chains,
     pub(super) store: &'a Store,
+    /// The data directory was never started on before.
+    pub(super) is_new: bool,
     /// The log has something.
     pub(super) is_begun: bool,
 }
@@ -55,8 +57,10 @@ impl Start<'_> {
             let (over, witness) = tokio::join!(self.must_not_be_over(own), Witness::ask(self, own));
             return over.map(|()| (own, witness));
         }
-        // Nobody can ask a node that starts what is wrong: it says so by ending, and not only after all retries.
-        let life = tokio::time::timeout(SILENCE, self.chains.life(group)).await;
+        // Nobody can ask a node that starts what is wrong: it says so by ending, and not only after all retries. Once: a store
+        // that is only slow lets it start the second time.
+        let patience = if self.is_new { SILENCE } else { Duration::MAX };
+        let life = tokio::time::timeout(patience, self.chains.life(group)).await;
         let life = life.map_err(|_| Error::StoreSilent(SILENCE))??;
         let own = life.incarnation();
         match &life {

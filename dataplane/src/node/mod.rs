@@ -106,7 +106,7 @@ pub enum Error {
     Store(#[from] crate::store::ConfigError),
     /// The data directory was used with another object store.
     #[error(
-        "this data directory has databases of a group {0} that was not begun in this object store; go back to the object_store.url of before, or copy all its objects to this one first, or begin anew with an empty data directory"
+        "this data directory has databases of a group {0} that was not begun in this object store; go back to the object_store.url of before, or copy all its objects to this one first"
     )]
     OtherStore(GroupName),
     /// The first request of a new node got no answer.
@@ -162,8 +162,9 @@ impl Node {
         let id_path = dir.join("node-id");
         // INVARIANT: a node that lost its log is another node, as one that lost its disk is: it forgot votes and entries that it
         // promised to keep. The log is made before the id. Tested by `a_node_whose_log_is_gone_does_not_start`.
+        let is_new = !id_path.exists();
         let log = log::Options {
-            must_exist: id_path.exists(),
+            must_exist: !is_new,
             ..options.log.clone()
         };
         let disk = Disk::open(&dir.join("log"), log)?;
@@ -199,6 +200,7 @@ impl Node {
         let shared = Shared {
             options,
             node: id,
+            is_new,
             disk,
             chains: Chains::new(store.clone()),
             store,
@@ -293,7 +295,7 @@ impl Node {
         let follows = self.peers().is_some() && !self.disk().waits_for_room();
         let is_served = |group: &Group| {
             let serves = group.serves() || (follows && group.leader().is_some());
-            serves && group.catalog.secret().is_known()
+            serves && group.is_in_touch() && group.catalog.secret().is_known()
         };
         self.groups.all().iter().all(|group| is_served(group)) && !self.disk().is_poisoned()
     }

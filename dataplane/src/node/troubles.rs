@@ -38,16 +38,22 @@ impl Unsettled {
 impl Node {
     /// All that is known to be wrong here with a group.
     pub(crate) fn troubles(&self, hosted: &Hosted) -> Vec<Trouble> {
-        let of_store = self.store().metrics().trouble().map(|kind| match kind {
-            Kind::Denied => trouble(
-                TroubleKind::ObjectStoreDenied,
-                "the object store refuses the credentials",
-            ),
-            _ => trouble(
-                TroubleKind::ObjectStoreUnavailable,
-                "the object store does not answer",
-            ),
-        });
+        let unanswered = (!hosted.trusted.initialized()).then_some(Kind::Unavailable);
+        let of_store = self
+            .store()
+            .metrics()
+            .trouble()
+            .or(unanswered)
+            .map(|kind| match kind {
+                Kind::Denied => trouble(
+                    TroubleKind::ObjectStoreDenied,
+                    "the object store refuses the credentials",
+                ),
+                _ => trouble(
+                    TroubleKind::ObjectStoreUnavailable,
+                    "the object store does not answer",
+                ),
+            });
         let of_disk = (!self.disk().is_writable()).then(|| {
             trouble(
                 TroubleKind::DiskFull,

@@ -334,7 +334,7 @@ fn front(
         auth,
         readiness: Arc::new(move || {
             if !ready.is_ready() {
-                return Err("this node is not in its group, or the group has no leader now".to_owned());
+                return Err("this node is not in its group, is cut off from it or out of disk space, or the group has no leader now".to_owned());
             }
             match default.as_ref().filter(|name| !ready.databases.exists(name)) {
                 Some(name) => Err(format!("the default database {name} is not there yet")),

@@ -491,20 +491,29 @@ async fn a_leader_with_a_full_disk_makes_way_for_a_majority_with_room() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_leader_says_whom_it_does_not_reach() {
+async fn a_member_that_is_cut_off_is_not_ready_and_its_leader_says_so() {
     let dir = tempfile::tempdir().expect("a folder");
-    let cluster = Cluster::start(dir.path(), 3).await;
-    let leader = cluster.wait_for_leader().await;
-    cluster.links.isolate(leader);
-    let is_alone = |group: &orion_api::admin::Group| {
-        group
-            .members
-            .iter()
-            .all(|member| member.reachable == Some(Some(member.node) == group.node))
-    };
-    cluster
-        .wait_for_group(leader, "it reaches only itself", is_alone)
-        .await;
+    let mut cluster = Cluster::start(dir.path(), 3).await;
+    for (after_leader, unreached) in [(1, 1), (0, 2)] {
+        let leader = cluster.wait_for_leader().await;
+        let cut = (leader + after_leader) % 3;
+        cluster.links.isolate(cut);
+        let misses = |group: &orion_api::admin::Group| {
+            group
+                .members
+                .iter()
+                .filter(|member| member.reachable == Some(false))
+                .count()
+                == unreached
+        };
+        cluster.wait_for_group(leader, "it misses them", misses).await;
+        let client = cluster.nodes[cut].client();
+        let unready = async { while client.text("/readyz").await.is_ok() {} };
+        tokio::time::timeout(PATIENCE, unready)
+            .await
+            .expect("it is not ready");
+        cluster.repair().await;
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

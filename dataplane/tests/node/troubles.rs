@@ -70,7 +70,8 @@ async fn a_start_that_is_not_possible_says_why_by_its_number() {
 
     let mute = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
     let endpoint = format!("http://{}", mute.local_addr().expect("an address"));
-    let ended = end_of(dir.path(), &on_s3(&endpoint, &credentials, &keys)).await;
+    let new = tempfile::tempdir().expect("a folder");
+    let ended = end_of(new.path(), &on_s3(&endpoint, &credentials, &keys)).await;
     assert_ended(&ended, exit::OBJECT_STORE_UNAVAILABLE, "no answer within 5s");
 
     let first = Running::start(config(dir.path(), "")).await.expect("starts");
@@ -121,6 +122,45 @@ async fn a_data_directory_from_a_backup_does_not_start() {
         let ended = end_of(&backup, &objects_in(dir.path())).await;
         assert_ended(&ended, 1, "orion recover");
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_store_that_answers_late_is_written_to_only_if_it_is_the_right_one() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let (right, wrong) = (
+        S3Server::start(3).await.expect("a store"),
+        S3Server::start(4).await.expect("a store"),
+    );
+    let start = async |server, age: u32| {
+        let settings = format!("materialize:\n  age_seconds: {age}\n");
+        Running::start(crate::outage::on_s3(dir.path(), server, &settings))
+            .await
+            .expect("starts")
+    };
+    let node = start(&right, 3600).await;
+    node.create("appdb").await;
+    node.stop().await;
+    for server in [&right, &wrong] {
+        server.make(Trouble {
+            failed: 1000,
+            ..Trouble::default()
+        });
+    }
+
+    let node = start(&wrong, 1).await;
+    says(&node, &[TroubleKind::ObjectStoreUnavailable]).await;
+    node.run("appdb", "CREATE TABLE t (x)").await.expect("written");
+    wrong.make(Trouble::default());
+    let stops = async { while node.client.text("/readyz").await.is_ok() {} };
+    tokio::time::timeout(PATIENCE, stops).await.expect("it finds out");
+    assert_eq!(node.puts().await, 0);
+    node.stop().await;
+
+    let node = start(&right, 1).await;
+    right.make(Trouble::default());
+    node.materialized().await;
+    node.run("appdb", "SELECT * FROM t").await.expect("it is there");
+    node.stop().await;
 }
 
 /// Kinds of what a node says, until they are these.

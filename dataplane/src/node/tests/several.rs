@@ -843,21 +843,35 @@ async fn a_node_with_another_groups_store_is_not_taken_in() {
     let nodes = group(ours.path(), &addresses[..1]).await;
     leader(&nodes).await;
     let stranger = start(other.path(), &addresses, 1).await;
-    let is_told = || {
-        stranger
-            .troubles(&stranger.home)
-            .iter()
-            .any(|trouble| trouble.message.contains("another group of this name"))
-    };
-    let (mut looks, until) = (
-        tokio::time::interval(LEASE),
-        Instant::now() + Duration::from_secs(30),
-    );
-    while !is_told() {
-        assert_eq!(members_of(&nodes[0]).len(), 1, "it was taken in");
-        assert!(Instant::now() < until, "it is not told why");
-        looks.tick().await;
-    }
+    until_it_says(&stranger, "another group of this name").await;
+    assert_eq!(members_of(&nodes[0]).len(), 1);
     stranger.stop().await;
     stop(nodes).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_replica_begins_no_group() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let mut options = options_of(dir.path(), &[free_address()], 0);
+    options.cluster.as_mut().expect("one of several").votes = false;
+    let replica = Node::start(options).await.expect("starts");
+    until_it_says(&replica, "no voter has begun").await;
+    assert!(members_of(&replica).is_empty());
+    replica.stop().await;
+}
+
+async fn until_it_says(node: &Node, words: &str) {
+    let mut looks = tokio::time::interval(LEASE);
+    let said = async {
+        while !node
+            .troubles(&node.home)
+            .iter()
+            .any(|trouble| trouble.message.contains(words))
+        {
+            looks.tick().await;
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(30), said)
+        .await
+        .expect(words);
 }
