@@ -248,6 +248,8 @@ pub mod reason {
     pub const FORMAT_PENDING: &str = "FormatPending";
     /// A person paused the reconciliation.
     pub const PAUSED: &str = "Paused";
+    /// Some pods are held stopped, by wish.
+    pub const FENCED: &str = "Fenced";
     /// No pods, by wish.
     pub const HIBERNATED: &str = "Hibernated";
     /// Database objects refer to the group.

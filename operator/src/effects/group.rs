@@ -96,7 +96,7 @@ fn again_ready(groups: usize, databases: usize) -> Duration {
 const AGAIN_BUDGET: Duration = Duration::from_secs(2);
 
 /// A group that could write nothing for so long is said to its Databases too. An election is over before.
-const NO_QUORUM: SignedDuration = SignedDuration::from_secs(30);
+const NO_QUORUM: SignedDuration = SignedDuration::from_secs(10);
 
 pub(super) struct Look<'a> {
     pub(super) shared: &'a Shared,

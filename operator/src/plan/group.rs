@@ -44,7 +44,11 @@ pub fn plan_group(observed: &Observed, context: &Context<'_>, now: &str) -> Plan
     let mut may_go = false;
     match (is_deleting.then(|| planner.end(is_paused)), is_paused) {
         (Some(End::Now), _) => may_go = true,
-        (Some(End::Later), _) | (_, true) => {}
+        (Some(End::Later), _) => {}
+        (_, true) => {
+            let membership = observed.membership.known();
+            planner.is_settled = membership.is_some_and(|known| membership::is_settled(&entries, known));
+        }
         // Also while it cannot go: it serves, and may have to for long.
         (Some(End::Blocked) | None, false) => planner.reconcile(&entries),
     }

@@ -53,6 +53,13 @@ pub(super) fn step(entries: &[Entry<'_>], membership: Option<&Membership>, is_se
             by: entry.name.to_string(),
         };
     }
+    // Such a member is ready, and the template may be why. Where the others lack the store too, it may be the remedy.
+    let lost_its_store = staying
+        .iter()
+        .any(|entry| entry.lacks_store && !is_outdated(entry));
+    if lost_its_store && outdated.iter().any(|entry| !entry.lacks_store) {
+        return Roll::Waiting;
+    }
     let Some(membership) = membership.filter(|membership| membership.leader.is_some()) else {
         return Roll::Waiting;
     };
@@ -130,5 +137,7 @@ pub(super) fn is_outdated(entry: &Entry<'_>) -> bool {
 /// Whether a pod has the newest template and does not run, for a reason that the kubelet names.
 fn is_failing(entry: &Entry<'_>) -> bool {
     let pod = entry.seen.pod.as_ref();
-    pod.is_some_and(|pod| !pod.is_running && pod.trouble.is_some() && !is_outdated(entry))
+    pod.is_some_and(|pod| {
+        !pod.is_running && !pod.is_terminating && pod.trouble.is_some() && !is_outdated(entry)
+    })
 }

@@ -59,6 +59,11 @@ pub(super) fn quorum(report: &Report<'_>) -> Finding {
             reason::WAITING_FOR_MEMBERS,
             format!("{ready} of {voters} voters are ready yet"),
         ),
+        false if 2 * ready > voters => finding(
+            Status::False,
+            reason::QUORUM_LOST,
+            "nobody leads; nothing can be written".into(),
+        ),
         false => finding(
             Status::False,
             reason::QUORUM_LOST,

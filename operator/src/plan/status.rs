@@ -9,9 +9,10 @@ use super::observed::{Certificates, Observed};
 use super::roll::{self, Roll};
 use super::roster::{is_arriving, is_young, leader, members, quorum, version};
 use super::store;
-use super::view::{Entry, Fate};
+use super::view::{Entry, Fate, listed};
 use crate::names;
 use crate::render::Context;
+use kube::ResourceExt;
 use orion_api::admin::POLICY_FORMAT;
 use orion_crds::condition::{Status, find};
 use orion_crds::group::{
@@ -48,7 +49,10 @@ pub(super) fn of(report: &Report<'_>, context: &Context<'_>) -> ReplicationGroup
     let findings = findings(report, before.group_id.is_some() || has_begun);
     let ready = &findings[0];
     let message = match ready.status {
-        Status::True => None,
+        // It serves, but not for ever.
+        Status::True => Some(health::object_store(report))
+            .filter(|store| store.status == Status::False)
+            .map(|store| shortened(&store.message, 256)),
         _ => Some(shortened(&ready.message, 256)),
     };
     let is_new = is_young(report) && quorum(report).status != Status::True;
@@ -60,6 +64,9 @@ pub(super) fn of(report: &Report<'_>, context: &Context<'_>) -> ReplicationGroup
         report.now,
     );
     let version = version(report.entries);
+    // The status has the image that a spec without one falls back to, so none that has not run yet.
+    let is_proven =
+        group.spec.image.is_none() || (phase == Phase::Ready && !report.is_busy && !report.is_paused);
     ReplicationGroupStatus {
         phase: Some(phase),
         observed_generation: group.metadata.generation,
@@ -78,7 +85,7 @@ pub(super) fn of(report: &Report<'_>, context: &Context<'_>) -> ReplicationGroup
         next_member: Some(report.next_member),
         members: members(report, context),
         databases: databases(report).or(before.databases),
-        image: Some(context.image.to_owned()),
+        image: is_proven.then(|| context.image.to_owned()).or(before.image),
         version: version.or(before.version),
         format_version: membership
             .map(|membership| membership.format_level)
@@ -203,6 +210,9 @@ fn is_ready(report: &Report<'_>, has_begun: bool) -> Finding {
             "spec.hibernated is true: there are no pods".into(),
         );
     }
+    if let Some(message) = fenced(report) {
+        return no(reason::FENCED, message);
+    }
     if let Roll::Halted { by } = report.roll {
         let why = trouble_of(report, by);
         return no(
@@ -237,6 +247,26 @@ fn is_ready(report: &Report<'_>, has_begun: bool) -> Finding {
             Status::True,
             reason::AS_WISHED,
             "all members are ready",
+        )
+    })
+}
+
+/// Who is held stopped, if anybody is.
+fn fenced(report: &Report<'_>) -> Option<String> {
+    let (group, named) = (
+        report.observed.group.name_any(),
+        listed(report.observed, names::FENCE),
+    );
+    let stopped = report.entries.iter().filter(|entry| !entry.seen.runs);
+    let pods: Vec<String> = stopped
+        .map(|entry| entry.name.pod(&group))
+        .filter(|pod| named.contains(pod))
+        .collect();
+    (!pods.is_empty()).then(|| {
+        format!(
+            "the annotation {} holds {} stopped",
+            names::FENCE,
+            pods.join(", ")
         )
     })
 }
@@ -310,6 +340,12 @@ fn progressing(report: &Report<'_>) -> Finding {
             finding(Status::True, reason::ROTATING_KEYS, &rotates.unwrap_or_default())
         }
         (_, _, true, false) => finding(Status::False, reason::AS_WISHED, "nothing is to be done"),
+        (.., false) if report.observed.group.spec.hibernated => {
+            finding(Status::False, reason::HIBERNATED, "there are no pods")
+        }
+        (.., false) if fenced(report).is_some() => {
+            finding(Status::False, reason::FENCED, "pods are held stopped")
+        }
         _ => finding(Status::True, reason::SCALING, "members come or go"),
     }
 }
@@ -427,19 +463,25 @@ fn phase(report: &Report<'_>, is_new: bool, ready: &Finding) -> Phase {
                 Phase::Degraded
             }
         }
-        (_, reason::ROLL_HALTED | reason::UNKNOWN | reason::CERTIFICATE_EXPIRED) => Phase::Degraded,
+        (_, reason::FENCED | reason::ROLL_HALTED | reason::UNKNOWN | reason::CERTIFICATE_EXPIRED) => {
+            Phase::Degraded
+        }
         _ if is_new => Phase::Bootstrapping,
         (_, reason::SCALING) => Phase::Scaling,
         // Members are not ready: for what was asked, or by themselves.
         _ if !matches!(report.roll, Roll::Done) => Phase::Updating,
         _ if !report.is_settled => Phase::Scaling,
-        (_, reason::MEMBERS_NOT_READY) if only_probes_are_left(report) => Phase::Scaling,
+        (_, reason::MEMBERS_NOT_READY) if update(report).reason == reason::ROLLING => Phase::Updating,
+        (_, reason::MEMBERS_NOT_READY) if grows(report) => Phase::Scaling,
         _ => Phase::Degraded,
     }
 }
 
-/// The last moment of a group's growth.
-fn only_probes_are_left(report: &Report<'_>) -> bool {
+/// The first moment of a group's growth, when new members are only wished, or the last, when only their probes are left.
+fn grows(report: &Report<'_>) -> bool {
+    if report.entries.iter().all(Entry::is_ready) {
+        return true;
+    }
     let before = report
         .observed
         .group

@@ -3,6 +3,7 @@
 use super::observed::{MemberSeen, Membership, Observed, RaftMember};
 use crate::names::{self, MemberName};
 use orion_api::NodeId;
+use orion_api::admin::TroubleKind;
 use orion_crds::group::{Member, MemberSet, MemberState, Role};
 use orion_plan::Seen;
 use std::collections::BTreeSet;
@@ -17,6 +18,8 @@ pub(super) struct Entry<'a> {
     /// Its node in Raft.
     pub(super) node: Option<(NodeId, &'a RaftMember)>,
     pub(super) fate: Fate,
+    /// Its node says that the object store does not answer, or refuses it.
+    pub(super) lacks_store: bool,
 }
 
 /// What is to become of a member.
@@ -31,7 +34,7 @@ pub(super) enum Fate {
 }
 
 impl Entry<'_> {
-    /// The kubelet says so, and the leader nothing else: a probe passes also where the network between members is cut.
+    /// The kubelet says so, and the leader nothing else: it misses a member that is cut off well before three probes have failed.
     pub(super) fn is_ready(&self) -> bool {
         let is_ready = |pod: &super::PodSeen| pod.is_ready && !pod.is_terminating;
         self.seen.pod.as_ref().is_some_and(is_ready) && self.is_reachable() != Some(false)
@@ -95,7 +98,13 @@ pub(super) fn entries(observed: &Observed) -> Vec<Entry<'_>> {
             let is_lost = given_up.contains(&name.pod(group))
                 || seen.machine_is_gone
                 || has_lost_its_disk(seen, node.is_some());
+            let mut troubles = observed.answers.get(name).into_iter().flatten();
+            let of_store = [
+                TroubleKind::ObjectStoreUnavailable,
+                TroubleKind::ObjectStoreDenied,
+            ];
             Entry {
+                lacks_store: troubles.any(|trouble| of_store.contains(&trouble.kind)),
                 name,
                 seen,
                 set: sets.iter().find(|set| set.name == name.set),

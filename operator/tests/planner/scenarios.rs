@@ -2,6 +2,7 @@
 
 use crate::world::{BROKEN, Disk, STRANGE, World, member, voters};
 use orion_api::NodeId;
+use orion_api::admin::{Trouble, TroubleKind};
 use orion_crds::group::{DeletionPolicy, Phase, reason};
 use orion_operator::names::{self, MemberName};
 use orion_operator::plan::{Action, Observed, Restart, Seen, configured, voters_now};
@@ -94,6 +95,56 @@ fn a_roll_waits_for_a_ready_pod_that_the_leader_does_not_reach() {
             .any(|action| matches!(action, Action::RestartPod { .. }));
         assert_eq!(restarts, is_reachable, "{actions:?}");
     }
+}
+
+#[test]
+fn a_roll_waits_where_only_the_new_template_lacks_the_store() {
+    let world = settled(3);
+    for (lacking, goes_on) in [(0, true), (1, false), (3, true)] {
+        let mut observed = world.observed();
+        for seen in observed.members.values_mut().skip(1) {
+            seen.pod.as_mut().expect("a pod").template = Some("older".into());
+        }
+        for troubles in observed.answers.values_mut().take(lacking) {
+            troubles.push(Trouble {
+                kind: TroubleKind::ObjectStoreUnavailable,
+                message: "no answer".into(),
+            });
+        }
+        let plan = world.plan_of(&observed);
+        assert_eq!(!plan.actions.is_empty(), goes_on, "{:?}", plan.actions);
+        assert_eq!(plan.status.message.is_some(), lacking > 0);
+    }
+}
+
+#[test]
+fn an_image_that_never_ran_is_not_fallen_back_to() {
+    let mut world = settled(3);
+    let good = world.plan().status.image;
+    world.group.spec.image = Some(BROKEN.into());
+    for _ in 0..20 {
+        world.reconcile(usize::MAX);
+        world.step();
+        assert_eq!(world.plan().status.image, good);
+    }
+    world.group.spec.image = Some("orion:2".into());
+    world.settle(80);
+    assert_eq!(world.plan().status.image.as_deref(), Some("orion:2"));
+}
+
+#[test]
+fn a_healthy_group_is_ready_while_it_is_paused_and_never_degraded_by_a_roll() {
+    let mut world = settled(3);
+    world.annotate(names::PAUSED, "true");
+    assert_eq!(phase(&world), Some(Phase::Ready));
+    world.annotate(names::PAUSED, "false");
+    world.group.spec.image = Some("orion:2".into());
+    for _ in 0..40 {
+        world.reconcile(usize::MAX);
+        world.step();
+        assert_ne!(phase(&world), Some(Phase::Degraded));
+    }
+    assert_eq!(phase(&world), Some(Phase::Ready));
 }
 
 fn recovers(world: &mut World, policy: &str) {
@@ -787,6 +838,7 @@ fn a_fenced_pod_is_stopped_and_no_roll_takes_another() {
     }
     assert!(!world.pods.contains_key(&member("a", 2)));
     assert!(world.has_majority());
+    assert_eq!(reason_of(&world, "Ready"), reason::FENCED);
     world.annotate(names::FENCE, "");
     world.settle(60);
 }
