@@ -19,6 +19,11 @@ use tokio_util::task::TaskTracker;
 /// connections that wait are kept in the listener's queue.
 const PAUSE: Duration = Duration::from_millis(100);
 
+/// How long idle connections stay open at a stop. A request that crosses the close is lost, and its client cannot know that it was not
+/// run (RFC 9112, 9.5): who is busy sends one more within this, and its reply asks to close. Tested by
+/// `a_request_that_crosses_a_stop_is_answered`.
+const GRACE: Duration = Duration::from_millis(500);
+
 /// Where connections come from.
 pub trait Accept: Send + 'static {
     /// A connection that no event loop knows yet.
@@ -85,7 +90,11 @@ pub async fn serve<A: Accept, R: Routes>(
             },
         }
     }
+    door.connections.drain();
     drop(listener);
+    door.tasks.close();
+    // Those that are left then are ended.
+    let _ = tokio::time::timeout(GRACE, door.tasks.wait()).await;
     door.close(looks).await;
 }
 
@@ -142,7 +151,6 @@ impl<R: Routes> Door<R> {
     /// Waits for the last connection, and goes on looking: one that is slow must not hold up the end.
     async fn close(self, mut looks: tokio::time::Interval) {
         self.connections.stop();
-        self.tasks.close();
         let mut all = std::pin::pin!(self.tasks.wait());
         loop {
             tokio::select! {

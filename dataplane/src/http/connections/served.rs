@@ -8,7 +8,7 @@ use crate::alone;
 use axum::Router;
 use axum::body::{Body, HttpBody};
 use bytes::Bytes;
-use http::{Request, Response};
+use http::{HeaderValue, Request, Response, header};
 use hyper::body::{Frame, Incoming, SizeHint};
 use hyper::server::conn::http1::Builder;
 use hyper::service::{Service, service_fn};
@@ -110,7 +110,12 @@ fn service(
         slot.begin_request(!request.body().is_end_stream());
         let (routes, slot) = (routes.clone(), Arc::clone(&slot));
         async move {
-            let response = routes.answer(request).await;
+            let mut response = routes.answer(request).await;
+            if slot.is_draining() {
+                response
+                    .headers_mut()
+                    .insert(header::CONNECTION, HeaderValue::from_static("close"));
+            }
             slot.enter(Phase::Reply);
             Ok(response.map(|body| Reply { body, slot }))
         }

@@ -53,6 +53,8 @@ pub(super) struct Slot {
     has_body: AtomicBool,
     /// The stay that is to end.
     ends: AtomicU64,
+    /// The server is about to stop: replies ask the client to close.
+    is_draining: AtomicBool,
     /// The server stops: after this request there is no other.
     is_last: AtomicBool,
     waker: AtomicWaker,
@@ -66,6 +68,7 @@ impl Slot {
             reply_is_over: AtomicBool::new(false),
             has_body: AtomicBool::new(false),
             ends: AtomicU64::new(NONE),
+            is_draining: AtomicBool::new(false),
             is_last: AtomicBool::new(false),
             waker: AtomicWaker::new(),
         }
@@ -130,6 +133,15 @@ impl Slot {
     pub(super) fn end(&self, stay: Stay) {
         self.ends.store(stay.0, Relaxed);
         self.waker.wake();
+    }
+
+    /// Anybody's: the next reply is the last.
+    pub(super) fn drain(&self) {
+        self.is_draining.store(true, Relaxed);
+    }
+
+    pub(super) fn is_draining(&self) -> bool {
+        self.is_draining.load(Relaxed)
     }
 
     /// Anybody's: no further request.

@@ -205,6 +205,11 @@ impl Connections {
         (shortest / 8).clamp(Duration::from_millis(5), Duration::from_secs(1))
     }
 
+    /// Each connection ends with its next reply, which says so.
+    pub(super) fn drain(&self) {
+        self.table.lock().seen.values().for_each(|seen| seen.slot.drain());
+    }
+
     /// No further requests; those that run are answered.
     pub(super) fn stop(&self) {
         let mut table = self.table.lock();

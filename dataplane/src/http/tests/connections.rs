@@ -183,6 +183,23 @@ async fn heads_are_limited_in_bytes_and_lines() {
 }
 
 #[tokio::test]
+async fn a_request_that_crosses_a_stop_is_answered() {
+    let server = serve_within(Limits::default()).await;
+    let mut client = Client::with(&server, PROBE).await;
+    assert_eq!(client.status().await, "http/1.1 200 ok");
+    server.stop.cancel();
+    until("the port is free", || {
+        std::net::TcpListener::bind(server.address).is_ok()
+    })
+    .await;
+    client.send(PROBE).await;
+    let (status, headers, _) = client.reply().await;
+    assert_eq!(status, "http/1.1 200 ok");
+    assert!(headers.contains("connection: close"), "{headers}");
+    client.closes().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_stop_ends_what_is_idle_and_answers_what_runs() {
     let server = serve_within(Limits::default()).await;
     let mut idle = Client::with(&server, PROBE).await;
