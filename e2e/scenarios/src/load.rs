@@ -31,6 +31,8 @@ pub struct Part {
     reads: Histogram<u64>,
     /// Attempts that had to be repeated.
     repeated: u64,
+    /// Why one of them was.
+    why_repeated: Option<String>,
     /// Reads that were answered with an error.
     failed_reads: Vec<String>,
 }
@@ -41,6 +43,7 @@ impl Part {
             writes: Histogram::new(3)?,
             reads: Histogram::new(3)?,
             repeated: 0,
+            why_repeated: None,
             failed_reads: Vec::new(),
         })
     }
@@ -69,9 +72,10 @@ impl fmt::Display for Part {
         };
         let (writes, reads) = (line(&self.writes), line(&self.reads));
         let (repeated, failed) = (self.repeated, self.failed_reads.len());
+        let why = self.why_repeated.as_deref().unwrap_or_default();
         write!(
             f,
-            "writes {writes}, {repeated} repeated; reads {reads}, {failed} failed"
+            "writes {writes}, {repeated} repeated{why}; reads {reads}, {failed} failed"
         )
     }
 }
@@ -109,6 +113,7 @@ impl Load {
             all.writes.add(&part.writes)?;
             all.reads.add(&part.reads)?;
             all.repeated += part.repeated;
+            all.why_repeated = all.why_repeated.or(part.why_repeated);
             all.failed_reads.extend(part.failed_reads);
         }
         let sql = "SELECT count(*), count(DISTINCT worker * 1000000000 + number) FROM load";
@@ -145,6 +150,7 @@ async fn write(client: Client, worker: i64, stop: CancellationToken) -> Result<P
                 "a write was never acknowledged: {error:?}"
             );
             part.repeated += 1;
+            part.why_repeated.get_or_insert_with(|| format!(" ({error:?})"));
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
         part.writes.record(u64::try_from(began.elapsed().as_micros())?)?;
