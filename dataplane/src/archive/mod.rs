@@ -205,7 +205,7 @@ pub(crate) async fn fetch_seed(
     snapshots::download(store, &stored, file).await.map(drop)
 }
 
-/// The index behind everything that is archived of an incarnation. Two lists and a read.
+/// The index behind everything that is archived of an incarnation. Two or three lists and a read.
 pub(crate) async fn reach(store: &Store, group: &GroupName, incarnation: Incarnation) -> Result<u64, Error> {
     let (store, group) = (store.clone(), group.clone());
     let life = object::Life { group, incarnation };

@@ -22,7 +22,7 @@ impl Chain {
     /// Ends the chain for good. Entries that come first stay in it. Answers the index behind them; 0 where nobody knows it.
     pub(super) async fn seal(&self, operation: Uuid) -> Result<u64, Error> {
         loop {
-            let end = match self.end().await {
+            let end = match self.end(0).await {
                 Err(error @ Error::Damaged { .. }) => {
                     tracing::warn!(group = %self.life.group, "the log archive is not sealed: {}", causes::text(&error));
                     return Ok(0);
@@ -46,10 +46,14 @@ impl Chain {
         Ok(!matches!(found, Some(Object::Entries(_))))
     }
 
-    /// The index behind everything that is archived.
+    /// The index behind everything that is archived. Only what follows the newest snapshot is listed, where anything does.
     pub(super) async fn reach(&self) -> Result<u64, Error> {
-        let (end, held) = tokio::try_join!(self.end(), self.held())?;
-        Ok(end.max(held))
+        let held = self.held().await?;
+        match self.end(held).await? {
+            // The newest object may begin before the snapshot, and end behind it.
+            0 if held > 0 => Ok(self.end(0).await?.max(held)),
+            end => Ok(end),
+        }
     }
 
     /// The index behind the newest snapshot; 0 if there is none.
@@ -58,9 +62,9 @@ impl Chain {
         Ok(snapshots.last().map_or(0, |newest| newest.index + 1))
     }
 
-    /// The index behind the newest object, whatever is missing before it; a seal's own. 0 if there is none.
-    async fn end(&self) -> Result<u64, Error> {
-        let Some(Part { first, end, .. }) = self.parts(0).await?.pop() else {
+    /// The index behind the newest object, whatever is missing before it; a seal's own. 0 if none begins at `from` or later.
+    async fn end(&self, from: u64) -> Result<u64, Error> {
+        let Some(Part { first, end, .. }) = self.parts(from).await?.pop() else {
             return Ok(0);
         };
         if let Some(end) = end {

@@ -223,15 +223,18 @@ impl Archiver {
         }
     }
 
+    /// INVARIANT: it ends with what was applied when it began, however fast the log grows: snapshots and the members' word come after
+    /// it. Tested by `a_look_under_load_writes_one_object`.
     async fn step(&mut self) -> Result<(), Error> {
         let mut lead = match self.lead.take() {
             Some(lead) => lead,
             None => self.begin().await?,
         };
+        let due = self.group.applied_index().0;
         let mut is_more = true;
         while is_more {
             let before = lead.next;
-            is_more = self.one(&mut lead).await?;
+            is_more = self.one(&mut lead).await? && lead.next <= due;
             if lead.next != before && self.group.certain_term() != lead.term {
                 // INVARIANT: an object begins only where one before it ended. Who was away for long may have put one where
                 // others had been merged meanwhile, and must not go on behind it.

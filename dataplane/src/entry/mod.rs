@@ -4,7 +4,7 @@
 //! `format_level`: a node proposes only what the level knows, and refuses by name what it does not know.
 //!
 //! A [`Proposal`] is a command together with what only the proposing process has: the full images behind
-//! the differences. That part is never written; the log keeps it in memory just long enough that applying an
+//! the differences. That part is never written, and lives until the proposal has its outcome: applying an
 //! entry on the node that proposed it need not resolve the differences again.
 
 mod command;
@@ -16,7 +16,7 @@ mod token_keys;
 use bytes::Bytes;
 use prost::Message;
 use std::fmt;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 pub use command::{
     Archived, Command, Create, Drop, End, Kind, Materialized, Pages, Purged, SetFormatLevel, SetLimits,
@@ -40,24 +40,24 @@ pub struct Proposal {
     pub command: Arc<Command>,
     /// Its encoding, made once.
     pub encoded: Bytes,
-    /// Images of the pages of a commit, where this process made it.
-    pub images: Option<Arc<Vec<(PageNo, Image)>>>,
+    /// Images of the pages of a commit, while its proposer keeps them. The log does not: they are twenty times a small entry.
+    pub images: Weak<Vec<(PageNo, Image)>>,
 }
 
 impl Proposal {
     /// A command without images.
     pub fn new(kind: Kind) -> Proposal {
-        Proposal::with_images(kind, None)
+        Proposal::with_images(kind, Weak::new())
     }
 
     /// A commit of this process, with the images that its differences lead to.
-    pub fn with_images(kind: Kind, images: Option<Vec<(PageNo, Image)>>) -> Proposal {
+    pub fn with_images(kind: Kind, images: Weak<Vec<(PageNo, Image)>>) -> Proposal {
         let command = Command { kind: Some(kind) };
         let encoded = Bytes::from(command.encode_to_vec());
         Proposal {
             command: Arc::new(command),
             encoded,
-            images: images.map(Arc::new),
+            images,
         }
     }
 
@@ -67,7 +67,7 @@ impl Proposal {
         Ok(Proposal {
             command: Arc::new(command),
             encoded,
-            images: None,
+            images: Weak::new(),
         })
     }
 

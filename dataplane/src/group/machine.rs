@@ -216,22 +216,20 @@ impl Machine {
         let publish = move || {
             let next = before.apply(&body, &parts, chain).ok_or(Refused::Malformed)?;
             let version = next.version;
-            if let Some(images) = &proposal.images {
-                for (no, image) in images.iter() {
-                    self.pages
-                        .cache
-                        .put((database.id, next.epoch), *no, version, image.clone());
-                }
+            let images = proposal.images.upgrade();
+            let images = images.as_deref().map_or(&[][..], Vec::as_slice);
+            for (no, image) in images {
+                self.pages
+                    .cache
+                    .put((database.id, next.epoch), *no, version, image.clone());
             }
             if before.changed_since.is_none() {
                 self.catalog.mark(database.id, true);
             }
             self.catalog.publish(&database, next);
             // Where the new ones are not at hand, they are made from these.
-            if let Some(images) = &proposal.images {
-                for (no, _) in images.iter() {
-                    self.pages.forget(&before, *no);
-                }
+            for (no, _) in images {
+                self.pages.forget(&before, *no);
             }
             Ok(version)
         };

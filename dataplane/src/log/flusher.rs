@@ -12,6 +12,7 @@ use super::frame::{Builder, HEADER as SEAL_BYTES, Kind};
 use super::recovery::{Meta, Position};
 use super::segment::{HEADER, Segment};
 use super::stored::LogIdMessage;
+use super::timing::{HERE_BYTES, Timing};
 use crate::alone;
 use crate::causes;
 use crate::raft::{LogId, Types, end_help};
@@ -38,19 +39,6 @@ const PURGE_BYTES: u64 = 8 << 10;
 
 /// Idle time after which the last frame is sealed by an empty one.
 const SEAL_AFTER: Duration = Duration::from_millis(50);
-
-/// Bytes of entries that are written by the thread that appends them, at most.
-const HERE_BYTES: usize = 64 << 10;
-
-/// So long after a write the next entry is one that comes alone: less than a round from client to client.
-const QUIET: Duration = Duration::from_micros(100);
-
-/// So long after a flush that took longer than [`HERE_TIME`] the disk is taken to be busy. Measured with a transaction of
-/// 248 MiB: an fdatasync of one small entry behind it took 134 ms, on the thread that answers heartbeats.
-const CALM: Duration = Duration::from_secs(1);
-
-/// Mean time of a flush above which nobody but the flusher's thread waits for the disk.
-const HERE_TIME: Duration = Duration::from_millis(1);
 
 /// What a group asks of the flusher.
 pub(super) enum Job {
@@ -103,14 +91,10 @@ impl Desk {
         }
     }
 
-    /// True if the last write ended a while ago, so that what comes now is not one of many, and the disk was quick for a
-    /// while: whoever answers heartbeats must not wait for one that is busy.
+    /// See [`Timing::is_quiet`].
     pub(super) fn is_quiet(&self) -> bool {
         let flusher = self.flusher.try_lock();
-        flusher.is_some_and(|flusher| {
-            let is_calm = flusher.last_slow.is_none_or(|slow| slow.elapsed() > CALM);
-            is_calm && flusher.last_write.elapsed() > QUIET
-        })
+        flusher.is_some_and(|flusher| flusher.timing.is_quiet(Instant::now()))
     }
 
     /// Queues a job for the flusher's thread; false if that has ended.
@@ -133,7 +117,7 @@ impl Desk {
         };
         // Twice the bytes have room for all headers and the seal. The next segment may have to be waited for.
         let fits = flusher.left() >= 2 * bytes as u64 + 4096 + PURGE_BYTES;
-        if !fits || flusher.mean_time > HERE_TIME || self.queued.load(Ordering::Acquire) > 0 {
+        if !fits || !flusher.timing.is_quick() || self.queued.load(Ordering::Acquire) > 0 {
             return Err(append);
         }
         let was_sealed = flusher.sealed;
@@ -188,10 +172,7 @@ enum Done {
 
 pub(super) struct Flusher {
     core: Arc<Core>,
-    /// Of write and fdatasync, over about the last eight flushes.
-    mean_time: Duration,
-    /// When a flush last took longer than [`HERE_TIME`].
-    last_slow: Option<Instant>,
+    timing: Timing,
     last_write: Instant,
     segments: VecDeque<Segment>,
     /// How the last of them is written, where its file system can.
@@ -223,8 +204,7 @@ impl Flusher {
         let direct = last.and_then(|last| Direct::open(&last.path, last.len));
         Flusher {
             core,
-            mean_time: Duration::ZERO,
-            last_slow: None,
+            timing: Timing::new(Instant::now()),
             last_write: Instant::now(),
             segments,
             direct,
@@ -373,10 +353,7 @@ impl Flusher {
         counters
             .flush_nanos
             .fetch_add(time.as_nanos() as u64, Ordering::Relaxed);
-        self.mean_time = (self.mean_time * 7 + time) / 8;
-        if time > HERE_TIME {
-            self.last_slow = Some(start + time);
-        }
+        self.timing.flushed(self.frame.len(), start, time);
         self.purged = purged_in(&self.metas);
         self.publish_positions(at);
         Ok(())

@@ -1,22 +1,20 @@
 //! One group's log, as openraft sees it.
 
-use super::Error;
 use super::disk::Core;
 use super::flusher::{Append, Desk, Job};
 use super::recovery::{Found, Meta, Position};
 use super::stored::{self, LogIdMessage};
 use super::tail::Tail;
+use super::{Error, read};
 use crate::raft::{Entry, LogId, Types, Vote};
-use bytes::Bytes;
 use openraft::entry::RaftEntry;
 use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
-use openraft::{EntryPayload, OptionalSend, RaftLogReader};
+use openraft::{OptionalSend, RaftLogReader};
 use parking_lot::Mutex;
 use std::collections::VecDeque;
 use std::fmt::Debug;
 use std::io;
 use std::ops::{Bound, Range, RangeBounds};
-use std::os::unix::fs::FileExt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use tokio::sync::oneshot;
@@ -44,6 +42,31 @@ struct State {
 }
 
 impl State {
+    /// What [`LocalLog::some`] answers: where the older entries are on disk, and the newer ones from memory.
+    ///
+    /// INVARIANT: only `bytes_max` cuts a range short, not the border between the two. Under load that border moves, and the archive
+    /// would follow it with an object for every few entries. Tested by `a_read_goes_on_from_the_disk_into_memory`.
+    fn find(&self, range: &Range<u64>, bytes_max: usize) -> (Vec<(u64, Position)>, Vec<Entry>) {
+        let mut taken = 0;
+        let mut fits = |bytes: usize| {
+            taken += bytes;
+            taken == bytes || taken <= bytes_max
+        };
+        let border = self.tail.first().unwrap_or(u64::MAX);
+        let on_disk = range.start.max(self.first)..range.end.min(border);
+        let older = on_disk.map_while(|index| {
+            let position = *self.positions.get(usize::try_from(index - self.first).ok()?)?;
+            fits(position.len as usize).then_some((index, position))
+        });
+        let older: Vec<(u64, Position)> = older.collect();
+        let next = older
+            .last()
+            .map_or(range.start.max(border), |(index, _)| index + 1);
+        let newest = self.tail.get(&(next..range.end)).into_iter().flatten();
+        let newest = newest.take_while(|entry| fits(stored::size(entry)));
+        (older, newest.cloned().collect())
+    }
+
     /// INVARIANT: what is purged gets no position any more. The flusher gives them out while this waits for its lock, and one behind a
     /// gap would hide from every reader what follows it. Tested by
     /// `what_comes_after_entries_that_were_purged_on_their_way_to_the_disk_is_kept`.
@@ -211,41 +234,6 @@ impl GroupLog {
         })?;
         saved.await.map_err(|_| io::Error::from(Error::Poisoned))?
     }
-
-    /// Entries of `range` from disk, without those that are not there; at least one if there is any, and no more than
-    /// `bytes_max` besides.
-    fn read(&self, range: Range<u64>, bytes_max: usize) -> Result<Vec<Entry>, Error> {
-        let positions: Vec<(u64, Position)> = {
-            let state = self.shared.state.lock();
-            let start = range.start.max(state.first);
-            let mut bytes = 0;
-            let indexed = (start..range.end).map_while(|index| {
-                let at = usize::try_from(index - state.first).ok()?;
-                let position = *state.positions.get(at)?;
-                let is_first = bytes == 0;
-                bytes += position.len as usize;
-                (is_first || bytes <= bytes_max).then_some((index, position))
-            });
-            indexed.collect()
-        };
-        let read = |(index, position)| match self.read_one(index, position) {
-            // Purged since, and its segment given to others: it is not there, which is no damage.
-            Err(_) if index < self.shared.state.lock().first => None,
-            read => Some(read),
-        };
-        positions.into_iter().filter_map(read).collect()
-    }
-
-    fn read_one(&self, index: u64, position: Position) -> Result<Entry, Error> {
-        let group = self.shared.number;
-        let lost = |detail: String| Error::CorruptEntry { group, index, detail };
-        let file = self.core.files.lock().get(&position.segment).cloned();
-        let file = file.ok_or_else(|| lost(format!("segment {:016x} is gone", position.segment)))?;
-        let mut bytes = vec![0; position.len as usize];
-        let read = file.read_exact_at(&mut bytes, u64::from(position.offset));
-        read.map_err(|error| lost(error.to_string()))?;
-        stored::decode(group, index, Bytes::from(bytes))
-    }
 }
 
 impl LocalLog for GroupLog {
@@ -271,27 +259,18 @@ impl LocalLog for GroupLog {
     }
 
     fn some(&self, range: Range<u64>, bytes_max: usize) -> Result<Vec<Entry>, Error> {
-        let (tail, tail_first) = {
-            let state = self.shared.state.lock();
-            (state.tail.get(&range), state.tail.first())
-        };
-        let Some(mut newest) = tail else {
-            let end = range.end.min(tail_first.unwrap_or(u64::MAX));
-            let older = self.read(range.start..end, bytes_max)?;
-            if older.is_empty() && end < range.end {
-                return self.some(end..range.end, bytes_max);
+        loop {
+            let (older, newest) = self.shared.state.lock().find(&range, bytes_max);
+            if older.is_empty() {
+                return Ok(newest);
             }
-            return Ok(older);
-        };
-        let mut bytes = 0;
-        let fits = newest.iter().take_while(|entry| {
-            let is_first = bytes == 0;
-            bytes += payload_len(entry).max(1);
-            is_first || bytes <= bytes_max
-        });
-        let fits = fits.count();
-        newest.truncate(fits);
-        Ok(newest)
+            match read::entries(&self.core, self.shared.number, &older) {
+                Ok(entries) => return Ok(entries.into_iter().chain(newest).collect()),
+                // Purged since, and their segment given to others: that is no damage.
+                Err(_) if older[0].0 < self.shared.state.lock().first => {}
+                Err(error) => return Err(error),
+            }
+        }
     }
 
     fn index_before(&self, bytes: u64) -> u64 {
@@ -315,27 +294,7 @@ impl RaftLogReader<Types> for GroupLog {
         let mut range = half_open(&range);
         let purged = self.shared.state.lock().meta.purged;
         range.start = range.start.max(purged.map_or(0, |id| id.index + 1));
-        let mut entries = Vec::new();
-        while range.start < range.end {
-            let (tail, tail_first) = {
-                let state = self.shared.state.lock();
-                (state.tail.get(&range), state.tail.first())
-            };
-            if let Some(newest) = tail {
-                entries.extend(newest);
-                break;
-            }
-            let older = self.read(
-                range.start..range.end.min(tail_first.unwrap_or(u64::MAX)),
-                usize::MAX,
-            )?;
-            if older.is_empty() {
-                break;
-            }
-            range.start += older.len() as u64;
-            entries.extend(older);
-        }
-        Ok(entries)
+        Ok(self.some(range, usize::MAX)?)
     }
 
     /// What one message to a follower holds: large transactions go in many small pieces, between which others find room.
@@ -364,7 +323,7 @@ impl RaftLogStorage<Types> for GroupLog {
             )
         };
         let last = match next.checked_sub(1) {
-            Some(index) => self.read(index..next, usize::MAX)?.first().map(RaftEntry::log_id),
+            Some(index) => self.some(index..next, usize::MAX)?.first().map(RaftEntry::log_id),
             None => None,
         };
         let last = self.shared.state.lock().last.or(last).or(purged);
@@ -450,13 +409,6 @@ impl RaftLogStorage<Types> for GroupLog {
     async fn purge(&mut self, upto: LogId) -> io::Result<()> {
         fail::fail_point!("log::before_purge");
         self.save_meta(|state| state.purge(upto)).await
-    }
-}
-
-fn payload_len(entry: &Entry) -> usize {
-    match &entry.payload {
-        EntryPayload::Normal(proposal) => proposal.len(),
-        EntryPayload::Blank | EntryPayload::Membership(_) => 0,
     }
 }
 

@@ -44,6 +44,7 @@ mod disk;
 mod flusher;
 mod frame;
 mod group_log;
+mod read;
 mod recovery;
 mod segment;
 mod spare;
@@ -51,6 +52,7 @@ mod stored;
 mod tail;
 #[cfg(test)]
 mod tests;
+mod timing;
 
 use std::path::PathBuf;
 

@@ -47,6 +47,14 @@ pub(crate) fn encode(group: u32, entry: &Entry) -> Vec<u8> {
     bytes
 }
 
+/// Bytes of an entry on disk; a membership counts as empty.
+pub(super) fn size(entry: &Entry) -> usize {
+    match &entry.payload {
+        EntryPayload::Normal(proposal) => HEADER + proposal.len(),
+        EntryPayload::Blank | EntryPayload::Membership(_) => HEADER,
+    }
+}
+
 /// The entry that stands on disk at `index`.
 pub(crate) fn decode(group: u32, index: u64, stored: Bytes) -> Result<Entry, Error> {
     let corrupt = |detail: &str| Error::CorruptEntry {

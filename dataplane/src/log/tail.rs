@@ -3,8 +3,9 @@
 //! Replication and apply read entries that were just appended; those that are on disk are let go oldest
 //! first when the limit is reached, those that are not yet on disk never.
 
+use super::stored;
+use crate::entry::Command;
 use crate::raft::Entry;
-use openraft::EntryPayload;
 use openraft::entry::RaftEntry;
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -27,13 +28,13 @@ impl Tail {
     }
 
     /// Entries of `range`, if the tail reaches back to its start.
-    pub(super) fn get(&self, range: &Range<u64>) -> Option<Vec<Entry>> {
+    pub(super) fn get(&self, range: &Range<u64>) -> Option<impl Iterator<Item = &Entry> + use<'_>> {
         let first = self.first()?;
         let start = usize::try_from(range.start.checked_sub(first)?).ok()?;
         let end = usize::try_from(range.end.saturating_sub(first))
             .ok()?
             .min(self.entries.len());
-        Some(self.entries.range(start.min(end)..end).cloned().collect())
+        Some(self.entries.range(start.min(end)..end))
     }
 
     /// Drops the entries from `index` on: they were replaced by another leader's.
@@ -67,17 +68,7 @@ impl Tail {
     }
 }
 
-/// Bytes that an entry holds on to, images of its pages included.
+/// Bytes that an entry holds on to: its command, decoded and encoded.
 fn size(entry: &Entry) -> usize {
-    let payload = match &entry.payload {
-        EntryPayload::Normal(proposal) => {
-            let images = proposal
-                .images
-                .as_deref()
-                .map_or(0, |images| images.iter().map(|(_, image)| image.len()).sum());
-            proposal.len() * 2 + images
-        }
-        EntryPayload::Blank | EntryPayload::Membership(_) => 0,
-    };
-    payload + size_of::<Entry>()
+    2 * stored::size(entry) + size_of::<Entry>() + size_of::<Command>()
 }

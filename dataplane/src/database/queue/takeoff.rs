@@ -74,7 +74,7 @@ impl Queue {
         }
         state.first_fresh = None;
         let requests = state.head.fresh_requests;
-        self.counters.entry_requests.observe(requests as f64);
+        self.counters.entry_requests.observe(requests.max(1) as f64);
         let (flight, below) = state.head.take_off(layer);
         Some(Takeoff {
             flight,
@@ -148,8 +148,10 @@ impl Queue {
     ) {
         let (queue, proposed_at) = (Arc::clone(self), Instant::now());
         let before = self.small_of_others();
-        let proposal = Proposal::with_images(Kind::Commit(commit), Some(images));
+        let images = Arc::new(images);
+        let proposal = Proposal::with_images(Kind::Commit(commit), Arc::downgrade(&images));
         let proposed = self.group.propose_and_help(proposal, move |outcome| {
+            drop(images);
             let took = proposed_at.elapsed();
             queue.counters.commit_seconds.observe(took.as_secs_f64());
             if bytes >= LARGE {

@@ -269,12 +269,7 @@ async fn a_full_disk_does_not_keep_the_log_from_being_closed() {
     let fault = Fault::inject("log::write_full", "return", dir.path());
     let mut writing = log.clone();
     let written = tokio::spawn(async move { append(&mut writing, entries(1, 1..2, 10)).await });
-    let waits = || {
-        disk.core()
-            .waits_for_room
-            .load(std::sync::atomic::Ordering::Relaxed)
-    };
-    until("the flusher waits for room", waits).await;
+    until("the flusher waits for room", || disk.waits_for_room()).await;
     disk.close();
     written.await.expect("no panic").expect_err("it is told so");
     drop((fault, log, disk));

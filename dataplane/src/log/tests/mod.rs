@@ -423,6 +423,25 @@ async fn entries_of_any_size_fit_into_their_segments() {
 }
 
 #[tokio::test]
+async fn a_read_goes_on_from_the_disk_into_memory() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let disk = open(dir.path());
+    let (mut log, mut other) = (disk.group("a"), disk.group("b"));
+    let all = entries(1, 0..120, 600);
+    for some in all.chunks(10) {
+        append(&mut log, some.to_vec()).await.expect("durable");
+        append(&mut other, some.to_vec()).await.expect("durable");
+    }
+    let bytes = super::stored::size(&all[1]);
+    for first in 1..120 {
+        let found = |most| content(&super::LocalLog::some(&log, first as u64..200, most).expect("it reads"));
+        assert_eq!(found(usize::MAX), content(&all[first..]));
+        assert_eq!(found(5 * bytes), content(&all[first..(first + 5).min(120)]));
+        assert_eq!(found(0), content(&all[first..=first]));
+    }
+}
+
+#[tokio::test]
 async fn an_append_of_many_entries_is_cut_into_frames_and_told_at_the_end() {
     let dir = tempfile::tempdir().expect("a folder");
     let options = Options {

@@ -863,3 +863,28 @@ async fn a_wish_to_recover_is_carried_out_once() {
         "{refused:?}"
     );
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_look_under_load_writes_one_object() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let mut options = options(dir.path());
+    options.archive = None;
+    // Some of a look's entries are on disk only, and some in memory.
+    options.log.tail_bytes_max = 16 << 10;
+    let node = Node::start(options).await.expect("starts");
+    create_with(&node, "app", &["CREATE TABLE t (v)"]).await;
+    let mut writer = Writer::new(&node, Options::default());
+    let write = async || {
+        for _ in 0..50 {
+            run(&node, "app", &["INSERT INTO t VALUES (randomblob(500))"]).await;
+        }
+    };
+    for looks in 1..=3 {
+        write().await;
+        tokio::join!(writer.archive(), write());
+        assert_eq!(writer.counters.objects.load(Relaxed), looks);
+    }
+    writer.archive().await;
+    assert_replays(&node, dir.path()).await;
+    node.stop().await;
+}
