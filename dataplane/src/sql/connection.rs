@@ -7,7 +7,7 @@ use super::options::{Options, Role};
 use super::policy::{Classification, Facts, Policy};
 use super::result::{Description, Parameter, StatementResult};
 use super::statement::{For, Wanted, columns, take_column, take_columns, too_large};
-use super::{Code, Error, Kind, Limits, functions};
+use super::{Code, Error, Kind, Limits, functions, schema};
 use crate::vfs::{self, Backend, Counters, Link, Settings};
 use rusqlite::config::DbConfig;
 use rusqlite::fallible_iterator::FallibleIterator;
@@ -226,10 +226,12 @@ impl Connection {
             loop {
                 let began = Instant::now();
                 connection.arm(budget, began);
-                connection.policy.begin_prepare();
-                let next = batch.next();
-                let facts = connection.policy.end_prepare().unwrap_or_default();
-                connection.mark(facts);
+                let (mut next, mut seen) = connection.under_policy(For::Running, || batch.next());
+                if next.as_ref().is_err_and(schema::may_cause) {
+                    connection.check_schema();
+                    (next, seen) = connection.under_policy(For::Running, || batch.next());
+                }
+                let facts = seen.unwrap_or_default();
                 let Some(mut statement) = next.map_err(|error| connection.failed(error).while_preparing())?
                 else {
                     return Ok(());
@@ -274,7 +276,8 @@ impl Connection {
             if connection.watch.is_over() {
                 return Err(connection.ended_by_watch());
             }
-            let statement = connection.prepare(sql, For::Looking)?;
+            let statement = connection.prepare(sql, For::Describing)?;
+            connection.check_reads()?;
             let mut params = Vec::new();
             for index in 1..=statement.parameter_count() {
                 let name = statement.parameter_name(index);
@@ -314,6 +317,7 @@ impl Connection {
     /// Another client uses it from now on: it sees no count and no rowid of the one before.
     pub fn begin_unit(&mut self) {
         self.counters.restart(&self.inner);
+        self.link.set_busy_timeout_ms(0);
         self.lost_transaction.replace(None);
     }
 

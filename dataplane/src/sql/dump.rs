@@ -196,7 +196,8 @@ impl<S: Source, W: Write> Dump<'_, S, W> {
     /// Shadow tables are left out, and SQLite knows them by their names alone. FTS5 and FTS4 number the columns of their own.
     fn must_hide_no_table(&mut self) -> Result<(), Error> {
         let hidden = "SELECT s.name FROM pragma_table_list s WHERE s.schema = 'main' AND s.type = 'shadow' AND s.name GLOB '*_content'
-                      AND NOT EXISTS (SELECT 1 FROM pragma_table_info(s.name) c WHERE c.cid = 1 AND c.name GLOB 'c0*')";
+                      AND 2 > (SELECT count(*) FROM pragma_table_info(s.name) c
+                               WHERE (c.cid = 0 AND c.name IN ('id', 'docid')) OR (c.cid = 1 AND c.name GLOB 'c0*'))";
         let hidden = self.rows(hidden, &Args::NONE)?;
         let Some([Value::Text(table)]) = hidden.first().map(Vec::as_slice) else {
             return Ok(());

@@ -21,6 +21,7 @@ mod options;
 mod policy;
 mod pragmas;
 mod result;
+mod schema;
 mod statement;
 mod statistics;
 #[cfg(test)]

@@ -403,9 +403,14 @@ fn note(facts: &mut Facts, context: &AuthContext<'_>) {
         }
         _ => {}
     }
-    // SQLite says of a virtual table in which schema it is, and not that this is the temporary one.
+    // SQLite says of a virtual table in which schema it is, and not that this is the temporary one. A trigger `temp.x` on a table of
+    // `main` shows only by the row that it inserts into the temporary schema.
     let is_temporary = context.database_name == Some("temp");
-    facts.touches_connection |= is_temporary && matches!(context.action, AuthAction::CreateVtable { .. });
+    facts.touches_connection |= is_temporary
+        && matches!(
+            context.action,
+            AuthAction::CreateVtable { .. } | AuthAction::Insert { .. }
+        );
     facts.touches_connection |= touches_connection(&context.action);
     facts.asks_counters |= asks_counters(&context.action);
 }

@@ -9,7 +9,7 @@ use super::error::Circumstances;
 use super::functions::{self, polygons};
 use super::policy::{Facts, Instead, TransactionStep};
 use super::result::{Column, StatementResult};
-use super::{Code, Error, Kind, Value};
+use super::{Code, Error, Kind, Value, schema};
 use bytes::Bytes;
 use rusqlite::fallible_iterator::FallibleIterator;
 use rusqlite::types::ValueRef;
@@ -31,6 +31,8 @@ const KEPT_SQL_BYTES: usize = 16 << 10;
 pub(super) enum For {
     Running,
     Looking,
+    /// Its columns are wanted, which SQLite renews only when it runs.
+    Describing,
 }
 
 /// A statement and what was seen when it was prepared. It goes back to the cache, unless it is a PRAGMA or long.
@@ -99,16 +101,7 @@ impl Connection {
         };
         self.admit_text(text)?;
         let is_long = text.len() > KEPT_SQL_BYTES;
-        match purpose {
-            For::Running => self.policy.begin_prepare(),
-            For::Looking => self.policy.begin_look(),
-        }
-        let prepared = self.inner.prepare_cached(text);
-        let seen = self.policy.end_prepare();
-        if purpose == For::Running {
-            // Also if it failed: a pragma may have acted before what follows it was refused.
-            self.mark(seen.unwrap_or_default());
-        }
+        let (prepared, seen) = self.prepare_current(text, purpose);
         let statement = prepared.map_err(|error| self.prepare_failed(text, error))?;
         let facts = match seen {
             Some(facts) if is_long => facts,
@@ -141,6 +134,43 @@ impl Connection {
             is_long,
             facts,
         })
+    }
+
+    /// Prepares once more where an outdated [`schema`] would show.
+    fn prepare_current(
+        &self,
+        text: &str,
+        purpose: For,
+    ) -> (rusqlite::Result<CachedStatement<'_>>, Option<Facts>) {
+        let prepare = || self.under_policy(purpose, || self.inner.prepare_cached(text));
+        let (prepared, seen) = prepare();
+        let reports_schema = |statement: &Statement<'_>| {
+            // Settings have one column.
+            let is_list = seen.is_some_and(|facts| facts.is_pragma) && statement.column_count() > 1;
+            purpose == For::Describing || is_list || statement.is_explain() != 0
+        };
+        match prepared {
+            Ok(statement) if reports_schema(&statement) => statement.discard(),
+            Err(error) if schema::may_cause(&error) => {}
+            prepared => return (prepared, seen),
+        }
+        self.check_schema();
+        prepare()
+    }
+
+    /// What `prepare` gives, and what the authorizer saw meanwhile.
+    pub(super) fn under_policy<T>(&self, purpose: For, prepare: impl FnOnce() -> T) -> (T, Option<Facts>) {
+        match purpose {
+            For::Running => self.policy.begin_prepare(),
+            For::Looking | For::Describing => self.policy.begin_look(),
+        }
+        let prepared = prepare();
+        let seen = self.policy.end_prepare();
+        if purpose == For::Running {
+            // Also if it failed: a pragma may have acted before what follows it was refused.
+            self.mark(seen.unwrap_or_default());
+        }
+        (prepared, seen)
     }
 
     /// Before a brief write, where modules have written on this connection: whether it would do so by one.
@@ -192,7 +222,7 @@ impl Connection {
         prepared.map_err(|error| self.failed(error))
     }
 
-    pub(super) fn mark(&self, facts: Facts) {
+    fn mark(&self, facts: Facts) {
         if facts.touches_connection {
             self.marked.set(true);
         }
@@ -288,7 +318,7 @@ impl Connection {
         if facts.compares_polygons {
             self.set_value_bytes(polygons::BYTES_MAX.min(value_bytes));
         }
-        let stepped = self.step(statement, wanted, budget);
+        let stepped = self.step_current(statement, wanted, budget);
         if facts.compares_polygons {
             self.set_value_bytes(value_bytes);
         }
@@ -364,6 +394,25 @@ impl Connection {
                 Err(error)
             }
             _ => Err(error.clone()),
+        }
+    }
+
+    /// SQLite prepares a cached statement that has expired again before it begins, and that too by its outdated [`schema`].
+    fn step_current(
+        &self,
+        statement: &mut Statement<'_>,
+        wanted: Wanted,
+        budget: &mut Budget,
+    ) -> Result<(Vec<Vec<Value>>, u64), Stepped> {
+        statement.reset_status(StatementStatus::Run);
+        match self.step(statement, wanted, budget) {
+            Err(Stepped::Failed(error))
+                if schema::may_cause(&error) && statement.get_status(StatementStatus::Run) == 0 =>
+            {
+                self.check_schema();
+                self.step(statement, wanted, budget)
+            }
+            stepped => stepped,
         }
     }
 

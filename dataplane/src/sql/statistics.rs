@@ -2,7 +2,7 @@
 //!
 //! A *shape* is a statement's text as its client sent it, known only by a hash: neither the text nor a value
 //! of it is kept. Texts with parameters are few; those that are made anew each time, with values in them, are
-//! counted together once there are too many.
+//! counted together once there are too many; from time to time the rarer half joins them, which makes room for new ones.
 //!
 //! Counting takes a hash of the text and a lock that few share: well below a microsecond.
 //! LIMIT: [`SHAPES_MAX`] shapes a node, about 200 bytes each.
@@ -19,6 +19,9 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 pub const SHAPES_MAX: usize = 8192;
 
 const SHARDS: usize = 16;
+
+/// Calls that find no room in a shard, at most, before room is made.
+const FOLD_AFTER: u64 = 1024;
 
 /// Times up to 2^n µs, for n below this; longer ones are in the last.
 const BUCKETS: usize = 26;
@@ -52,6 +55,17 @@ impl Cost {
         *times = times.saturating_add(1);
     }
 
+    fn merge(&mut self, cost: &Cost) {
+        self.calls += cost.calls;
+        self.errors += cost.errors;
+        self.rows += cost.rows;
+        self.total += cost.total;
+        self.longest = self.longest.max(cost.longest);
+        for (sum, many) in self.times.iter_mut().zip(cost.times) {
+            *sum = sum.saturating_add(many);
+        }
+    }
+
     /// The time that so many of a thousand calls did not exceed, rounded up to a power of two of µs.
     pub fn quantile(&self, per_mille: u64) -> Duration {
         let all: u64 = self.times.iter().map(|many| u64::from(*many)).sum();
@@ -73,6 +87,22 @@ pub struct Shape {
     pub database: DatabaseId,
     /// XXH3-64 of the text without white space around it.
     pub fingerprint: u64,
+}
+
+const OTHERS: Shape = Shape {
+    database: DatabaseId::from_bytes([0; 16]),
+    fingerprint: 0,
+};
+
+/// Counts the half with the fewest calls among the others.
+fn fold_rare(shapes: &mut HashMap<Shape, Cost>) {
+    let mut others = shapes.remove(&OTHERS).unwrap_or_default();
+    let mut by_calls: Vec<(u64, Shape)> = shapes.iter().map(|(shape, cost)| (cost.calls, *shape)).collect();
+    by_calls.sort_unstable();
+    for (_, shape) in &by_calls[..by_calls.len() / 2] {
+        others.merge(&shapes.remove(shape).unwrap_or_default());
+    }
+    shapes.insert(OTHERS, others);
 }
 
 /// Of a node.
@@ -108,12 +138,11 @@ impl Observer {
         {
             let shapes = &mut *shard.lock();
             let known = shapes.len() < SHAPES_MAX / SHARDS || shapes.contains_key(&shape);
-            let others = Shape {
-                database: DatabaseId::from_bytes([0; 16]),
-                fingerprint: 0,
-            };
-            let cost = shapes.entry(if known { shape } else { others }).or_default();
+            let cost = shapes.entry(if known { shape } else { OTHERS }).or_default();
             cost.add(took, *outcome.as_ref().unwrap_or(&0), outcome.is_err());
+            if !known && cost.calls.is_multiple_of(FOLD_AFTER) {
+                fold_rare(shapes);
+            }
         }
         if let Err(error) = outcome {
             self.refused(error);
@@ -133,15 +162,7 @@ impl Statistics {
         let mut all: BTreeMap<Shape, Cost> = BTreeMap::new();
         for shard in &self.shards {
             for (shape, cost) in &*shard.lock() {
-                let sum = all.entry(*shape).or_default();
-                sum.calls += cost.calls;
-                sum.errors += cost.errors;
-                sum.rows += cost.rows;
-                sum.total += cost.total;
-                sum.longest = sum.longest.max(cost.longest);
-                for (sum, many) in sum.times.iter_mut().zip(cost.times) {
-                    *sum = sum.saturating_add(many);
-                }
+                all.entry(*shape).or_default().merge(cost);
             }
         }
         all
@@ -195,5 +216,14 @@ mod tests {
         assert_eq!(shapes.values().map(|cost| cost.calls).sum::<u64>(), many);
         let (others, cost) = shapes.iter().next().expect("the nil database is the first");
         assert!(others.fingerprint == 0 && cost.calls > 0);
+
+        let late = Observer::new(Arc::clone(&statistics), DatabaseId::random());
+        (0..=FOLD_AFTER).for_each(|_| late.ended("SELECT ?", Duration::ZERO, Ok(1)));
+        let shapes = statistics.shapes();
+        assert!(shapes.keys().any(|shape| shape.database == late.database));
+        assert_eq!(
+            shapes.values().map(|cost| cost.calls).sum::<u64>(),
+            many + FOLD_AFTER + 1
+        );
     }
 }

@@ -131,15 +131,14 @@ fn a_comment_that_a_view_ends_in_swallows_nothing() {
 
 #[test]
 fn a_table_that_is_named_like_a_shadow_is_not_left_out_silently() {
-    let (_, mut connection) = writer();
-    script(
-        &mut connection,
-        "CREATE TABLE f_content(id INTEGER PRIMARY KEY, x)",
-    );
-    script(
-        &mut connection,
-        "CREATE VIRTUAL TABLE f USING fts5(x, content=f_content, content_rowid=id)",
-    );
-    let refused = dump(&mut connection, &budget(), &mut Vec::new()).expect_err("it would lack a table");
-    assert!(crate::causes::text(&refused).contains("f_content"), "{refused:?}");
+    for (key, column) in [("id", "x"), ("k", "c0")] {
+        let (_, mut connection) = writer();
+        let schema = format!(
+            "CREATE TABLE f_content({key} INTEGER PRIMARY KEY, {column});
+             CREATE VIRTUAL TABLE f USING fts5({column}, content=f_content, content_rowid={key})"
+        );
+        script(&mut connection, &schema);
+        let refused = dump(&mut connection, &budget(), &mut Vec::new()).expect_err("it would lack a table");
+        assert!(crate::causes::text(&refused).contains("f_content"), "{refused:?}");
+    }
 }

@@ -518,3 +518,18 @@ fn a_script_goes_on_where_it_needed_the_turn() {
     let expected = [[text("a;b")], [Value::Integer(2)]];
     assert_eq!(rows(&mut connection, "SELECT a FROM t"), expected);
 }
+
+#[test]
+fn descriptions_and_scripts_know_of_a_migration_and_take_no_snapshot_for_it() {
+    let (memory, mut connection) = writer();
+    script(&mut connection, "CREATE TABLE t(a)");
+    let mut stream = Connection::open(memory.reader(), Options::new(Role::Stream)).expect("opens");
+    rows(&mut stream, "SELECT * FROM t");
+    script(&mut connection, "ALTER TABLE t ADD b");
+    let described = stream.describe("SELECT * FROM t", &mut budget());
+    assert_eq!(described.expect("described").cols.len(), 2);
+    script(&mut connection, "ALTER TABLE t ADD c");
+    let stopped = stream.sequence("BEGIN; INSERT INTO t VALUES (1, 2, 3)", &mut budget());
+    assert_eq!(stopped.expect_err("it has no turn").kind(), Kind::NeedsTurn);
+    assert!(!stream.has_read());
+}
