@@ -51,6 +51,14 @@ pub struct Counters {
 const MANY_CONNECTIONS: usize = 1000;
 
 impl Counters {
+    /// What is passed on to another node has not failed.
+    pub(super) fn count_error(&self, error: &super::Error) {
+        if error.elsewhere.is_none() {
+            let code = error.code.as_str();
+            self.errors.get_or_create(&CodeLabel { code }).inc();
+        }
+    }
+
     /// A pause begins.
     pub(super) fn count_pause(&self, pause: Duration) {
         let micros = u64::try_from(pause.as_micros()).unwrap_or(u64::MAX);

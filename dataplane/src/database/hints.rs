@@ -8,22 +8,25 @@ use super::Work;
 use orion_api::DatabaseId;
 use quick_cache::sync::Cache;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU8, Ordering};
+use std::sync::atomic::{AtomicI8, Ordering};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 /// LIMIT: units remembered on this node.
 const UNITS_MAX: usize = 65_536;
 
-/// Runs on an SQL thread after one that was not brief, before the next try to run it where its request is. A
-/// machine that was busy makes any unit look long.
-const TRIES_AFTER: u8 = 64;
+/// Runs on an SQL thread after two tries in a row that were not brief, before the next try to run it where its request is. One says
+/// little: a thread that loses its core makes any unit look long.
+const TRIES_AFTER: i8 = 64;
+
+/// The count of a unit that was tried once since it was expected to be long. One more try takes it lower.
+const TRIED_ONCE: i8 = -1;
 
 /// Which units write, by texts, and which take long, by database and texts.
 #[derive(Debug)]
 pub(super) struct Hints {
     writes: Cache<u64, ()>,
     /// Runs that are still expected to be long.
-    long: Cache<u64, Arc<AtomicU8>>,
+    long: Cache<u64, Arc<AtomicI8>>,
 }
 
 /// Names a unit.
@@ -63,16 +66,18 @@ impl Hints {
 
     /// Whether the unit is worth a try where its request is.
     pub(super) fn is_brief(&self, unit: Unit) -> bool {
-        let count_down = |left: u8| left.checked_sub(1);
+        let count_down = |left: i8| (left >= TRIED_ONCE).then(|| left - 1);
         self.long.get(&unit.of_database).is_none_or(|long| {
             let counted = long.fetch_update(Ordering::Relaxed, Ordering::Relaxed, count_down);
-            counted.is_err()
+            !counted.is_ok_and(|left| left > 0)
         })
     }
 
     pub(super) fn note_long(&self, unit: Unit) {
-        let runs = Arc::new(AtomicU8::new(TRIES_AFTER));
-        self.long.insert(unit.of_database, runs);
+        let before = self.long.get(&unit.of_database);
+        let is_again = before.is_some_and(|left| left.load(Ordering::Relaxed) >= TRIED_ONCE);
+        let runs = if is_again { TRIES_AFTER } else { 0 };
+        self.long.insert(unit.of_database, Arc::new(AtomicI8::new(runs)));
     }
 }
 
@@ -86,6 +91,8 @@ mod tests {
         let (unit, other) = (named(1), named(2));
         assert!(hints.is_brief(unit));
         hints.note_long(unit);
+        assert!(hints.is_brief(unit));
+        hints.note_long(unit);
         for _ in 0..TRIES_AFTER {
             assert!(!hints.is_brief(unit));
             assert!(hints.is_brief(other), "it is of another database");
@@ -94,6 +101,15 @@ mod tests {
         assert!(!hints.writes(unit));
         hints.note_write(unit);
         assert!(hints.writes(other), "the text is the same");
+    }
+
+    #[test]
+    fn a_unit_that_is_long_now_and_then_is_always_tried() {
+        let (hints, unit) = (Hints::new(), named(1));
+        for _ in 0..3 {
+            assert!(hints.is_brief(unit) && hints.is_brief(unit));
+            hints.note_long(unit);
+        }
     }
 
     fn named(of_database: u64) -> Unit {

@@ -20,6 +20,7 @@ mod line;
 mod options;
 mod queue;
 mod request;
+mod session;
 mod settings;
 mod stream;
 #[cfg(test)]

@@ -12,12 +12,11 @@
 //!
 //! INVARIANT: whatever ran with the turn is answered when everything it could see is applied.
 
-use super::backend::ConnectionBackend;
-use super::counters::Counted;
 use super::deadline;
-use super::handle::{Database, connect, deadline_passed, stopped};
+use super::handle::{Database, deadline_passed, stopped};
 use super::interrupt::interruptible;
 use super::queue::{Holder, Turn};
+use super::session::Session;
 use super::{Access, Error, Finished, Position, Progress, RequestOptions, Work, WorkResult};
 use crate::sql::Connection;
 use orion_api::Code;
@@ -26,11 +25,13 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
+use tokio_util::task::AbortOnDropHandle;
 
 /// A client's own connection.
 pub struct Stream {
     database: Arc<Database>,
     slot: Arc<Mutex<Slot>>,
+    watchdog: Mutex<Option<AbortOnDropHandle<()>>>,
 }
 
 impl std::fmt::Debug for Stream {
@@ -53,6 +54,8 @@ struct Slot {
     needs_room: bool,
     /// Units run so far: a watchdog acts only if none came since it was set.
     units: u64,
+    /// Those that were answered. After any other the connection may have pages that are never applied.
+    answered: u64,
 }
 
 /// What went with a transaction that was open for too long.
@@ -66,18 +69,6 @@ enum TimedOut {
     /// Pragmas or temporary tables too. INVARIANT: who set them never goes on without: with foreign keys switched on again, the
     /// usual rebuild of a table would delete what refers to it. Tested by `a_stream_that_lost_its_pragmas_is_over`.
     State,
-}
-
-/// The connection and what belongs to it. The connection goes first: it rolls back before the turn is free.
-struct Session {
-    connection: Connection,
-    backend: Arc<ConnectionBackend>,
-    turn: Option<Turn>,
-    /// Discards that the connection's cache knows of.
-    generation: u64,
-    /// When the open transaction began.
-    began: Option<Instant>,
-    _counted: Counted,
 }
 
 impl Stream {
@@ -94,6 +85,7 @@ impl Stream {
         Ok(Stream {
             database: Arc::clone(database),
             slot: Arc::default(),
+            watchdog: Mutex::default(),
         })
     }
 
@@ -115,6 +107,15 @@ impl Stream {
     /// INVARIANT: a transaction that has read shows its version to its end, whatever became of the group since; one that the same unit
     /// begins after it is as fresh as was asked for, or fails. Tested by `a_stream_of_a_replaced_leader_begins_no_stale_read`.
     pub async fn run<W: Work>(&self, work: W, options: &RequestOptions) -> WorkResult<W> {
+        let result = self.run_uncounted(work, options).await;
+        match &result {
+            Ok(_) => self.slot.lock().answered += 1,
+            Err(error) => self.database.counters.count_error(error),
+        }
+        result
+    }
+
+    async fn run_uncounted<W: Work>(&self, work: W, options: &RequestOptions) -> WorkResult<W> {
         let needs_room = {
             let slot = &mut *self.slot.lock();
             // Before any wait: it came in time for the watchdog.
@@ -279,6 +280,13 @@ impl Stream {
     async fn finish<W: Work>(&self, mut session: Box<Session>, work: W) -> WorkResult<W> {
         let is_autocommit = session.connection.is_autocommit();
         let had_turn = session.turn.is_some();
+        let counters = &self.database.counters;
+        let units = if had_turn {
+            &counters.units
+        } else {
+            &counters.reads
+        };
+        units.fetch_add(1, Ordering::Relaxed);
         let read = session.backend.read_version();
         let needs_room = had_turn && !is_autocommit && self.database.queue.has_commits();
         self.slot.lock().needs_room = needs_room;
@@ -326,7 +334,7 @@ impl Stream {
         let deadline = (Instant::now() + options.transaction_idle).min(began + options.transaction_total);
         let (slot, units) = (Arc::clone(&self.slot), self.slot.lock().units);
         let database = Arc::clone(&self.database);
-        self.database.tasks.spawn(async move {
+        let watchdog = self.database.tasks.spawn(async move {
             tokio::time::sleep_until(deadline.into()).await;
             let session = {
                 let mut slot = slot.lock();
@@ -348,6 +356,7 @@ impl Stream {
                 roll_back(&database, session);
             }
         });
+        *self.watchdog.lock() = Some(AbortOnDropHandle::new(watchdog));
     }
 }
 
@@ -357,7 +366,10 @@ impl Drop for Stream {
         let session = {
             let mut slot = self.slot.lock();
             slot.closed = true;
-            slot.session.take()
+            match slot.session.take() {
+                Some(session) if slot.answered == slot.units => session.rest(&self.database),
+                other => other,
+            }
         };
         if let Some(session) = session {
             roll_back(&self.database, session);
@@ -391,45 +403,4 @@ fn roll_back(database: &Arc<Database>, session: Box<Session>) {
     let _ = database
         .threads
         .submit(&database.stream_lane, move || drop(session));
-}
-
-impl Session {
-    fn open(database: &Arc<Database>) -> Result<Box<Session>, Error> {
-        let backend = ConnectionBackend::new(Arc::clone(&database.queue));
-        let limits = database.entry.limits.load();
-        let connection = connect(&backend, &database.options, &limits, database.tables())?;
-        let generation = database.queue.generation();
-        Ok(Box::new(Session {
-            connection,
-            backend,
-            turn: None,
-            generation,
-            began: None,
-            _counted: Counted::new(&database.counters.writers),
-        }))
-    }
-
-    fn take_turn(&mut self, turn: Turn) {
-        self.backend.set_turn(true);
-        self.turn = Some(turn);
-    }
-
-    /// Nothing that was discarded may be in the cache: a later commit can carry the same change counter, and
-    /// SQLite would take what it has cached for the newest. While a turn is held nothing is discarded, so
-    /// inside a transaction that saw pending pages the generation does not change.
-    fn prepare(&mut self, generation: u64) -> Result<(), Error> {
-        if generation != self.generation && self.connection.is_autocommit() {
-            self.connection
-                .forget_cached_pages()
-                .map_err(|error| Error::sql(&error))?;
-            self.generation = generation;
-        }
-        Ok(())
-    }
-
-    fn end_transaction(&mut self) {
-        self.backend.set_turn(false);
-        self.turn = None;
-        self.began = None;
-    }
 }

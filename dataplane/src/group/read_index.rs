@@ -24,6 +24,7 @@ const ANSWER: Duration = Duration::from_secs(1);
 #[derive(Debug, Default)]
 pub(super) struct ReadIndexes {
     state: Mutex<State>,
+    freshness: Mutex<Freshness>,
 }
 
 #[derive(Debug, Default)]
@@ -31,7 +32,31 @@ struct State {
     /// Somebody asks now; whoever came later waits for the next question.
     asking: bool,
     waiting: Vec<oneshot::Sender<Option<Confirmed>>>,
-    newest: Option<Confirmed>,
+}
+
+/// What the leader's answers say of this copy. Under load the newest one is hardly ever applied, so it replaces no other.
+#[derive(Debug, Default)]
+struct Freshness {
+    /// When the newest question was asked whose answer is applied.
+    at: Option<Boottime>,
+    /// The oldest answer that is not.
+    pending: Option<Confirmed>,
+}
+
+impl Freshness {
+    fn note(&mut self, confirmed: Confirmed, applied: LogIndex) {
+        let before = self.at(applied);
+        match confirmed.index <= applied {
+            true => self.at = before.max(Some(confirmed.asked)),
+            false => self.pending = self.pending.or(Some(confirmed)),
+        }
+    }
+
+    fn at(&mut self, applied: LogIndex) -> Option<Boottime> {
+        let arrived = self.pending.take_if(|pending| pending.index <= applied);
+        self.at = self.at.max(arrived.map(|confirmed| confirmed.asked));
+        self.at
+    }
 }
 
 /// The leader's answer.
@@ -82,8 +107,18 @@ impl Group {
             true => self.ask_leader(ReadIndex { by_quorum }).await,
             false => self.shared_question().await,
         };
-        let index = confirmed.ok_or(Error::NotLeader)?.index;
-        self.wait_applied(|| self.applied_index() >= index).await;
+        let confirmed = confirmed.ok_or(Error::NotLeader)?;
+        // Before the wait too: whoever asked may give up.
+        let note = || {
+            self.read_indexes
+                .freshness
+                .lock()
+                .note(confirmed, self.applied_index())
+        };
+        note();
+        self.wait_applied(|| self.applied_index() >= confirmed.index)
+            .await;
+        note();
         Ok(())
     }
 
@@ -93,8 +128,8 @@ impl Group {
         if self.is_current() {
             return Some(Duration::ZERO);
         }
-        let confirmed = self.read_indexes.state.lock().newest?;
-        (self.applied_index() >= confirmed.index).then(|| self.clock.since(confirmed.asked))
+        let fresh_at = self.read_indexes.freshness.lock().at(self.applied_index())?;
+        Some(self.clock.since(fresh_at))
     }
 
     /// A quorum confirmed, after this was called, that this node leads; everything that was shown or acknowledged before is
@@ -178,14 +213,25 @@ impl Group {
         let answer = tokio::time::timeout(ANSWER, control.read_index(request))
             .await
             .ok()?;
-        let confirmed = Confirmed {
+        Some(Confirmed {
             asked,
             index: LogIndex(answer.ok()?.into_inner().index),
-        };
-        let newest = &mut self.read_indexes.state.lock().newest;
-        if newest.is_none_or(|newest| newest.asked < asked) {
-            *newest = Some(confirmed);
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::clock::Clock;
+
+    #[test]
+    fn a_copy_that_always_lags_a_little_knows_how_fresh_it_is() {
+        let (mut freshness, mut before) = (Freshness::default(), None);
+        for applied in 0..5 {
+            let (asked, index) = (Clock::default().now(), LogIndex(applied + 1));
+            freshness.note(Confirmed { asked, index }, LogIndex(applied));
+            assert_eq!(freshness.at(LogIndex(applied)), before.replace(asked));
         }
-        Some(confirmed)
     }
 }

@@ -3,11 +3,13 @@
 
 mod freshness;
 mod read;
+mod readers;
 mod write;
 
-use super::counters::{CodeLabel, Counters};
+use super::counters::Counters;
 use super::hints::Hints;
 use super::queue::Queue;
+use super::session::IdleSessions;
 use super::stream::Stream;
 use super::threads::{Lane, SqlThreads};
 use super::{Access, Elsewhere, Error, Finished, Options, Position, RequestOptions, Work, WorkResult};
@@ -18,13 +20,14 @@ use crate::vfs::Table;
 use orion_api::hrana::ReadPolicy;
 use orion_api::{Code, DatabaseId};
 use parking_lot::Mutex;
-use read::{Read, Reader};
+use read::Read;
+use readers::Readers;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 use tokio_util::task::TaskTracker;
 
-pub(super) use read::connect;
+pub(super) use readers::connect;
 pub(super) use write::deadline_passed;
 
 /// A database that is in use: its queue, its readers, its streams.
@@ -39,7 +42,8 @@ pub struct Database {
     pub(super) tasks: TaskTracker,
     hints: Arc<Hints>,
     pub(super) read_lane: Arc<Lane>,
-    readers: Mutex<Vec<Reader>>,
+    readers: Arc<Readers>,
+    pub(super) sessions: IdleSessions,
     used: Mutex<Instant>,
     pub(super) counters: Arc<Counters>,
     /// Of `_orion` only: tables of the service's own, instead of data.
@@ -72,6 +76,7 @@ impl Database {
             Arc::clone(&counters),
         );
         Arc::new(Database {
+            readers: Readers::new(&queue, &options, &counters),
             entry,
             group,
             queue,
@@ -81,7 +86,7 @@ impl Database {
             tasks,
             hints,
             read_lane: Lane::new(options.read_threads_max, options.waiting_max),
-            readers: Mutex::default(),
+            sessions: IdleSessions::default(),
             used: Mutex::new(Instant::now()),
             counters,
             tables: OnceLock::new(),
@@ -138,20 +143,19 @@ impl Database {
     /// Runs a whole unit on shared connections and answers when everything that it saw is applied.
     pub async fn run<W: Work>(&self, work: W, options: &RequestOptions) -> WorkResult<W> {
         let result = self.run_uncounted(work, options).await;
-        if let Err(error) = &result {
-            self.counters
-                .errors
-                .get_or_create(&CodeLabel {
-                    code: error.code.as_str(),
-                })
-                .inc();
-        }
-        result
+        result.inspect_err(|error| self.counters.count_error(error))
     }
 
     async fn run_uncounted<W: Work>(&self, mut work: W, options: &RequestOptions) -> WorkResult<W> {
         self.touch();
         self.check_served()?;
+        let unit = self.hints.unit(self.entry.id, &work);
+        // Of who may only read each statement says whether it writes: what others did with the same text is no reason to refuse all.
+        let reads = options.access == Access::Read || !self.hints.writes(unit);
+        if options.access == Access::Write && (options.idempotency.is_some() || !reads) {
+            // A follower need not catch up for what it passes on.
+            self.check_leads()?;
+        }
         let staleness = self.wait_for_policy(options).await?;
         // What was waited for may have been its end.
         self.check_served()?;
@@ -161,9 +165,6 @@ impl Database {
                 "the views cannot be written; leave the idempotency key away",
             ));
         }
-        let unit = self.hints.unit(self.entry.id, &work);
-        // Of who may only read each statement says whether it writes: what others did with the same text is no reason to refuse all.
-        let reads = options.access == Access::Read || !self.hints.writes(unit);
         if options.idempotency.is_none() && reads {
             match self.read(work, unit).await? {
                 Read::Done(finished, version) => {
@@ -244,16 +245,18 @@ impl Database {
             && self.queue.is_idle()
     }
 
-    /// Closes the idle readers, if nobody asked for anything for `time`.
+    /// Closes the idle readers and sessions, if nobody asked for anything for `time`.
     pub(super) fn close_idle_readers(&self, time: Duration) {
         if self.used.lock().elapsed() >= time {
-            self.readers.lock().clear();
+            self.readers.close_idle();
+            self.sessions.close();
         }
     }
 
     /// Closes the connections of an idle database.
     pub(super) fn close_connections(&self) {
-        self.readers.lock().clear();
+        self.readers.close_idle();
+        self.sessions.close();
         self.queue.close_writer();
     }
 }

@@ -1,30 +1,16 @@
-//! Reads: the pool of connections that see published versions, and a unit's run on one of them.
+//! Reads: a unit's run on one of the database's `readers`.
 
 use super::{Database, stopped};
-use crate::database::backend::ConnectionBackend;
 use crate::database::brief::{BRIEF, briefly};
-use crate::database::counters::Counted;
 use crate::database::hints::Unit;
 use crate::database::interrupt::interruptible;
-use crate::database::queue::Queue;
-use crate::database::{Error, Options, Progress, Work};
-use crate::entry::Limits;
-use crate::sql::{Connection, Role};
-use crate::vfs::Table;
+use crate::database::{Error, Progress, Work};
+use crate::sql::Connection;
 use orion_api::{Code, Version};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::Ordering;
 use std::time::Instant;
 use tokio::sync::oneshot;
-
-/// A connection that reads published versions.
-pub(super) struct Reader {
-    connection: Connection,
-    backend: Arc<ConnectionBackend>,
-    /// Those that it was opened with.
-    limits: Limits,
-    _counted: Counted,
-}
 
 /// How a read on a reader ended.
 pub(super) enum Read<W> {
@@ -43,43 +29,44 @@ impl Database {
     /// INVARIANT: what is read in one transaction is of one version. Where a page cannot be read SQLite ends the transaction, and
     /// what came next would run outside of it. Tested by `a_transaction_that_needs_a_page_of_the_base_reads_one_version`.
     pub(super) async fn read<W: Work>(&self, mut work: W, unit: Unit) -> Result<Read<W>, Error> {
-        let limits = **self.entry.limits.load();
-        let idle = self.readers.lock().pop();
-        let mut reader = idle.filter(|reader| reader.limits == limits);
-        if let Some(open) = &reader {
-            open.backend.begin_unit();
-        }
-        if let Some(open) = reader.as_mut().filter(|_| self.hints.is_brief(unit)) {
-            let progress = open.resume_briefly(&mut work);
+        if self.hints.is_brief(unit)
+            && let Some(mut reader) = self.readers.take()
+        {
+            let run = |connection: &mut Connection| resume(connection, &mut work);
+            let progress = briefly(
+                &mut reader.connection,
+                &reader.backend,
+                Instant::now() + BRIEF,
+                run,
+            );
+            let version = reader.backend.read_version();
+            self.readers.give_back(reader);
             if progress != Progress::NeedsPatience {
-                let version = open.backend.read_version();
-                self.rest(reader.take());
                 return Ok(self.read_ended(work, progress, version));
             }
             self.hints.note_long(unit);
             work.restart();
-            // Its temporary tables would be there already.
-            reader = reader.filter(Reader::is_shareable);
         }
         let (reply, receiver) = oneshot::channel();
-        let (queue, options) = (Arc::clone(&self.queue), Arc::clone(&self.options));
         let (_waiter, interruptible) = interruptible();
-        let (tables, readers) = (self.tables.get().cloned(), Arc::clone(&self.counters.readers));
+        let (tables, readers) = (self.tables.get().cloned(), Arc::clone(&self.readers));
         let submitted = self.threads.submit_awaited(&self.read_lane, move || {
-            let reader = reader.map_or_else(|| Reader::open(&queue, &options, tables.as_ref(), &readers), Ok);
-            let result = reader.map(|mut reader| {
+            let result = readers.take_or_open(tables.as_ref()).map(|mut reader| {
                 let is_awaited = || !reply.is_closed();
                 let run = |connection: &mut Connection| resume(connection, &mut work);
                 let progress = interruptible.run(&mut reader.connection, is_awaited, run);
+                let version = reader.backend.read_version();
+                // One that may have been interrupted is closed.
+                if is_awaited() {
+                    readers.give_back(reader);
+                }
                 // Whoever is not there to take the answer takes any.
-                (work, progress.unwrap_or(Progress::Done), reader)
+                (work, progress.unwrap_or(Progress::Done), version)
             });
             drop(reply.send(result));
         });
         let _awaited = submitted.map_err(|full| Error::new(Code::Overloaded, full.to_string()))?;
-        let (work, progress, reader) = receiver.await.map_err(|_| stopped())??;
-        let version = reader.backend.read_version();
-        self.rest(Some(reader));
+        let (work, progress, version) = receiver.await.map_err(|_| stopped())??;
         Ok(self.read_ended(work, progress, version))
     }
 
@@ -87,24 +74,8 @@ impl Database {
         if progress == Progress::NeedsTurn {
             return Read::Writes(work);
         }
+        self.counters.reads.fetch_add(1, Ordering::Relaxed);
         Read::Done(work, version.unwrap_or_else(|| self.position().version))
-    }
-
-    /// Keeps a reader for the next unit, if nothing is left behind on it and there is room.
-    fn rest(&self, reader: Option<Reader>) {
-        let Some(reader) = reader.filter(Reader::is_shareable) else {
-            return;
-        };
-        if self.counters.readers.load(Ordering::Relaxed) > self.options.readers_node_max {
-            return;
-        }
-        if self.counters.has_many_connections() {
-            reader.connection.release_cached_pages();
-        }
-        let mut idle = self.readers.lock();
-        if idle.len() < self.options.idle_readers_max {
-            idle.push(reader);
-        }
     }
 }
 
@@ -116,57 +87,4 @@ fn resume<W: Work>(connection: &mut Connection, work: &mut W) -> Progress {
     }
     connection.take_wants_turn();
     progress
-}
-
-impl Reader {
-    fn resume_briefly<W: Work>(&mut self, work: &mut W) -> Progress {
-        let until = Instant::now() + BRIEF;
-        briefly(&mut self.connection, &self.backend, until, |connection| {
-            resume(connection, work)
-        })
-    }
-
-    /// Nothing is left behind on it that the next user could see.
-    fn is_shareable(&self) -> bool {
-        !self.connection.is_marked() && !self.connection.is_poisoned()
-    }
-
-    fn open(
-        queue: &Arc<Queue>,
-        options: &Options,
-        tables: Option<&Arc<[Table]>>,
-        readers: &Arc<AtomicUsize>,
-    ) -> Result<Reader, Error> {
-        let backend = ConnectionBackend::new(Arc::clone(queue));
-        let limits = **queue.database.limits.load();
-        let connection = connect(&backend, options, &limits, tables)?;
-        Ok(Reader {
-            connection,
-            backend,
-            limits,
-            _counted: Counted::new(readers),
-        })
-    }
-}
-
-/// A connection for reading and, with a turn, for writing. One with the views' tables may not write: SQLite
-/// refuses it at once, and nothing asks for the writer's turn.
-pub(in crate::database) fn connect(
-    backend: &Arc<ConnectionBackend>,
-    options: &Options,
-    limits: &Limits,
-    tables: Option<&Arc<[Table]>>,
-) -> Result<Connection, Error> {
-    // A stream's role without a turn: a write is refused, and the refusal says that a turn would help.
-    let role = tables.map_or(Role::Stream, |_| Role::Reader);
-    let mut sql = options.connection(role, limits, backend.quotas());
-    sql.observer = Some(backend.observer());
-    let mut connection =
-        Connection::open(Arc::clone(backend) as _, sql).map_err(|error| Error::sql(&error))?;
-    if let Some(tables) = tables {
-        connection
-            .add_tables(tables)
-            .map_err(|error| Error::sql(&error))?;
-    }
-    Ok(connection)
 }

@@ -3,6 +3,7 @@
 use super::{Setup, on, run};
 use crate::entry::Limits;
 use crate::sql::Kind;
+use futures::future::{join_all, maybe_done};
 use orion_api::Code;
 use std::path::Path;
 use std::sync::Arc;
@@ -241,6 +242,26 @@ async fn changed_limits_hold_at_once_for_connections_that_are_open() {
         missing.map(drop).expect_err("not there").code(),
         Code::DatabaseNotFound
     );
+    setup.node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn reads_that_wait_hold_no_reader() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let setup = Setup::start(dir.path(), |options| options.database.read_threads_max = 1).await;
+    let not_brief = ["SELECT length(randomblob(100000))"];
+    let mut reads: Vec<_> = (0..40)
+        .map(|_| Box::pin(maybe_done(setup.run(&not_brief))))
+        .collect();
+    for read in &mut reads {
+        let _ = futures::poll!(read);
+    }
+    super::until("all have run", || setup.database.read_lane.waiting() == 0).await;
+    let counters = setup.node.databases.counters();
+    // One for the SQL thread, and one for the tries on this one.
+    assert!(counters.readers.load(Ordering::Relaxed) <= 2);
+    join_all(reads).await;
+    assert_eq!(counters.reads.load(Ordering::Relaxed), 40);
     setup.node.stop().await;
 }
 

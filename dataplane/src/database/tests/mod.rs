@@ -9,6 +9,7 @@ mod history;
 mod idempotency;
 mod leaving;
 mod limits;
+mod migrations;
 mod reads;
 mod sharing;
 mod streams;

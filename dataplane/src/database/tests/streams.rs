@@ -446,3 +446,51 @@ async fn a_stream_whose_first_commit_is_applied_is_not_told_that_nothing_was() {
     assert_eq!(error.code, Code::CommitUnknown, "{error}");
     setup.node.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_stream_takes_over_a_connection_and_nothing_that_was_on_it() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let setup = Setup::start(dir.path(), |_| ()).await;
+    let writers = || {
+        setup
+            .database
+            .counters
+            .writers
+            .load(std::sync::atomic::Ordering::Relaxed)
+    };
+    let insert = "INSERT INTO t (v) VALUES (1)";
+    let traces = "SELECT last_insert_rowid() + changes() + total_changes() + (SELECT count(*) FROM sqlite_temp_schema)";
+    let (before, mut rows) = (writers(), 0);
+    for (left, is_kept) in [
+        (&["BEGIN", insert, "COMMIT"][..], true),
+        (&[insert, "BEGIN READONLY", "COMMIT"], true),
+        (&[insert, "BEGIN", "DROP TABLE t", "ROLLBACK"], true),
+        (&[insert, "BEGIN", insert], false),
+        (&[insert, "CREATE TEMP TABLE mine (x)"], false),
+        (
+            &[
+                insert,
+                "CREATE TRIGGER temp.x AFTER INSERT ON t BEGIN DELETE FROM t; END",
+            ],
+            false,
+        ),
+        (&[insert, "PRAGMA foreign_keys = OFF"], false),
+    ] {
+        let results = on(&setup.stream(), left).await.expect("it runs");
+        assert!(results.iter().all(Result::is_ok), "{results:?}");
+        super::until("it is kept or closed", || {
+            writers() == before + usize::from(is_kept)
+        })
+        .await;
+        setup.run(&[insert]).await;
+        rows += 2;
+        let asked = [traces, "PRAGMA foreign_keys", "SELECT count(*) FROM t"];
+        let found = on(&setup.stream(), &asked).await.expect("it runs");
+        assert_eq!(
+            found.iter().map(number).collect::<Vec<_>>(),
+            [0, 1, rows],
+            "{left:?}"
+        );
+    }
+    setup.node.stop().await;
+}
