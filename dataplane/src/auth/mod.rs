@@ -138,7 +138,8 @@ impl Verifier {
             return Ok(grant.clone());
         }
         let seconds = now.duration_since(UNIX_EPOCH).map_or(0, |age| age.as_secs());
-        let signer = |message: &[u8], signature: &[u8]| Signer::find(&self.keys, keys, message, signature);
+        let signer =
+            |message: &[u8], signature: &[u8]| Signer::find(&self.keys, keys, hash, message, signature);
         let (claims, signer) = jwt::verify(token, signer, seconds)?;
         signer.limit(claims.grant())
     }

@@ -3,6 +3,17 @@
 use super::keys;
 use super::{AuthError, Grant, PublicKey};
 use crate::entry::TokenKeys;
+use quick_cache::sync::Cache;
+use std::sync::LazyLock;
+
+/// SHA-256 of a whole token.
+pub(super) type TokenHash = [u8; 32];
+
+/// Whether a key has signed a token: to find that out takes longer than several point queries. LIMIT: about 4 MiB.
+///
+/// INVARIANT: only this arithmetic is remembered. Which keys count, and the token's times, are looked at for each request. Tested by
+/// `a_token_that_was_good_ends_with_its_key_and_its_time`.
+static CHECKED: LazyLock<Cache<(TokenHash, [u8; 32]), bool>> = LazyLock::new(|| Cache::new(32_768));
 
 /// Whose key signed a token.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -20,10 +31,18 @@ impl Signer {
     pub(super) fn find(
         group: &[PublicKey],
         database: Option<&TokenKeys>,
+        token: TokenHash,
         message: &[u8],
         signature: &[u8],
     ) -> Option<Signer> {
-        let has_signed = |key: &PublicKey| keys::has_signed(key, message, signature);
+        let has_signed = |key: &PublicKey| {
+            let pair = (token, *key.as_bytes());
+            CHECKED.get(&pair).unwrap_or_else(|| {
+                let has_signed = keys::has_signed(key, message, signature);
+                CHECKED.insert(pair, has_signed);
+                has_signed
+            })
+        };
         let mut own = database.into_iter().flat_map(|keys| &keys.own);
         if own.any(|key| PublicKey::from_bytes(key).is_ok_and(|key| has_signed(&key))) {
             return Some(Signer::Database);

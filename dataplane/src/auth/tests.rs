@@ -90,6 +90,21 @@ fn several_keys_are_good_at_once_and_others_are_not() {
 }
 
 #[test]
+fn a_token_that_was_good_ends_with_its_key_and_its_time() {
+    let (old, new) = (key(), key());
+    let token = signed(r#"{"exp":1000}"#, &old);
+    let (_, signature) = token.rsplit_once('.').expect("a JWT");
+    let other = signed("{}", &new);
+    let forged = format!("{}.{signature}", other.rsplit_once('.').expect("a JWT").0);
+    for _ in 0..2 {
+        assert!(verifier(&[&new, &old]).verify(&token, at(999)).is_ok());
+        assert!(verifier(&[&new, &old]).verify(&token, at(1000)).is_err());
+        assert!(verifier(&[&new]).verify(&token, at(999)).is_err());
+        assert!(verifier(&[&new, &old]).verify(&forged, at(999)).is_err());
+    }
+}
+
+#[test]
 fn the_token_does_not_choose_the_algorithm() {
     let key = key();
     for header in [
