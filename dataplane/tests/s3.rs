@@ -38,6 +38,7 @@ fn store(server: &S3Server) -> Store {
 
 fn bases(store: &Store) -> Bases {
     let options = Options {
+        compaction_poll: Duration::from_millis(50),
         garbage_age: Duration::ZERO,
         read_timeout: Duration::from_secs(5),
         write_timeout: Duration::from_secs(10),

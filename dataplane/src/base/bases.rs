@@ -42,6 +42,8 @@ pub struct Options {
     pub write_timeout: Duration,
     /// Bound on one compaction.
     pub compaction_timeout: Duration,
+    /// How often a compaction that runs looks at the object store, with about eight requests.
+    pub compaction_poll: Duration,
     /// Objects younger than this are never collected: they may belong to a writer or compaction that has not
     /// said so yet. It must be longer than one can be stopped and still go on.
     pub garbage_age: Duration,
@@ -64,6 +66,7 @@ impl Default for Options {
             read_timeout: Duration::from_secs(30),
             write_timeout: Duration::from_secs(60),
             compaction_timeout: Duration::from_secs(600),
+            compaction_poll: Duration::from_millis(250),
             garbage_age: Duration::from_secs(900),
             outdated_for: Duration::from_secs(900),
             retries: 3,
@@ -161,8 +164,8 @@ impl Bases {
         super::garbage::delete_checkpoint(self, at).await
     }
 
-    /// Merges tables where that makes reads cheaper, until there is nothing left to merge, and deletes what nothing needs any
-    /// more. What checkpoints hold does not change. Beside an open writer, which learns of it with its next checkpoint.
+    /// Merges tables where that makes reads cheaper, until there is nothing left to merge, and now and then deletes what
+    /// nothing needs. What checkpoints hold does not change. Beside an open writer, which learns of it with its next checkpoint.
     pub async fn merge(&self, database: DatabaseId, epoch: Epoch) -> Result<(), Error> {
         super::merge::merge(self, database, epoch).await
     }

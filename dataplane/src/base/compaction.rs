@@ -21,9 +21,6 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Notify;
 
-/// How often the two loops look at the object store while a compaction runs.
-const POLL: Duration = Duration::from_millis(50);
-
 /// Merges of one base at once: new tables do not wait for a large one, which takes minutes.
 const AT_ONCE: usize = 2;
 
@@ -57,14 +54,14 @@ fn options(options: &Options) -> CompactorOptions {
         ..SizeTieredCompactionSchedulerOptions::default()
     };
     CompactorOptions {
-        poll_interval: POLL,
-        commit_compacted_interval: POLL,
+        poll_interval: options.compaction_poll,
+        commit_compacted_interval: options.compaction_poll,
         max_concurrent_compactions: AT_ONCE,
         scheduler_options: tiers.into(),
         checkpoint_lifetime: options.garbage_age.max(Duration::from_secs(1)),
         object_store_max_retries: Some(options.retries),
         worker: Some(CompactionWorkerOptions {
-            compactions_poll_interval: POLL,
+            compactions_poll_interval: options.compaction_poll,
             max_concurrent_compactions: AT_ONCE,
             max_subcompactions: 1,
             compression_codec: Some(CompressionCodec::Lz4),

@@ -6,6 +6,7 @@ use orion_api::{DatabaseId, Epoch};
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::{Arc, Weak};
+use std::time::{Duration, Instant};
 use tokio::sync::{Mutex as Turn, OwnedMutexGuard};
 use tokio_util::sync::CancellationToken;
 
@@ -14,11 +15,22 @@ use tokio_util::sync::CancellationToken;
 pub(super) struct Merging {
     /// One at a time: a second one would fence the first, and begin its work anew.
     turns: Mutex<HashMap<DatabaseId, Weak<Turn<()>>>>,
+    /// When garbage was last collected after a merge, as long as that counts.
+    collected: Mutex<HashMap<DatabaseId, Instant>>,
     /// Ends all of them.
     pub(super) stop: CancellationToken,
 }
 
 impl Merging {
+    /// True once in a `pause`. A collection reads the manifest of each checkpoint, and a busy database has hundreds.
+    fn may_collect(&self, database: DatabaseId, pause: Duration, now: Instant) -> bool {
+        let mut collected = self.collected.lock();
+        collected.retain(|_, at| now < *at + pause);
+        let is_due = !collected.contains_key(&database);
+        collected.entry(database).or_insert(now);
+        is_due
+    }
+
     /// Waits until nobody merges the tables of this database.
     pub(super) async fn turn(&self, database: DatabaseId) -> OwnedMutexGuard<()> {
         let turn = {
@@ -41,9 +53,25 @@ pub(super) async fn merge(bases: &Bases, database: DatabaseId, epoch: Epoch) -> 
     let turn = merging.turn(database).await;
     let merged = compaction::compact(bases, database, epoch).await;
     drop(turn);
+    if !merging.may_collect(database, bases.0.options.garbage_age / 3, Instant::now()) {
+        return merged;
+    }
     // Also after one that failed: what it merged before is garbage too.
     let collect = merging
         .stop
         .run_until_cancelled(bases.collect_garbage(database, epoch));
     merged.and(collect.await.unwrap_or(Ok(())))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn garbage_is_collected_once_in_a_pause_however_often_tables_are_merged() {
+        let (merging, database, began) = (Merging::default(), DatabaseId::random(), Instant::now());
+        let second = Duration::from_secs(1);
+        let due = (0..25).filter(|at| merging.may_collect(database, 10 * second, began + *at * second));
+        assert_eq!(due.collect::<Vec<u32>>(), [0, 10, 20]);
+    }
 }

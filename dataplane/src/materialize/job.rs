@@ -5,7 +5,7 @@ use crate::base::{self, Checkpoint, Header, Writer};
 use crate::clock::now_ms;
 use crate::entry::{self, Kind};
 use crate::group::{self, Group};
-use crate::overlay::{Content, Pages, Snapshot};
+use crate::overlay::{Pages, Snapshot};
 use crate::page::{Image, PageNo};
 use bytes::Bytes;
 use orion_api::Version;
@@ -14,6 +14,10 @@ use std::time::Instant;
 
 /// Pages resolved at once: bounds what a large overlay takes in memory.
 const PAGES_AT_ONCE: usize = 1024;
+
+/// Checkpoints given up at a time while the database is written to: more than the one that came. Hundreds may be outdated after a pause,
+/// and its next materialization waits for them.
+const GIVEN_UP_WHILE_WRITTEN: usize = 3;
 
 /// A base that is kept open between materializations.
 pub(crate) struct OpenBase {
@@ -130,11 +134,7 @@ pub(crate) async fn store(
 /// What changed, and what is gone.
 async fn write_pages(pages: &Arc<Pages>, snapshot: &Arc<Snapshot>, writer: &mut Writer) -> Result<(), Error> {
     fail::fail_point!("materialize::before_pages");
-    let changed: Vec<(PageNo, Version)> = snapshot
-        .slots()
-        .filter(|(_, slot)| !matches!(slot.content, Content::Stored))
-        .map(|(no, slot)| (no, slot.version))
-        .collect();
+    let changed: Vec<(PageNo, Version)> = snapshot.changed().map(|(no, slot)| (no, slot.version)).collect();
     for part in changed.chunks(PAGES_AT_ONCE) {
         let images = resolve(pages, snapshot, part.to_vec()).await?;
         writer.put_pages(images).await?;
@@ -197,7 +197,10 @@ async fn give_up_outdated(
     writer: &mut Writer,
     current: &Checkpoint,
 ) -> Result<(), Error> {
-    for checkpoint in writer.outdated() {
+    for (before, checkpoint) in writer.outdated().into_iter().enumerate() {
+        if before >= GIVEN_UP_WHILE_WRITTEN && database.published.load().changed_since.is_some() {
+            break;
+        }
         if checkpoint.id == current.id {
             continue;
         }

@@ -142,6 +142,11 @@ impl Snapshot {
             .filter_map(|(no, slot)| Some((PageNo::new(*no)?, slot)))
     }
 
+    /// Those that are not in the base.
+    pub(crate) fn changed(&self) -> impl Iterator<Item = (PageNo, &Arc<Slot>)> {
+        self.slots().filter(|(_, slot)| !is_note(slot))
+    }
+
     /// Records that are not in the base, by key.
     pub(crate) fn records(&self) -> impl Iterator<Item = (&Bytes, &StoredRecord)> {
         self.records.iter()
@@ -275,7 +280,7 @@ impl Snapshot {
         }
         let rebased = self.slots.iter().map(|(no, slot)| (*no, slot.rebased(upto)));
         // LIMIT: a note about a page that is in the base costs about 60 bytes. With more than `NOTES_MAX` they go, and with them what the
-        // page cache knows of these pages.
+        // page cache has of this database's base.
         next.slots = match self.slots.len() > NOTES_MAX {
             true => {
                 next.origin = upto;

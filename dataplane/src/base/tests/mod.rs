@@ -46,6 +46,7 @@ pub(super) fn header(database: DatabaseId, version: u64, page_count: u32) -> Hea
 /// Options under which nothing is too young to be collected.
 pub(super) fn options() -> Options {
     Options {
+        compaction_poll: Duration::from_millis(50),
         garbage_age: Duration::ZERO,
         ..Options::default()
     }
