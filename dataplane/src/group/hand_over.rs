@@ -14,7 +14,7 @@ const HAND_OVER: Duration = Duration::from_secs(2);
 const LAND: Duration = Duration::from_millis(500);
 
 impl Group {
-    /// Lets another voter lead, the furthest of those that are reachable; answers whether it does.
+    /// Lets another voter lead, the furthest of those that are reachable, one with a full disk last; answers whether it does.
     pub(crate) async fn hand_over(self: &Arc<Group>) -> bool {
         self.hand_over_to(|_| true).await
     }
@@ -32,6 +32,28 @@ impl Group {
         handing_over.await.unwrap_or(false)
     }
 
+    /// A full disk stops no heartbeat, so nobody would replace this leader, which refuses all writes. Tested by
+    /// `a_leader_with_a_full_disk_makes_way_for_a_majority_with_room`.
+    ///
+    /// Only where a majority has room: an election needs votes on disks, and among full ones it could cost the leader that
+    /// still answers strong reads.
+    pub(crate) async fn make_way_if_full(self: &Arc<Group>) {
+        if !self.serves() || self.has_disk_room() {
+            return;
+        }
+        let voters = voters(&self.metrics());
+        let is_able =
+            |node: &NodeId| *node != self.node && voters.contains(&node.0) && !self.is_peer_full(*node);
+        let able = self.reachable().into_iter().filter(is_able).count();
+        if 2 * able > voters.len() && self.hand_over().await {
+            tracing::warn!(group = %self.name, "the disk is full: another node leads now");
+        }
+    }
+
+    fn is_peer_full(&self, node: NodeId) -> bool {
+        self.peers.as_ref().is_some_and(|peers| peers.links.is_full(node))
+    }
+
     async fn hand_over_to_one(&self, may: impl Fn(NodeId) -> bool) -> bool {
         let metrics = self.metrics();
         let (voters, reachable) = (voters(&metrics), self.reachable());
@@ -40,7 +62,9 @@ impl Group {
             .into_iter()
             .filter(|(id, _)| voters.contains(id) && *id != self.node.0)
             .filter(|(id, _)| reachable.contains(&NodeId(*id)) && may(NodeId(*id)))
-            .max_by_key(|(_, matched)| matched.as_ref().map(|id| id.index));
+            .max_by_key(|(id, matched)| {
+                matched.map(|matched| (!self.is_peer_full(NodeId(*id)), matched.index))
+            });
         let Some((successor, Some(_))) = furthest else {
             return false;
         };

@@ -48,7 +48,6 @@ impl Member for Group {
             leader: metrics.current_leader.unwrap_or(0),
             members: members.collect(),
             incarnation: self.incarnation.0,
-            is_full: !self.has_disk_room(),
         }
     }
 
@@ -60,6 +59,10 @@ impl Member for Group {
         let requests = requests.inspect(move |_| *called.lock() = Some(Instant::now()));
         let answers = self.raft.stream_append(requests);
         answers.map(|answer| answer.map_err(|error| gone(&error))).boxed()
+    }
+
+    fn is_full(&self) -> bool {
+        !self.has_disk_room()
     }
 
     fn is_patient(&self) -> bool {

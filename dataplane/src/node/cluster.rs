@@ -115,9 +115,7 @@ impl Companion {
     }
 
     async fn step(&self) -> Result<(), Error> {
-        if self.group.serves() && !self.group.has_disk_room() {
-            self.make_way().await;
-        }
+        self.group.make_way_if_full().await;
         let settled = self.settle().await;
         // Not for long where somebody leads; a restarted member names the leader of its last vote either way.
         match self.group.is_behind() {
@@ -160,31 +158,6 @@ impl Companion {
             }
         }
         self.join(&known, self.group.node).await
-    }
-
-    /// A full disk stops no heartbeat, so nobody would replace this leader, which refuses all writes. Tested by
-    /// `a_leader_with_a_full_disk_makes_way_for_a_majority_with_room`.
-    ///
-    /// Only where a majority has room: an election needs votes on disks, and among full ones it could cost the leader that
-    /// still answers strong reads.
-    async fn make_way(&self) {
-        let metrics = self.group.metrics();
-        let voters: BTreeSet<u64> = metrics.membership_config.membership().voter_ids().collect();
-        let has_room = |known: &Known| {
-            known
-                .groups
-                .iter()
-                .any(|group| self.is_ours(group) && !group.is_full)
-        };
-        let with_room = self.greet().await.into_iter().filter(has_room);
-        let able = &with_room
-            .filter_map(|known| Some(known.own?.node))
-            .collect::<BTreeSet<_>>()
-            & &voters;
-        if 2 * able.len() > voters.len() && self.group.hand_over_to(move |node| able.contains(&node.0)).await
-        {
-            tracing::warn!(group = %self.group.name, "the disk is full: another node leads now");
-        }
     }
 
     /// True if a peer is a member of a group of this name, in whichever of its lives.

@@ -15,6 +15,7 @@ use orion_api::{GroupName, NodeId};
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use tonic::metadata::AsciiMetadataValue;
 
 /// The largest message. An entry is at most a bit more than 1 MiB, unless a keyed request makes a larger one.
@@ -40,6 +41,8 @@ struct Place {
 pub(crate) struct Link {
     /// Where it is.
     pub(crate) address: String,
+    /// Its log cannot grow, by its last answer to a heartbeat.
+    pub(super) is_full: AtomicBool,
     from: AsciiMetadataValue,
     to: AsciiMetadataValue,
     /// For what is urgent and small.
@@ -62,6 +65,12 @@ impl Links {
     /// The connections to a peer, if it is known where that is.
     pub(crate) fn to(&self, node: NodeId) -> Option<Arc<Link>> {
         self.known.lock().get(&node.0)?.link.clone()
+    }
+
+    /// Whether a peer has told this leader that its disk is full.
+    pub(crate) fn is_full(&self, node: NodeId) -> bool {
+        self.to(node)
+            .is_some_and(|link| link.is_full.load(Ordering::Relaxed))
     }
 
     /// The group's membership says where a node is.
@@ -143,6 +152,7 @@ impl Links {
         };
         Ok(Link {
             address: address.to_owned(),
+            is_full: AtomicBool::new(false),
             from: id_text(self.own.node),
             to: id_text(node.map_or(0, |node| node.0)),
             control: client(Traffic::Raft)?,

@@ -30,6 +30,9 @@ pub(crate) trait Member: Send + Sync {
         requests: BoxStream<'static, AppendEntriesRequest<Types>>,
     ) -> BoxStream<'static, Result<StreamAppendResult<Types>, Gone>>;
 
+    /// True while its log cannot grow.
+    fn is_full(&self) -> bool;
+
     /// True if nothing has waited here of late for an entry to be applied.
     fn is_patient(&self) -> bool;
 

@@ -168,6 +168,7 @@ impl RaftNetworkV2<Types> for Connection {
         let sent = self.network.lease.now();
         let appended = link.control.clone().heartbeat(message).await.map_err(refused)?;
         let appended: Appended = appended.into_inner();
+        link.is_full.store(appended.is_full, Ordering::Relaxed);
         if appended.accepts_leader() {
             self.network.lease.accepted(term, self.target.0, sent);
         }

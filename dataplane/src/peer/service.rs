@@ -179,7 +179,9 @@ impl Peer for Service {
         let request = AppendEntriesRequest::try_from(request.into_inner()).map_err(malformed)?;
         let prev = request.prev_log_id;
         let response = member.heartbeat(request).await.map_err(gone)?;
-        Ok(Response::new(Appended::single(response, prev)))
+        let mut appended = Appended::single(response, prev);
+        appended.is_full = member.is_full();
+        Ok(Response::new(appended))
     }
 
     async fn vote(&self, request: Request<Ballot>) -> Result<Response<Voted>, Status> {

@@ -188,7 +188,7 @@ async fn a_heartbeat_goes_before_entries() {
     two.register(&group, Arc::new(InIncarnation(1)));
     let lease = Arc::new(Lease::new(1, Clock::default()));
     let (_goes, log_goes) = watch::channel(0);
-    let mut network = Network::new(one, (group, Incarnation(1)), lease, log_goes);
+    let mut network = Network::new(Arc::clone(&one), (group, Incarnation(1)), lease, log_goes);
     let place = Place {
         address: at_two,
         ..Place::default()
@@ -206,6 +206,7 @@ async fn a_heartbeat_goes_before_entries() {
     let answers = connection.stream_append(heartbeat, option).await;
     let answers: Vec<_> = answers.expect("it is sent").collect().await;
     assert!(matches!(answers[..], [Ok(Ok(None))]), "{answers:?}");
+    assert!(one.links.is_full(NodeId(2)), "its answer says so");
 }
 
 /// A member of a group in this incarnation, which answers only heartbeats besides.
@@ -219,6 +220,10 @@ fn nothing<T>() -> Result<T, Gone> {
 impl Member for InIncarnation {
     fn incarnation(&self) -> Incarnation {
         Incarnation(self.0)
+    }
+
+    fn is_full(&self) -> bool {
+        true
     }
 
     fn is_patient(&self) -> bool {

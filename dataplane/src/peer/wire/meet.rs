@@ -56,9 +56,7 @@ pub(crate) struct KnownGroup {
     /// Which life of its log.
     #[prost(uint64, tag = "4")]
     pub(crate) incarnation: u64,
-    /// This member's log cannot grow.
-    #[prost(bool, tag = "5")]
-    pub(crate) is_full: bool,
+    // Tag 5 was used.
 }
 
 /// A member, and where its peers reach it.

@@ -142,6 +142,9 @@ pub(crate) struct Appended {
     /// Nobody there waits to learn what is committed (`peer/notices.rs`).
     #[prost(bool, tag = "5")]
     pub(crate) is_patient: bool,
+    /// Its log cannot grow. Said to heartbeats.
+    #[prost(bool, tag = "6")]
+    pub(crate) is_full: bool,
 }
 
 #[derive(Clone, PartialEq, prost::Oneof)]
@@ -170,7 +173,7 @@ impl From<StreamAppendResult<Types>> for Appended {
         };
         Appended {
             outcome: Some(outcome),
-            is_patient: false,
+            ..Appended::default()
         }
     }
 }
@@ -212,7 +215,7 @@ impl Appended {
         };
         Appended {
             outcome: Some(outcome),
-            is_patient: false,
+            ..Appended::default()
         }
     }
 }
