@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail};
 
+use crate::auth::{Claims, SigningKey};
 use crate::bench::connection::Connection;
 use crate::bench::runtime;
 use crate::bench::session::Session;
@@ -74,6 +75,21 @@ impl Child {
     /// Another configuration, from the next start on.
     pub(super) fn configure(&self, config: &str) -> anyhow::Result<()> {
         Ok(std::fs::write(self.directory.path().join(CONFIG), config)?)
+    }
+
+    /// Starts it again with nothing configured but a key of JWTs; its target has a token from then on.
+    pub(super) fn demand_tokens(&mut self) -> anyhow::Result<()> {
+        let key = SigningKey::generate()?;
+        self.configure(&format!(
+            "auth: {{public_keys: ['{}']}}",
+            key.public().to_base64()
+        ))?;
+        let claims = Claims {
+            admin: true,
+            ..Claims::default()
+        };
+        self.target = Target::new(&format!("http://{}", self.address), Some(claims.sign(&key)?))?;
+        self.crash_and_restart()
     }
 
     /// kill -9, then a new process on the same data.

@@ -1,6 +1,6 @@
 //! Rates and latencies of one database, and of many.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use super::hostile::Hostile;
 use super::line::summary;
@@ -11,13 +11,25 @@ use crate::bench::report::Report;
 use crate::bench::workload::Workload;
 
 const LOG_BYTES: &str = "orion_log_written_bytes_total";
+const ARCHIVE_OBJECTS: &str = "orion_archive_objects_total";
 
 /// Everything of a single database.
 pub(super) fn one_database(suite: &Suite) -> anyhow::Result<Vec<Line>> {
     let server = suite.server()?;
     let run = |workload, connections| measure(suite, &suite.load(&server.target, workload, connections));
     let mut lines = vec![create(&run(Workload::Create, 1)?)];
+    let (objects, began) = (server.metric(ARCHIVE_OBJECTS)?, Instant::now());
     lines.extend(insert_alone(suite, &server)?);
+    let (objects, seconds) = (
+        server.metric(ARCHIVE_OBJECTS)? - objects,
+        began.elapsed().as_secs_f64(),
+    );
+    lines.push(Line::new(
+        "objects of the log archive meanwhile",
+        format!("{objects} in {seconds:.0} s"),
+        "one a second",
+        objects <= seconds + 2.0,
+    ));
     let insert = run(Workload::Insert, 64)?;
     lines.push(Line::of("insert, 64 connections", &insert, 30_000.0, None));
     let many = run(Workload::Insert, 256)?;
@@ -57,7 +69,19 @@ pub(super) fn one_database(suite: &Suite) -> anyhow::Result<Vec<Line>> {
         &run(Workload::BulkValues(1000), 1)?,
     ));
     lines.extend(open_loop(suite, &server, insert.ops_per_second / 2.0)?);
+    drop(server);
+    lines.push(select_with_token(suite)?);
     Ok(lines)
+}
+
+fn select_with_token(suite: &Suite) -> anyhow::Result<Line> {
+    let mut server = suite.server()?;
+    server.demand_tokens()?;
+    let report = measure(suite, &suite.load(&server.target, Workload::Select, 64))?;
+    Ok(Line::note(
+        "point select with a JWT, 64 connections",
+        summary(&report),
+    ))
 }
 
 /// Round-robin over 200 and over 5,000 databases.
