@@ -4,7 +4,7 @@
 /// The object store does not answer.
 pub const OBJECT_STORE_UNAVAILABLE: u8 = 69;
 
-/// The group of this name in the object store is another one's, or this data directory's life of it is over.
+/// The group of this name in the object store is another one's or missing, or this data directory's life of it is over.
 pub const GROUP_ELSEWHERE: u8 = 73;
 
 /// The object store refuses the credentials, or there are none.

@@ -291,13 +291,15 @@ impl Node {
 
     /// True while strong reads and writes of all groups are served, here or by passing them on.
     pub fn is_ready(&self) -> bool {
+        self.groups.all().iter().all(|group| self.is_ready_for(group))
+    }
+
+    /// The same of one group.
+    pub(crate) fn is_ready_for(&self, group: &Group) -> bool {
         // Who cannot write down a vote does not learn of a new leader, and would pass requests on to the old one.
         let follows = self.peers().is_some() && !self.disk().waits_for_room();
-        let is_served = |group: &Group| {
-            let serves = group.serves() || (follows && group.leader().is_some());
-            serves && group.is_in_touch() && group.catalog.secret().is_known()
-        };
-        self.groups.all().iter().all(|group| is_served(group)) && !self.disk().is_poisoned()
+        let serves = group.serves() || (follows && group.leader().is_some());
+        serves && group.is_in_touch() && group.catalog.secret().is_known() && !self.disk().is_poisoned()
     }
 
     /// Waits until its groups have the secrets that sign batons and session tokens.

@@ -1,4 +1,4 @@
-//! What keeps a node from doing its part, for those who run it: what it knows already, no request is made for it.
+//! What keeps a node from doing its part, for those who run it: what it knows already, so that nobody waits for the answer.
 
 use super::{Hosted, Node};
 use crate::store::Kind;
@@ -36,6 +36,26 @@ impl Unsettled {
 }
 
 impl Node {
+    /// Reads a small object if the store was not asked for a while: whoever watches an idle group hears the next time of an outage, or
+    /// of its end. While all is well only the leader does. Tested by `an_idle_node_that_is_watched_says_an_outage_and_its_end`.
+    pub(crate) fn probe_store(&self, hosted: &Hosted) {
+        let metrics = self.store().metrics();
+        let is_of_interest = hosted.group.serves() || metrics.trouble().is_some();
+        if !is_of_interest || !metrics.take_probe() {
+            return;
+        }
+        let (chains, name, incarnation) = (
+            hosted.chains.clone(),
+            hosted.group.name.clone(),
+            hosted.group.incarnation,
+        );
+        // The store's health notes the answer.
+        let probe = async move { drop(chains.founder(&name, incarnation).await) };
+        self.shared
+            .tasks
+            .spawn(self.shared.stop.clone().run_until_cancelled_owned(probe));
+    }
+
     /// All that is known to be wrong here with a group.
     pub(crate) fn troubles(&self, hosted: &Hosted) -> Vec<Trouble> {
         let unanswered = (!hosted.trusted.initialized()).then_some(Kind::Unavailable);

@@ -160,7 +160,7 @@ impl NodeAdmin {
             snapshot_index: index(metrics.snapshot),
             purged_index: index(metrics.purged),
             format_level: group.catalog.format_level(),
-            databases: hosted.list(false).len() as u64,
+            databases: group.catalog.served() as u64,
             troubles: self.node.troubles(hosted),
             token_keys: self.auth.public_keys(),
             ended: hosted.is_empty(),
@@ -332,6 +332,7 @@ impl Admin for NodeAdmin {
 
     async fn get_group(&self, name: GroupName) -> Result<Group, Error> {
         let hosted = self.hosted(&name)?;
+        self.node.probe_store(&hosted);
         Ok(self.group(&hosted))
     }
 

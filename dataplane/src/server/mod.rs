@@ -83,7 +83,7 @@ impl Error {
             Error::Node(N::Owner(error)) => of_store(error.kind()),
             Error::Node(N::StoreSilent(_)) => exit::OBJECT_STORE_UNAVAILABLE,
             Error::Node(N::Store(ConfigError::Credentials(_))) => exit::OBJECT_STORE_DENIED,
-            Error::Node(N::OtherFounder { .. } | N::Over { .. }) => exit::GROUP_ELSEWHERE,
+            Error::Node(N::OtherFounder { .. } | N::OtherStore(_) | N::Over { .. }) => exit::GROUP_ELSEWHERE,
             _ => OTHER_FAILURE,
         }
     }

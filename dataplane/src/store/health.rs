@@ -1,9 +1,7 @@
-//! Whether the object store answers, from the requests that are made anyway: it is not asked for this.
+//! Whether the object store answers, from the requests that are made anyway, and from probes where there are none.
 //!
 //! The newest answer counts. A request that waits while nothing else is answered counts after a while too: one to an address
 //! that swallows everything ends by a time-out of half a minute only.
-//!
-//! LIMIT: who asks for nothing learns nothing: an idle node knows of the last time that it wanted something.
 
 use super::Kind;
 use parking_lot::Mutex;
@@ -12,8 +10,16 @@ use std::time::{Duration, Instant};
 /// Requests that wait for so long, with no answer to any of them, are not answered.
 pub(crate) const SILENCE: Duration = Duration::from_secs(5);
 
+/// So long after the last answer a probe is worth its request.
+const STALE: Duration = Duration::from_secs(1);
+
+/// The same after a failure. Longer than anybody pauses between two tries: a probe reads, and must not hide that writes are refused.
+const STALE_FAILURE: Duration = Duration::from_secs(8);
+
 #[derive(Debug, Default)]
 struct State {
+    /// Of the newest answer or probe.
+    news_at: Option<Instant>,
     /// What the newest answer was a failure of.
     failure: Option<Kind>,
     waiting: usize,
@@ -40,7 +46,19 @@ impl Health {
     pub(super) fn answered(&self, failure: Option<Kind>) {
         let mut state = self.state.lock();
         state.failure = failure;
+        state.news_at = Some(Instant::now());
         state.silent_since = (state.waiting > 0).then(Instant::now);
+    }
+
+    /// Whether a probe is due; it counts as made.
+    pub(super) fn take_probe(&self, now: Instant) -> bool {
+        let mut state = self.state.lock();
+        let stale = state.failure.map_or(STALE, |_| STALE_FAILURE);
+        let is_due = state.waiting == 0 && state.news_at.is_none_or(|at| now >= at + stale);
+        if is_due {
+            state.news_at = Some(now);
+        }
+        is_due
     }
 
     /// What is wrong, if anything is.
@@ -85,6 +103,20 @@ mod tests {
         assert_eq!(health.trouble(now), Some(Kind::Denied));
         health.answered(None);
         assert_eq!(health.trouble(now), None);
+    }
+
+    #[test]
+    fn one_probe_is_due_where_nothing_was_heard_and_nobody_waits() {
+        for (failure, stale) in [(None, STALE), (Some(Kind::Denied), STALE_FAILURE)] {
+            let (health, before) = (Health::default(), Instant::now());
+            health.answered(failure);
+            assert!(!health.take_probe(before + stale / 2));
+            let (waiting, late) = (health.asked(), Instant::now() + stale);
+            assert!(!health.take_probe(late));
+            drop(waiting);
+            assert!(health.take_probe(late));
+            assert!(!health.take_probe(late));
+        }
     }
 
     #[test]

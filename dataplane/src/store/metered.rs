@@ -4,8 +4,8 @@ use super::Kind;
 use super::metrics::{Area, Metrics, Operation};
 use async_trait::async_trait;
 use bytes::Bytes;
-use futures::StreamExt;
-use futures::stream::BoxStream;
+use futures::stream::{self, BoxStream};
+use futures::{StreamExt, TryStreamExt};
 use object_store::path::Path;
 use object_store::{
     CopyOptions, GetOptions, GetResult, ListResult, MultipartUpload, ObjectMeta, ObjectStore,
@@ -15,6 +15,8 @@ use std::fmt;
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Instant;
+
+type Listing = BoxStream<'static, Result<ObjectMeta>>;
 
 #[derive(Debug)]
 pub(super) struct Metered {
@@ -35,6 +37,19 @@ impl Metered {
     ) -> Result<T> {
         count(&self.metrics, operation, Area::of(path), request).await
     }
+
+    /// A list counts as one request, which its first page answers.
+    fn count_list(&self, prefix: Option<&Path>, mut list: Listing) -> Listing {
+        let (metrics, area) = (Arc::clone(&self.metrics), prefix_area(prefix));
+        let counted = async move {
+            let first = count(&metrics, Operation::List, area, list.try_next()).await?;
+            Result::<_>::Ok(match first {
+                Some(first) => stream::iter([Ok(first)]).chain(list).boxed(),
+                None => stream::empty().boxed(),
+            })
+        };
+        stream::once(counted).try_flatten().boxed()
+    }
 }
 
 async fn count<T>(
@@ -52,14 +67,18 @@ async fn count<T>(
     if failure.is_some() {
         metrics.failed(operation, area);
     }
-    metrics.health.answered(failure);
+    // Clients do not say of a list that it was refused, only that it failed.
+    let known = failure
+        .filter(|_| operation == Operation::List)
+        .and_then(|_| metrics.trouble());
+    metrics.health.answered(known.or(failure));
     drop(waiting);
     outcome
 }
 
-/// An object that is not there or exists already is an answer.
+/// An object that is not there or exists already is an answer. So is what a store cannot do: SlateDB tries each put with attributes first.
 fn failure(error: &object_store::Error) -> Option<Kind> {
-    Some(Kind::of(error)).filter(|kind| !matches!(kind, Kind::NotFound | Kind::Conflict))
+    Some(Kind::of(error)).filter(|kind| !matches!(kind, Kind::NotFound | Kind::Conflict | Kind::Unsupported))
 }
 
 impl fmt::Display for Metered {
@@ -120,21 +139,22 @@ impl ObjectStore for Metered {
                 metrics.begin(Operation::Delete, Area::of(path));
             }
         });
-        self.inner.delete_stream(Box::pin(counted))
+        let metrics = self.metrics.clone();
+        let deleted = self.inner.delete_stream(Box::pin(counted));
+        // An error does not say of which object it is.
+        Box::pin(deleted.inspect_err(move |error| {
+            if failure(error).is_some() {
+                metrics.failed(Operation::Delete, Area::Other);
+            }
+        }))
     }
 
-    fn list(&self, prefix: Option<&Path>) -> BoxStream<'static, Result<ObjectMeta>> {
-        self.metrics.begin(Operation::List, prefix_area(prefix));
-        self.inner.list(prefix)
+    fn list(&self, prefix: Option<&Path>) -> Listing {
+        self.count_list(prefix, self.inner.list(prefix))
     }
 
-    fn list_with_offset(
-        &self,
-        prefix: Option<&Path>,
-        offset: &Path,
-    ) -> BoxStream<'static, Result<ObjectMeta>> {
-        self.metrics.begin(Operation::List, prefix_area(prefix));
-        self.inner.list_with_offset(prefix, offset)
+    fn list_with_offset(&self, prefix: Option<&Path>, offset: &Path) -> Listing {
+        self.count_list(prefix, self.inner.list_with_offset(prefix, offset))
     }
 
     async fn list_with_delimiter(&self, prefix: Option<&Path>) -> Result<ListResult> {

@@ -178,6 +178,11 @@ impl Metrics {
         self.health.trouble(Instant::now())
     }
 
+    /// True for one caller when [`Metrics::trouble`] is stale: that one is to make a request.
+    pub(crate) fn take_probe(&self) -> bool {
+        self.health.take_probe(Instant::now())
+    }
+
     /// Requests of all kinds in all areas.
     pub fn requests(&self) -> u64 {
         let cells = self.cells.iter().flatten();

@@ -190,3 +190,35 @@ fn keys_do_not_appear_in_debug_output() {
     };
     assert!(!format!("{config:?}").contains("hidden"));
 }
+
+#[tokio::test]
+async fn attributes_that_a_directory_refuses_are_no_trouble() {
+    let (store, _directory) = directory();
+    let attributes = object_store::Attributes::from_iter([(object_store::Attribute::ContentType, "a/b")]);
+    let put = store
+        .objects()
+        .put_opts(&"x".into(), "0".into(), attributes.into())
+        .await;
+    assert_eq!(Kind::of(&put.expect_err("it keeps none")), Kind::Unsupported);
+    assert_eq!(store.metrics().trouble(), None);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_list_that_is_not_answered_is_trouble_until_it_is() {
+    use object_store::throttle::{ThrottleConfig, ThrottledStore};
+    let slow = ThrottleConfig {
+        wait_list_per_call: 2 * SILENCE,
+        ..ThrottleConfig::default()
+    };
+    let store = Store::wrap(Arc::new(ThrottledStore::new(
+        object_store::memory::InMemory::new(),
+        slow,
+    )));
+    let trouble = || store.metrics().health.trouble(Instant::now() + SILENCE);
+    let prefix = Path::from("names");
+    let mut list = std::pin::pin!(store.list(&prefix));
+    assert!(futures::poll!(&mut list).is_pending());
+    assert_eq!(trouble(), Some(Kind::Unavailable));
+    assert_eq!(list.await.expect("listed"), []);
+    assert_eq!(trouble(), None);
+}

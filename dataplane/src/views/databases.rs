@@ -41,15 +41,19 @@ pub(super) fn catalog(node: &Node) -> Vec<Vec<Value>> {
 /// A row for each database and member of its group.
 pub(super) fn placement(node: &Node) -> Vec<Vec<Value>> {
     let hosted = node.hosted();
-    hosted.iter().flat_map(|hosted| of_group(hosted)).collect()
+    hosted.iter().flat_map(|hosted| of_group(node, hosted)).collect()
 }
 
-fn of_group(hosted: &Hosted) -> Vec<Vec<Value>> {
+fn of_group(node: &Node, hosted: &Hosted) -> Vec<Vec<Value>> {
     let group = &hosted.group;
     let metrics = group.metrics();
     let members = metrics.membership_config.membership();
     let voters: Vec<u64> = members.voter_ids().collect();
-    let state = if group.serves() { "active" } else { "unavailable" };
+    let state = if node.is_ready_for(group) {
+        "active"
+    } else {
+        "unavailable"
+    };
     let rows = hosted.list(false).into_iter().flat_map(|info| {
         let voters = &voters;
         members.nodes().map(move |(id, _)| {

@@ -52,7 +52,7 @@ fn of_group(node: &Node, group: &Group) -> Vec<Value> {
         index(metrics.last_applied),
         index(metrics.snapshot),
         index(metrics.purged),
-        integer(node.is_ready().into()),
+        integer(node.is_ready_for(group).into()),
         ids(members.voter_ids().collect()),
         ids(members.learner_ids().collect()),
         text(json!(replication)),

@@ -89,7 +89,7 @@ async fn a_node_does_not_start_on_another_object_store() {
     node.run("appdb", "CREATE TABLE t (x)").await.expect("written");
     node.stop().await;
     let ended = end_of(dir.path(), "object_store:\n  url: memory:///\n").await;
-    assert_ended(&ended, 1, "not begun in this object store");
+    assert_ended(&ended, exit::GROUP_ELSEWHERE, "not begun in this object store");
     let other = tempfile::tempdir().expect("a folder");
     Running::start(config(other.path(), ""))
         .await
@@ -97,7 +97,7 @@ async fn a_node_does_not_start_on_another_object_store() {
         .stop()
         .await;
     let ended = end_of(dir.path(), &objects_in(other.path())).await;
-    assert_ended(&ended, 1, "not begun in this object store");
+    assert_ended(&ended, exit::GROUP_ELSEWHERE, "not begun in this object store");
     let node = Running::start(config(dir.path(), ""))
         .await
         .expect("starts on its own");
@@ -224,4 +224,21 @@ async fn a_name_that_another_group_has_in_the_object_store_is_said() {
     says(&first, &[]).await;
     second.stop().await;
     first.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_idle_node_that_is_watched_says_an_outage_and_its_end() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let server = S3Server::start(5).await.expect("a store");
+    let config = crate::outage::on_s3(dir.path(), &server, "archive:\n  enabled: false\n");
+    let node = Running::start(config).await.expect("starts");
+    node.create("appdb").await;
+    server.make(Trouble {
+        failed: 1000,
+        ..Trouble::default()
+    });
+    says(&node, &[TroubleKind::ObjectStoreUnavailable]).await;
+    server.make(Trouble::default());
+    says(&node, &[]).await;
+    node.stop().await;
 }
