@@ -859,6 +859,7 @@ spec:
                       - Leaving
                       - Lost
                       - Fenced
+                      - Hibernated
                       type: string
                     version:
                       description: What it runs.

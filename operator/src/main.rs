@@ -79,7 +79,7 @@ struct Run {
     #[arg(long, env = "POD_NAME")]
     identity: Option<String>,
     /// Most writes to the API server in a second.
-    #[arg(long, env = "ORION_WRITES_PER_SECOND", default_value_t = 100)]
+    #[arg(long, env = "ORION_WRITES_PER_SECOND", default_value_t = 150)]
     writes_per_second: u32,
     /// URLs below which scripts of databases (source.sqlDump.url) may lie, by commas. Default: none.
     #[arg(long, env = "ORION_SOURCE_URLS", value_delimiter = ',')]

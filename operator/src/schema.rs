@@ -63,10 +63,17 @@ fn incompatible(found: &Value, wanted: &Value) -> Option<String> {
     None
 }
 
-/// The first field that is wanted and not there, or of another type.
+/// The first field or value that is wanted and not there, or of another type.
 fn lacking(found: &Value, wanted: &Value, path: String) -> Option<String> {
     if wanted["type"].is_string() && found["type"] != wanted["type"] {
         return Some(path);
+    }
+    if let (Some(wanted), Some(found)) = (wanted["enum"].as_array(), found["enum"].as_array())
+        && let Some(value) = wanted
+            .iter()
+            .find(|value| value.is_string() && !found.contains(value))
+    {
+        return Some(format!("{value} in {path}"));
     }
     for (name, field) in wanted["properties"].as_object().into_iter().flatten() {
         let found = lacking(&found["properties"][name], field, format!("{path}.{name}"));
@@ -114,6 +121,9 @@ mod tests {
         let mut other = wanted.clone();
         other.pointer_mut(schema).expect("status")["nextMember"]["type"] = json!("string");
         assert!(incompatible(&other, &wanted).is_some(), "of another type");
+        let mut fewer = wanted.clone();
+        fewer.pointer_mut(schema).expect("status")["phase"]["enum"] = json!(["Pending"]);
+        assert!(incompatible(&fewer, &wanted).is_some(), "with fewer values");
         let mut unserved = wanted.clone();
         unserved["spec"]["versions"][0]["served"] = json!(false);
         assert_eq!(

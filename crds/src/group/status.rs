@@ -159,6 +159,8 @@ pub enum MemberState {
     Lost,
     /// A person holds it stopped.
     Fenced,
+    /// It is stopped with its group.
+    Hibernated,
 }
 
 /// Whether a member has what is committed.

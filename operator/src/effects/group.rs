@@ -4,6 +4,7 @@ use super::clients::Speech;
 use super::key_ring::KeyRing;
 use super::nodes::{Nodes, Said};
 use super::objects::{Ensured, Objects, title};
+use super::pulse::Pulse;
 use super::{Error, Shared, home, machines, now, observe, rotation, secrets, status};
 use crate::cache::{NamespaceSeen, ObjectKey, Target};
 use crate::names::{self, MemberName};
@@ -22,6 +23,7 @@ use orion_crds::condition::Status;
 use orion_crds::database::Phase;
 use orion_crds::group::{AuthMode, ReplicationGroupStatus, TlsPolicy, condition, reason};
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// When actions are tried again that the API server refused. A change of the spec makes a look at once.
@@ -73,7 +75,7 @@ pub async fn reconcile_group(shared: &Shared, group: &ReplicationGroup) -> Resul
     let is_ready = ready.is_some_and(|ready| ready.status == Status::True);
     let is_only_refused =
         ready.is_some_and(|ready| [reason::REFUSED, reason::NAME_TAKEN].contains(&ready.reason.as_str()));
-    Ok(match (plan.actions.is_empty(), is_ready) {
+    let again = match (plan.actions.is_empty(), is_ready) {
         (false, _) if look.has_only_refused(&plan) => AGAIN_REFUSED,
         (false, _) if shared.kept.refusals.waits(&key) => AGAIN_BUDGET,
         (false, _) => Duration::from_millis(500),
@@ -81,15 +83,21 @@ pub async fn reconcile_group(shared: &Shared, group: &ReplicationGroup) -> Resul
         (true, false) if is_only_refused => AGAIN_REFUSED,
         (true, false) => Duration::from_secs(2),
         (true, true) => again_ready(shared.caches.groups.count(), shared.caches.databases.count()),
-    })
+    };
+    if let Some(pulse) = look.pulse {
+        shared
+            .kept
+            .pulses
+            .watch(key, pulse, again, Arc::clone(&shared.wake));
+    }
+    Ok(again)
 }
 
-/// When a ready group is asked for what only its nodes know. They take 5 s to notice a silent object store, so 4 s here say it within ten.
+/// When a ready group is looked at though neither its objects nor its [`Pulse`] changed: for sizes of databases and lag of members.
 ///
-/// LIMIT: a look costs CPU by the group and by the database. From 25 groups or 2,500 databases on looks get rarer, down to one in 8 s.
+/// LIMIT: a look costs CPU by the group and by the database. From 8 groups or 800 databases on looks get rarer, down to one in 40 s.
 fn again_ready(groups: usize, databases: usize) -> Duration {
-    let load = groups.max(databases / 100).clamp(25, 50);
-    Duration::from_millis(160 * load as u64)
+    Duration::from_secs(groups.max(databases / 100).clamp(8, 40) as u64)
 }
 
 /// While a disruption budget lets no pod go.
@@ -109,6 +117,8 @@ pub(super) struct Look<'a> {
     has_secrets: bool,
     pub(super) observed: Observed,
     pub(super) leader: Option<Client>,
+    /// Its nodes, and how they were.
+    pulse: Option<(Nodes, Pulse)>,
     /// How its nodes are spoken with.
     speech: Speech,
 }
@@ -137,13 +147,12 @@ impl<'a> Look<'a> {
         let keys = ring.as_ref().map(|(ring, _)| ring);
         let signs = keys.filter(|_| group.spec.auth.mode == AuthMode::Token);
         let speech = secrets::speech(shared, group).await?;
-        let said = match group.name_any().parse() {
-            Ok(name) => {
-                let key = signs.map(|ring| &ring.key);
-                let nodes = Nodes::new(name, &found.pods, shared, (key, &speech));
-                nodes.ask(&namespace).await
-            }
-            Err(_) => Said::nothing(),
+        let access = (signs.map(|ring| &ring.key), &speech);
+        let name = group.name_any().parse().ok();
+        let nodes = name.map(|name| Nodes::new(name, &found.pods, shared, access));
+        let said = match &nodes {
+            Some(nodes) => nodes.ask(group).await,
+            None => Said::nothing(),
         };
         for (member, version) in &said.versions {
             let seen = found.members.get_mut(member);
@@ -198,6 +207,7 @@ impl<'a> Look<'a> {
             has_secrets,
             observed,
             leader: said.leader,
+            pulse: nodes.map(|nodes| (nodes, said.pulse)),
             speech,
         })
     }

@@ -17,6 +17,7 @@ mod machines;
 mod nodes;
 mod objects;
 mod observe;
+mod pulse;
 mod refusals;
 mod renewal;
 mod rotation;
@@ -110,6 +111,7 @@ pub(crate) struct Kept {
     catalogs: catalogs::Catalogs,
     clients: clients::Clients,
     authorities: clients::Authorities,
+    pulses: pulse::Pulses,
     signing: signing::Turns,
     refusals: refusals::Refusals,
 }

@@ -1,16 +1,19 @@
-//! What nodes say. Each node that runs is asked for itself; the newest answer of the leader counts.
+//! What nodes say. Each node that runs is asked for itself; the answer of the newest leader counts.
 
 use super::carry_out::Outcome;
 use super::clients::Speech;
 use super::keys::Key;
+use super::pulse::Pulse;
 use super::{Error, Shared};
 use crate::names::MemberName;
-use crate::plan::{Membership, RaftMember, Seen};
+use crate::plan::{Membership, RaftMember, Seen, believed};
 use futures::future::join_all;
 use k8s_openapi::api::core::v1::Pod;
+use kube::ResourceExt;
 use orion_api::admin::{Group, RaftState, Role as WireRole, Trouble};
 use orion_api::client::Client;
 use orion_api::{DatabaseName, GroupName, Kind, NodeId};
+use orion_crds::ReplicationGroup;
 use orion_crds::group::Role;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
@@ -46,6 +49,7 @@ pub(super) struct Said {
     pub(super) keys: BTreeMap<MemberName, Vec<String>>,
     /// Releases that they run.
     pub(super) versions: BTreeMap<MemberName, String>,
+    pub(super) pulse: Pulse,
 }
 
 impl Said {
@@ -56,6 +60,7 @@ impl Said {
             troubles: BTreeMap::new(),
             keys: BTreeMap::new(),
             versions: BTreeMap::new(),
+            pulse: Pulse::default(),
         }
     }
 }
@@ -92,6 +97,11 @@ impl Nodes {
         join_all(asked).await.into_iter().flatten().collect()
     }
 
+    /// How they are, at the cost of one request each.
+    pub(super) async fn pulse(&self) -> Pulse {
+        Pulse::of(self.answers().await.iter().map(|(_, _, group)| group))
+    }
+
     /// The release that each runs.
     async fn versions(&self) -> BTreeMap<MemberName, String> {
         let asked = self.clients.iter().map(|(member, client)| async move {
@@ -113,13 +123,14 @@ impl Nodes {
     }
 
     /// What they say: the membership by the newest answer, and each what is wrong with it.
-    pub(super) async fn ask(&self, namespace: &str) -> Said {
+    pub(super) async fn ask(&self, object: &ReplicationGroup) -> Said {
         let (answers, versions) = tokio::join!(self.answers(), self.versions());
-        let (membership, leader) = self.membership(namespace, &answers);
+        let (membership, leader) = self.membership(object, &answers);
         let mut said = Said {
             membership,
             leader,
             versions,
+            pulse: Pulse::of(answers.iter().map(|(_, _, group)| group)),
             ..Said::nothing()
         };
         for (member, _, group) in answers {
@@ -133,13 +144,14 @@ impl Nodes {
 
     fn membership(
         &self,
-        namespace: &str,
+        object: &ReplicationGroup,
         answers: &[(&MemberName, &Client, Group)],
     ) -> (Seen<Membership>, Option<Client>) {
-        let newest = answers
-            .iter()
-            .max_by_key(|(_, _, group)| (group.state == RaftState::Leader, group.term, group.last_log_index));
-        let Some((_, client, group)) = newest.filter(|(_, _, group)| !group.members.is_empty()) else {
+        let namespace = &object.namespace().unwrap_or_default();
+        let written = object.status.iter().flat_map(|status| &status.members);
+        let known: Vec<&str> = written.filter_map(|member| member.node_id.as_deref()).collect();
+        let groups: Vec<&Group> = answers.iter().map(|(_, _, group)| group).collect();
+        let Some((_, client, group)) = believed(&groups, &known).map(|place| &answers[place]) else {
             return (Seen::Unknown, None);
         };
         let leads = group.state == RaftState::Leader;

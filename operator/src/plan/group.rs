@@ -29,13 +29,14 @@ pub struct Plan {
 /// Plans one step of a group. `context` renders its pods; `now` is the time that changed conditions get.
 pub fn plan_group(observed: &Observed, context: &Context<'_>, now: &str) -> Plan {
     let entries = entries(observed);
+    let membership = observed.membership.known();
     let mut planner = Planner {
         observed,
         context,
         next_member: next_member(observed),
         actions: Vec::new(),
         roll: Roll::Done,
-        is_settled: false,
+        is_settled: membership.is_some_and(|known| membership::is_settled(&entries, known)),
         templates_change: false,
         choice_is_new: false,
     };
@@ -44,11 +45,7 @@ pub fn plan_group(observed: &Observed, context: &Context<'_>, now: &str) -> Plan
     let mut may_go = false;
     match (is_deleting.then(|| planner.end(is_paused)), is_paused) {
         (Some(End::Now), _) => may_go = true,
-        (Some(End::Later), _) => {}
-        (_, true) => {
-            let membership = observed.membership.known();
-            planner.is_settled = membership.is_some_and(|known| membership::is_settled(&entries, known));
-        }
+        (Some(End::Later), _) | (_, true) => {}
         // Also while it cannot go: it serves, and may have to for long.
         (Some(End::Blocked) | None, false) => planner.reconcile(&entries),
     }
@@ -139,7 +136,6 @@ impl Planner<'_> {
         self.update_members(entries);
         let membership = self.observed.membership.known();
         if let Some(membership) = membership {
-            self.is_settled = membership::is_settled(entries, membership);
             let has_begun = !membership.members.is_empty();
             // Raft waits for the mark, which may be refused: a node that was removed without it would be taken for one that stays.
             let may_step = !self.choice_is_new;
@@ -314,14 +310,13 @@ impl Planner<'_> {
             return;
         };
         for entry in entries {
-            let (Some((_, node)), Some(pod)) = (entry.node, entry.seen.pod.as_ref()) else {
-                continue;
-            };
-            // The disruption budget counts votes.
-            let role = match (node.votes, node.role) {
-                (true, _) => Role::Voter,
-                (false, Role::ReadReplica) => Role::ReadReplica,
-                (false, _) => Role::Learner,
+            let Some(pod) = &entry.seen.pod else { continue };
+            // The disruption budget counts votes, and a pod whose node is out of Raft has none.
+            let role = match entry.node.map(|(_, node)| (node.votes, node.role)) {
+                None if membership.leader.is_none() || pod.role.is_none() => continue,
+                Some((true, _)) => Role::Voter,
+                Some((false, Role::ReadReplica)) => Role::ReadReplica,
+                Some((false, _)) | None => Role::Learner,
             };
             let leads = entry.leads(membership);
             let is_right = pod.role.as_deref() == Some(names::role_label(role))

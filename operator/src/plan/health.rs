@@ -70,6 +70,7 @@ pub(super) fn cause(report: &Report<'_>, has_begun: bool) -> Option<(&'static st
         (reason::IMAGE_UNAVAILABLE, of_pod(PodTroubleKind::Image)),
         (reason::UNSCHEDULABLE, of_pod(PodTroubleKind::Unschedulable)),
         (reason::CRASHING, of_pod(PodTroubleKind::Crash)),
+        (reason::CRASHING, of_pod(PodTroubleKind::GroupElsewhere)),
     ]
     .into_iter()
     .find_map(|(reason, why)| Some((reason, why?)))

@@ -13,6 +13,7 @@
 //! 5. A number of a member is never used again.
 
 mod action;
+mod belief;
 mod certificates;
 mod disks;
 mod group;
@@ -30,6 +31,7 @@ mod store;
 mod view;
 
 pub use action::{Action, Restart};
+pub use belief::believed;
 pub use certificates::{Lives, PeersSeen, Roots, Shown, Span, Step, plan_certificates};
 pub use group::{Plan, configured, plan_group, voters_now};
 pub use keys::{Behind, KeyStep, KeyTimes, KeysSeen, NextKey, OldKey, plan_keys};

@@ -44,9 +44,10 @@ pub(super) fn step(entries: &[Entry<'_>], membership: Option<&Membership>, is_se
     if outdated.is_empty() {
         return Roll::Done;
     }
+    // One that is ready outside of Raft serves a group of its own.
     let unready: Vec<&&Entry<'_>> = staying
         .iter()
-        .filter(|entry| entry.seen.runs && !entry.is_ready())
+        .filter(|entry| entry.seen.runs && (!entry.is_ready() || entry.node.is_none()))
         .collect();
     if let Some(entry) = unready.iter().find(|entry| is_failing(entry)) {
         return Roll::Halted {
@@ -56,8 +57,8 @@ pub(super) fn step(entries: &[Entry<'_>], membership: Option<&Membership>, is_se
     // Such a member is ready, and the template may be why. Where the others lack the store too, it may be the remedy.
     let lost_its_store = staying
         .iter()
-        .any(|entry| entry.lacks_store && !is_outdated(entry));
-    if lost_its_store && outdated.iter().any(|entry| !entry.lacks_store) {
+        .any(|entry| entry.lacks_store() && !is_outdated(entry));
+    if lost_its_store && outdated.iter().any(|entry| !entry.lacks_store()) {
         return Roll::Waiting;
     }
     let Some(membership) = membership.filter(|membership| membership.leader.is_some()) else {
@@ -95,7 +96,8 @@ fn next(staying: &[&Entry<'_>], candidates: &[&&Entry<'_>], membership: &Members
     let successor = staying
         .iter()
         .filter(|entry| entry.name != leader.name && entry.votes() && entry.is_ready())
-        .find(|entry| entry.wanted_role() == Role::Voter);
+        .filter(|entry| entry.wanted_role() == Role::Voter)
+        .min_by_key(|entry| entry.troubles.len());
     match successor.and_then(|entry| entry.node) {
         Some((node, _)) => Roll::Next(Action::ChangeLeader { node }),
         // Alone: there is nobody to hand over to.

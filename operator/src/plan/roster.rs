@@ -129,10 +129,12 @@ fn lag(entry: &Entry<'_>) -> Lag {
 
 fn state(report: &Report<'_>, entry: &Entry<'_>) -> MemberState {
     let is_known = report.observed.membership.known().is_some();
+    let is_stopped = entry.seen.has_statefulset && !entry.seen.runs;
     match (entry.fate, entry.node, entry.is_ready()) {
         (Fate::Lost, ..) => MemberState::Lost,
         (Fate::Leaves, ..) => MemberState::Leaving,
-        (Fate::Stays, ..) if entry.seen.has_statefulset && !entry.seen.runs => MemberState::Fenced,
+        (Fate::Stays, ..) if is_stopped && report.observed.group.spec.hibernated => MemberState::Hibernated,
+        (Fate::Stays, ..) if is_stopped => MemberState::Fenced,
         (Fate::Stays, None, _) if is_known => MemberState::Joining,
         (Fate::Stays, Some((_, node)), true) if node.role == Role::Voter && !node.votes => {
             MemberState::CatchingUp

@@ -3,7 +3,7 @@
 use super::observed::{MemberSeen, Membership, Observed, RaftMember};
 use crate::names::{self, MemberName};
 use orion_api::NodeId;
-use orion_api::admin::TroubleKind;
+use orion_api::admin::{Trouble, TroubleKind};
 use orion_crds::group::{Member, MemberSet, MemberState, Role};
 use orion_plan::Seen;
 use std::collections::BTreeSet;
@@ -18,8 +18,8 @@ pub(super) struct Entry<'a> {
     /// Its node in Raft.
     pub(super) node: Option<(NodeId, &'a RaftMember)>,
     pub(super) fate: Fate,
-    /// Its node says that the object store does not answer, or refuses it.
-    pub(super) lacks_store: bool,
+    /// What its node says to be wrong with it.
+    pub(super) troubles: &'a [Trouble],
 }
 
 /// What is to become of a member.
@@ -42,6 +42,17 @@ impl Entry<'_> {
 
     pub(super) fn is_reachable(&self) -> Option<bool> {
         self.node?.1.is_reachable
+    }
+
+    /// Its node says that the object store does not answer, or refuses it.
+    pub(super) fn lacks_store(&self) -> bool {
+        let of_store = [
+            TroubleKind::ObjectStoreUnavailable,
+            TroubleKind::ObjectStoreDenied,
+        ];
+        self.troubles
+            .iter()
+            .any(|trouble| of_store.contains(&trouble.kind))
     }
 
     pub(super) fn has_pod(&self) -> bool {
@@ -98,13 +109,8 @@ pub(super) fn entries(observed: &Observed) -> Vec<Entry<'_>> {
             let is_lost = given_up.contains(&name.pod(group))
                 || seen.machine_is_gone
                 || has_lost_its_disk(seen, node.is_some());
-            let mut troubles = observed.answers.get(name).into_iter().flatten();
-            let of_store = [
-                TroubleKind::ObjectStoreUnavailable,
-                TroubleKind::ObjectStoreDenied,
-            ];
             Entry {
-                lacks_store: troubles.any(|trouble| of_store.contains(&trouble.kind)),
+                troubles: observed.answers.get(name).map_or(&[], Vec::as_slice),
                 name,
                 seen,
                 set: sets.iter().find(|set| set.name == name.set),

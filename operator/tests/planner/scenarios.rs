@@ -3,7 +3,7 @@
 use crate::world::{BROKEN, Disk, STRANGE, World, member, voters};
 use orion_api::NodeId;
 use orion_api::admin::{Trouble, TroubleKind};
-use orion_crds::group::{DeletionPolicy, Phase, reason};
+use orion_crds::group::{DeletionPolicy, MemberState, Phase, Role, reason};
 use orion_operator::names::{self, MemberName};
 use orion_operator::plan::{Action, Observed, Restart, Seen, configured, voters_now};
 use serde_json::{Value, json};
@@ -114,6 +114,43 @@ fn a_roll_waits_where_only_the_new_template_lacks_the_store() {
         let plan = world.plan_of(&observed);
         assert_eq!(!plan.actions.is_empty(), goes_on, "{:?}", plan.actions);
         assert_eq!(plan.status.message.is_some(), lacking > 0);
+    }
+}
+
+#[test]
+fn a_pod_outside_of_raft_loses_its_voters_label_and_gets_the_new_template() {
+    let world = settled(3);
+    let (mut observed, outside) = (world.observed(), member("a", 2));
+    let Seen::Known(membership) = &mut observed.membership else {
+        panic!("it is settled");
+    };
+    membership
+        .members
+        .retain(|_, node| node.member.as_ref() != Some(&outside));
+    let seen = observed.members.get_mut(&outside).expect("it is there");
+    seen.pod.as_mut().expect("a pod").template = Some("older".into());
+    let actions = world.plan_of(&observed).actions;
+    let [Action::LabelPod { role, .. }, Action::RestartPod { member, .. }] = &actions[..] else {
+        panic!("{actions:?}");
+    };
+    assert_eq!((*role, member), (Role::Learner, &outside));
+}
+
+#[test]
+fn a_roll_hands_over_to_the_voter_without_troubles() {
+    let world = settled(3);
+    for (full, well) in [(1, 2), (2, 1)] {
+        let mut observed = world.observed();
+        let leader = observed.members.get_mut(&member("a", 0)).expect("it is there");
+        leader.pod.as_mut().expect("a pod").template = Some("older".into());
+        let trouble = Trouble {
+            kind: TroubleKind::DiskFull,
+            message: "no room".into(),
+        };
+        observed.answers.insert(member("a", full), vec![trouble]);
+        let membership = observed.membership.known().expect("it is settled");
+        let (node, _) = membership.node_of(&member("a", well)).expect("a voter");
+        assert_eq!(world.plan_of(&observed).actions, [Action::ChangeLeader { node }]);
     }
 }
 
@@ -881,6 +918,10 @@ fn hibernation_stops_all_and_ends() {
     }
     assert!(world.pods.is_empty());
     assert_eq!(phase(&world), Some(Phase::Hibernated));
+    assert_eq!(
+        world.plan().status.members[0].state,
+        Some(MemberState::Hibernated)
+    );
     world.group.spec.hibernated = false;
     world.settle(40);
 }

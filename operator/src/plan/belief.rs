@@ -1,0 +1,89 @@
+//! Whose word counts where the nodes of a group disagree.
+//!
+//! Two kinds of nodes say that they lead and do not: one that is cut off and was replaced, and one that began a group of its own, with an
+//! empty disk on a wrong object store. Members and disks are deleted on a leader's word.
+
+use orion_api::admin::{Group, RaftState};
+
+/// The place of the answer that counts, if any is of a member. `known` are the ids of the nodes that the group's status names.
+///
+/// INVARIANT: no leader is believed whose successor a voter of its own knows, and no group of strangers unless a recovery made it.
+/// Tested by `a_leader_that_was_replaced_is_not_believed` and `a_group_of_strangers_is_not_believed`.
+pub fn believed(answers: &[&Group], known: &[&str]) -> Option<usize> {
+    let is_known = |group: &Group| {
+        let mut members = group.members.iter();
+        members.any(|member| known.contains(&member.node.to_string().as_str()))
+    };
+    let is_replaced = |group: &Group| {
+        let votes = |node| {
+            group
+                .members
+                .iter()
+                .any(|member| member.votes && Some(member.node) == node)
+        };
+        answers
+            .iter()
+            .any(|other| other.term > group.term && other.leader.is_some() && votes(other.node))
+    };
+    let of_members = answers
+        .iter()
+        .enumerate()
+        .filter(|(_, group)| !group.members.is_empty())
+        .filter(|(_, group)| known.is_empty() || is_known(group) || group.incarnation > 1);
+    let best = of_members.max_by_key(|(_, group)| {
+        let leads = group.state == RaftState::Leader && !is_replaced(group);
+        (is_known(group), leads, group.term, group.last_log_index)
+    });
+    best.map(|(place, _)| place)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use orion_api::NodeId;
+    use orion_api::admin::Role;
+    use serde_json::json;
+
+    /// Of a follower, or of `leader` itself.
+    fn answer(node: u64, leader: u64, term: u64, voters: &[u64]) -> Group {
+        let member =
+            |id: &u64| json!({"node": NodeId(*id), "role": Role::Voter, "votes": true, "format_level": 1});
+        let state = if node == leader {
+            RaftState::Leader
+        } else {
+            RaftState::Follower
+        };
+        let group = json!({
+            "name": "main", "incarnation": 1, "node": NodeId(node), "state": state, "term": term, "leader": NodeId(leader),
+            "members": voters.iter().map(member).collect::<Vec<_>>(), "format_level": 1, "databases": 0,
+            "last_log_index": 9, "committed_index": 9, "applied_index": 9, "snapshot_index": 0, "purged_index": 0,
+        });
+        serde_json::from_value(group).expect("a group")
+    }
+
+    #[test]
+    fn a_leader_that_was_replaced_is_not_believed() {
+        let leader = answer(1, 1, 4, &[1, 2, 3]);
+        assert_eq!(believed(&[&leader, &answer(2, 1, 4, &[1, 2, 3])], &[]), Some(0));
+        assert_eq!(believed(&[&leader, &answer(2, 3, 5, &[1, 2, 3])], &[]), Some(1));
+        let removed = answer(4, 3, 5, &[1, 2, 3, 4]);
+        assert_eq!(believed(&[&leader, &removed], &[]), Some(0));
+    }
+
+    #[test]
+    fn a_group_of_strangers_is_not_believed() {
+        let (follower, stranger) = (answer(2, 1, 4, &[1, 2, 3]), answer(7, 7, 9, &[7]));
+        assert_eq!(
+            believed(&[&follower, &stranger], &[&NodeId(1).to_string()]),
+            Some(0)
+        );
+        let known = NodeId(1).to_string();
+        assert_eq!(believed(&[&stranger], &[&known]), None);
+        let recovered = Group {
+            incarnation: 2,
+            ..stranger
+        };
+        assert_eq!(believed(&[&recovered], &[&known]), Some(0));
+        assert_eq!(believed(&[&answer(8, 0, 0, &[])], &[]), None);
+    }
+}
