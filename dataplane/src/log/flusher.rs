@@ -58,6 +58,15 @@ pub(super) enum Job {
     Stop,
 }
 
+impl Job {
+    fn bytes(&self) -> usize {
+        match self {
+            Job::Append(append) => append.bytes(),
+            _ => 0,
+        }
+    }
+}
+
 /// Entries of one group to be made durable.
 pub(super) struct Append {
     pub(super) group: u32,
@@ -66,12 +75,20 @@ pub(super) struct Append {
     pub(super) done: IOFlushed<Types>,
 }
 
+impl Append {
+    fn bytes(&self) -> usize {
+        self.entries.iter().map(|(_, bytes)| bytes.len()).sum()
+    }
+}
+
 /// Where jobs are handed in.
 pub(super) struct Desk {
     jobs: Sender<Job>,
     flusher: Mutex<Flusher>,
     /// Jobs that were sent and are not in a frame yet.
     queued: AtomicUsize,
+    /// Bytes of their entries.
+    backlog: AtomicUsize,
 }
 
 impl std::fmt::Debug for Desk {
@@ -88,6 +105,7 @@ impl Desk {
             jobs,
             flusher: Mutex::new(flusher),
             queued: AtomicUsize::new(0),
+            backlog: AtomicUsize::new(0),
         }
     }
 
@@ -100,7 +118,13 @@ impl Desk {
     /// Queues a job for the flusher's thread; false if that has ended.
     pub(super) fn send(&self, job: Job) -> bool {
         self.queued.fetch_add(1, Ordering::AcqRel);
+        self.backlog.fetch_add(job.bytes(), Ordering::Relaxed);
         self.jobs.send(job).is_ok()
+    }
+
+    /// Bytes of entries that wait for the disk.
+    pub(super) fn backlog(&self) -> u64 {
+        self.backlog.load(Ordering::Relaxed) as u64
     }
 
     /// Makes the entries durable before it returns, if it is not a detour for anybody; else gives them back.
@@ -108,7 +132,7 @@ impl Desk {
     /// INVARIANT: the jobs of a group reach the disk in their order: here only while none is queued. Jobs of one
     /// group come from one task, so none of them can come in between.
     pub(super) fn append_here(&self, append: Append) -> Result<(), Append> {
-        let bytes: usize = append.entries.iter().map(|(_, bytes)| bytes.len()).sum();
+        let bytes = append.bytes();
         if bytes > HERE_BYTES || self.queued.load(Ordering::Acquire) > 0 {
             return Err(append);
         }
@@ -152,14 +176,16 @@ impl Desk {
     /// Writes the job and what else is queued, up to the size of a frame. True when the thread is to stop.
     fn write(&self, first: Job, queue: &Receiver<Job>) -> bool {
         let mut flusher = self.flusher.lock();
-        let mut taken = 1;
+        let (mut taken, mut bytes) = (1, first.bytes());
         let mut stop = flusher.take(first);
         while !stop && flusher.frame.len() < FRAME_BYTES {
             let Ok(job) = queue.try_recv() else { break };
             taken += 1;
+            bytes += job.bytes();
             stop = flusher.take(job);
         }
         flusher.flush();
+        self.backlog.fetch_sub(bytes, Ordering::Relaxed);
         self.queued.fetch_sub(taken, Ordering::AcqRel);
         stop
     }
@@ -271,9 +297,15 @@ impl Flusher {
                 mut meta,
                 done,
             } => {
-                meta.committed = meta
-                    .committed
-                    .or(self.metas.get(&group).and_then(|meta| meta.committed));
+                if let Some(known) = self.metas.get(&group) {
+                    meta.committed = meta.committed.or(known.committed);
+                    // A later purge may have been written ahead of this job, and its segments be gone: see `let_purged_go`.
+                    meta.purged = meta
+                        .purged
+                        .into_iter()
+                        .chain(known.purged)
+                        .max_by_key(|id| id.index);
+                }
                 self.frame.push(Kind::Meta, group, 0, &meta.encode_to_vec());
                 self.metas.insert(group, meta);
                 self.dones.push(Done::Other(done));

@@ -6,6 +6,7 @@ use super::recovery::{Found, Meta, Position};
 use super::stored::{self, LogIdMessage};
 use super::tail::Tail;
 use super::{Error, read};
+use crate::durable;
 use crate::raft::{Entry, LogId, Types, Vote};
 use openraft::entry::RaftEntry;
 use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
@@ -21,6 +22,10 @@ use tokio::sync::oneshot;
 
 /// Bytes of entries that are read for one message to a follower, besides the first.
 const MESSAGE_BYTES: usize = 1 << 20;
+
+/// LIMIT: so many segments' worth of entries may wait for the disk, which is the largest transaction. Else a leader whose disk hangs would
+/// commit by its followers until its memory is full. Tested by `raft_waits_only_for_a_disk_that_is_far_behind`.
+const BACKLOG_SEGMENTS: u64 = 8;
 
 /// State of one group that the flusher and the group share.
 #[derive(Debug)]
@@ -220,7 +225,8 @@ impl GroupLog {
         }
     }
 
-    async fn save_meta(&self, change: impl FnOnce(&mut State)) -> io::Result<()> {
+    /// Queues the change at once. What it answers waits until that is durable.
+    fn save_meta(&self, change: impl FnOnce(&mut State)) -> io::Result<impl Future<Output = io::Result<()>>> {
         let (done, saved) = oneshot::channel();
         let meta = {
             let state = &mut *self.shared.state.lock();
@@ -232,7 +238,30 @@ impl GroupLog {
             meta,
             done,
         })?;
-        saved.await.map_err(|_| io::Error::from(Error::Poisoned))?
+        Ok(async { saved.await.map_err(|_| io::Error::from(Error::Poisoned))? })
+    }
+
+    /// Waits for all that is queued.
+    async fn flushed(&self) -> io::Result<()> {
+        self.save_meta(|_| ())?.await
+    }
+
+    /// A purge, for tests that look at the disk next.
+    #[cfg(test)]
+    pub(super) async fn purge_durably(&mut self, upto: LogId) -> io::Result<()> {
+        self.purge(upto).await?;
+        self.flushed().await
+    }
+
+    /// [`LocalLog::some`] for Raft's tasks. Segments are written past the page cache, so a read waits for the disk: not on the thread
+    /// of heartbeats.
+    async fn read(&self, range: Range<u64>, bytes_max: usize) -> io::Result<Vec<Entry>> {
+        let (older, newest) = self.shared.state.lock().find(&range, bytes_max);
+        if older.is_empty() {
+            return Ok(newest);
+        }
+        let log = self.clone();
+        Ok(durable::aside(move || log.some(range, bytes_max)).await??)
     }
 }
 
@@ -294,12 +323,12 @@ impl RaftLogReader<Types> for GroupLog {
         let mut range = half_open(&range);
         let purged = self.shared.state.lock().meta.purged;
         range.start = range.start.max(purged.map_or(0, |id| id.index + 1));
-        Ok(self.some(range, usize::MAX)?)
+        self.read(range, usize::MAX).await
     }
 
     /// What one message to a follower holds: large transactions go in many small pieces, between which others find room.
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
-        let mut found = self.some(start..end, MESSAGE_BYTES)?;
+        let mut found = self.read(start..end, MESSAGE_BYTES).await?;
         if found.first().is_some_and(|first| first.index() != start) {
             found.clear();
         }
@@ -338,7 +367,7 @@ impl RaftLogStorage<Types> for GroupLog {
     }
 
     async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
-        self.save_meta(|state| state.meta.vote = Some(vote.into())).await
+        self.save_meta(|state| state.meta.vote = Some(vote.into()))?.await
     }
 
     async fn save_committed(&mut self, committed: Option<LogId>) -> io::Result<()> {
@@ -359,6 +388,10 @@ impl RaftLogStorage<Types> for GroupLog {
         I: IntoIterator<Item = Entry> + OptionalSend,
         I::IntoIter: OptionalSend,
     {
+        // Not on a full disk: only a purge can help there, which would not come while this waits.
+        if self.desk.backlog() > BACKLOG_SEGMENTS * self.core.options.segment_bytes && self.is_writable() {
+            self.flushed().await?;
+        }
         let group = self.shared.number;
         let mut encoded = Vec::new();
         let committed = {
@@ -406,9 +439,17 @@ impl RaftLogStorage<Types> for GroupLog {
         truncated.await.map_err(|_| io::Error::from(Error::Poisoned))?
     }
 
+    /// INVARIANT: Raft does not wait for the disk here. It sends no heartbeat meanwhile, and a purge follows a snapshot, which keeps the disk
+    /// busy. A purge that a crash undoes loses nothing, and later entries are queued behind it.
+    /// Tested by `raft_waits_only_for_a_disk_that_is_far_behind`.
     async fn purge(&mut self, upto: LogId) -> io::Result<()> {
         fail::fail_point!("log::before_purge");
-        self.save_meta(|state| state.purge(upto)).await
+        let saved = self.save_meta(|state| state.purge(upto))?;
+        // A full disk has room for few of them, and a failed one is to be reported.
+        if !self.is_writable() || self.core.poisoned.load(Ordering::Relaxed) {
+            saved.await?;
+        }
+        Ok(())
     }
 }
 

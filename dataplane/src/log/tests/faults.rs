@@ -117,6 +117,24 @@ async fn what_is_in_flight_beyond_the_reserve_waits_for_room_and_is_not_lost() {
     }
 }
 
+#[tokio::test]
+async fn raft_waits_only_for_a_disk_that_is_far_behind() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let disk = open(dir.path());
+    let mut log = disk.group("a");
+    append(&mut log, entries(1, 0..10, 10)).await.expect("durable");
+    let stalls = Fault::inject("log::sync_error", "pause", dir.path());
+    let purged = log.purge(log_id(1, 1, 3)).now_or_never();
+    purged.expect("at once").expect("purged");
+    assert_eq!(read(&mut log, 0..10).await, content(&entries(1, 4..10, 10)));
+    let many = entries(1, 10..20, small().segment_bytes as usize);
+    log.append(many, IOFlushed::noop()).await.expect("queued");
+    let mut more = std::pin::pin!(log.append(entries(1, 20..21, 10), IOFlushed::noop()));
+    assert!(futures::poll!(&mut more).is_pending());
+    drop(stalls);
+    more.await.expect("queued");
+}
+
 /// The job that says what is purged is behind the frame that waits for the room.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_disk_that_the_log_itself_filled_heals_by_a_purge() {
@@ -148,7 +166,7 @@ async fn a_disk_that_the_log_itself_filled_heals_by_a_purge() {
         // Also entries that have no room yet, which a snapshot of the others may have.
         let purged = if with_waiting { newest } else { 190 };
         // Nobody frees anything else.
-        let purge = tokio::time::timeout(Duration::from_secs(20), log.purge(log_id(1, 1, purged)));
+        let purge = tokio::time::timeout(Duration::from_secs(20), log.purge_durably(log_id(1, 1, purged)));
         purge.await.expect("in time").expect("durable");
         drop((log, disk));
         writes.abort();
@@ -206,8 +224,12 @@ async fn a_disk_without_room_for_a_whole_segment_gets_smaller_ones() {
         content(&entries(1, 0..30, MIB as usize))
     );
     // Whole ones are kept for the next use, smaller ones give their room back.
-    log.purge(log_id(1, 1, 29)).await.expect("durable");
-    until("small segments are removed", || lengths() == [16]).await;
+    log.purge(log_id(1, 1, 29)).await.expect("purged");
+    until("small segments are removed", || {
+        super::segments(dir.path()).len() == 1
+    })
+    .await;
+    assert_eq!(lengths(), [16]);
 }
 
 #[tokio::test(flavor = "multi_thread")]

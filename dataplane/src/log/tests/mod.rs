@@ -140,7 +140,7 @@ async fn vote_committed_and_purged_survive_a_restart() {
         log.save_vote(&vote).await.expect("durable");
         log.save_committed(Some(log_id(1, 1, 9))).await.expect("noted");
         append(&mut log, entries(1, 20..21, 10)).await.expect("durable");
-        log.purge(log_id(1, 1, 5)).await.expect("durable");
+        log.purge(log_id(1, 1, 5)).await.expect("purged");
     }
     let disk = open(dir.path());
     let mut log = disk.group("a");
@@ -201,7 +201,7 @@ async fn entries_below_the_purge_position_are_not_there_and_none_comes_twice() {
     let disk = open(dir.path());
     let mut log = disk.group("a");
     append(&mut log, entries(1, 0..100, 300)).await.expect("durable");
-    log.purge(log_id(1, 1, 50)).await.expect("durable");
+    log.purge(log_id(1, 1, 50)).await.expect("purged");
     assert_eq!(read(&mut log, 40..200).await, content(&entries(1, 51..100, 300)));
 }
 
@@ -216,10 +216,10 @@ async fn a_purge_right_after_a_restart_keeps_the_last_log_id() {
     }
     let disk = open(dir.path());
     let mut log = disk.group("a");
-    log.purge(log_id(1, 1, 4)).await.expect("durable");
+    log.purge(log_id(1, 1, 4)).await.expect("purged");
     let state = log.get_log_state().await.expect("a state");
     assert_eq!(state.last_log_id, Some(log_id(1, 1, 9)));
-    log.purge(log_id(1, 1, 9)).await.expect("durable");
+    log.purge(log_id(1, 1, 9)).await.expect("purged");
     let state = log.get_log_state().await.expect("a state");
     assert_eq!(state.last_log_id, Some(log_id(1, 1, 9)));
 }
@@ -231,7 +231,7 @@ async fn a_log_behind_an_installed_snapshot_goes_on_after_a_gap() {
         let disk = open(dir.path());
         let mut log = disk.group("a");
         append(&mut log, entries(1, 0..10, 10)).await.expect("durable");
-        log.purge(log_id(3, 1, 100)).await.expect("durable");
+        log.purge(log_id(3, 1, 100)).await.expect("purged");
         append(&mut log, entries(3, 101..105, 10)).await.expect("durable");
     }
     let disk = open(dir.path());
@@ -258,7 +258,7 @@ async fn groups_share_segments_and_keep_their_own_entries() {
             log.save_vote(&Vote::new(i as u64, 9)).await.expect("durable");
             log.purge(log_id(i as u64 + 1, 1, i as u64))
                 .await
-                .expect("durable");
+                .expect("purged");
         }
     }
     let disk = open(dir.path());
@@ -293,7 +293,9 @@ async fn purged_segments_are_used_again_and_the_disk_use_stays_bounded() {
             .await
             .expect("durable");
         if round > 0 {
-            log.purge(log_id(1, 1, round * 16 - 1)).await.expect("durable");
+            log.purge_durably(log_id(1, 1, round * 16 - 1))
+                .await
+                .expect("durable");
         }
         let bytes = bytes_of(dir.path());
         assert!(
@@ -323,7 +325,7 @@ async fn truncated_entries_keep_no_segments_of_others() {
             .truncate_after(Some(log_id(1, 1, 9)))
             .await
             .expect("durable");
-        quiet.purge(log_id(1, 1, 9)).await.expect("durable");
+        quiet.purge(log_id(1, 1, 9)).await.expect("purged");
         let (mut disk, mut left) = (disk, 0);
         if is_reopened {
             drop((quiet, busy, disk));
@@ -334,7 +336,7 @@ async fn truncated_entries_keep_no_segments_of_others() {
             append(&mut busy, entries(1, index..index + 1, 1000))
                 .await
                 .expect("durable");
-            busy.purge(log_id(1, 1, index)).await.expect("durable");
+            busy.purge_durably(log_id(1, 1, index)).await.expect("durable");
             left = segments(dir.path()).len();
         }
         assert!(left <= 2, "{left} segments, reopened: {is_reopened}");
@@ -412,7 +414,7 @@ async fn entries_of_any_size_fit_into_their_segments() {
                 );
                 // What is larger than a segment is the only entry of its own, so it goes with the next purge.
                 if !is_whole {
-                    log.purge(log_id(1, 1, index)).await.expect("durable");
+                    log.purge_durably(log_id(1, 1, index)).await.expect("durable");
                     expected.clear();
                 }
             }
@@ -526,8 +528,8 @@ async fn what_comes_after_entries_that_were_purged_on_their_way_to_the_disk_is_k
         while flushes.load(Relaxed) == before && Instant::now() < deadline {
             std::hint::spin_loop();
         }
-        log.purge(log_id(1, 1, next + 80)).await.expect("durable");
-        log.purge(log_id(1, 1, next + 85)).await.expect("durable");
+        log.purge(log_id(1, 1, next + 80)).await.expect("purged");
+        log.purge(log_id(1, 1, next + 85)).await.expect("purged");
         append(&mut log, entries(1, next + 90..next + 100, 10))
             .await
             .expect("durable");

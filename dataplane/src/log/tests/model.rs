@@ -83,7 +83,7 @@ impl Run {
                 }
                 let upto = random.random_range(*first..=committed.index);
                 let id = model.entries[&upto].log_id();
-                log.purge(id).await.expect("durable");
+                log.purge(id).await.expect("purged");
                 model.entries = model.entries.split_off(&(upto + 1));
                 model.purged = Some(id);
                 model.committed_saved = model.committed;
