@@ -7,6 +7,10 @@ use tokio::runtime::{Builder, Handle, Runtime};
 /// because writes wait where it does not keep up, and it must not take the cores from whoever writes little.
 const UPKEEP: i32 = 10;
 
+/// A busy thread looks at timers and sockets after so many tasks. With tokio's 61, the parts of a large transaction kept heartbeats waiting
+/// for over 400 ms on a full machine.
+const RAFT_TASKS_BETWEEN_EVENTS: u32 = 7;
+
 /// A runtime of its own. Dropped, it ends, and nobody waits for it.
 pub(super) struct Threads(Option<Runtime>);
 
@@ -15,6 +19,7 @@ impl Threads {
     /// runs on another thread than the one before costs more than what it does.
     pub(super) fn of_raft() -> io::Result<Threads> {
         let mut builder = builder("orion-raft", (cores() / 4).clamp(1, 4));
+        builder.event_interval(RAFT_TASKS_BETWEEN_EVENTS);
         Ok(Threads(Some(builder.build()?)))
     }
 

@@ -22,6 +22,7 @@ mod service;
 #[cfg(test)]
 pub(crate) mod simulated;
 mod snapshot;
+mod stalls;
 #[cfg(test)]
 pub(crate) mod tests;
 mod tls;
@@ -39,6 +40,7 @@ pub use tls::{Tls, TlsError};
 use futures::future::OptionFuture;
 use orion_api::{GroupName, NodeId};
 use parking_lot::RwLock;
+use stalls::Stalls;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::path::PathBuf;
@@ -72,6 +74,7 @@ pub(crate) struct Peers {
     /// Those that are being answered; closed when the node stops.
     forwarded: TaskTracker,
     threads: Threads,
+    stalls: Stalls,
     pub(crate) counters: Counters,
     tls: Option<Tls>,
 }
@@ -153,6 +156,7 @@ impl Peers {
             router: OnceLock::new(),
             forwarded: TaskTracker::new(),
             threads,
+            stalls: Stalls::default(),
             counters: Counters::default(),
             tls,
         })
@@ -178,7 +182,9 @@ impl Peers {
     /// Answers peers until `stop`.
     pub(crate) async fn serve(self: Arc<Peers>, listener: TcpListener, stop: CancellationToken) {
         let renewal = OptionFuture::from(self.tls.clone().map(|tls| tls.follow(stop.clone())));
-        let (served, _) = futures::join!(service::serve(self, listener, stop), renewal);
+        let serving = service::serve(Arc::clone(&self), listener, stop.clone());
+        let stalls = stop.run_until_cancelled(self.stalls.watch());
+        let (served, ..) = futures::join!(serving, renewal, stalls);
         if let Err(error) = served {
             tracing::error!(
                 error = crate::causes::text(&error),

@@ -263,6 +263,7 @@ impl RaftNetworkV2<Types> for Connection {
         request: VoteRequest<Types>,
         _option: RPCOption,
     ) -> Result<VoteResponse<Types>, CallError> {
+        self.network.peers.stalls.admit_pre_vote().map_err(refused)?;
         self.ballot(request, true).await
     }
 

@@ -188,6 +188,9 @@ impl Peer for Service {
         let member = self.member(request.metadata())?;
         let ballot = request.into_inner();
         let pre = ballot.pre;
+        if pre {
+            self.peers.stalls.admit_pre_vote()?;
+        }
         let request = VoteRequest::try_from(ballot).map_err(malformed)?;
         Ok(Response::new(
             member.vote(request, pre).await.map_err(gone)?.into(),

@@ -36,5 +36,6 @@ mod releases;
 mod s3;
 #[path = "../support/seed.rs"]
 mod seed;
+mod stalls;
 mod streams;
 mod tokens;

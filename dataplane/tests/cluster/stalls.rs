@@ -1,0 +1,34 @@
+//! Nodes that stand still for a moment, as on a host that is paused.
+
+use crate::nodes::Cluster;
+use orion_api::admin::Group;
+
+/// Whether a heartbeat or a pre-vote is read first afterwards is a race.
+const ROUNDS: usize = 10;
+
+fn reached(group: &Group, is_reached: bool) -> bool {
+    let mut followers = group
+        .members
+        .iter()
+        .filter(|member| Some(member.node) != group.leader);
+    followers.all(|member| member.reachable == Some(is_reached))
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn followers_that_stall_together_keep_their_leader() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let cluster = Cluster::start(dir.path(), 3).await;
+    let leader = cluster.wait_for_leader().await;
+    let term = cluster.nodes[leader].group().await.expect("the group").term;
+    let followers = || cluster.nodes.iter().filter(|node| node.number != leader);
+    for round in 0..ROUNDS {
+        for is_awake in [false, true] {
+            followers().for_each(|node| if is_awake { node.wake() } else { node.freeze() });
+            let has_noticed = |group: &Group| group.term != term || reached(group, is_awake);
+            let group = cluster
+                .wait_for_group(leader, "the leader notices", has_noticed)
+                .await;
+            assert_eq!(group.term, term, "an election in round {round}");
+        }
+    }
+}
