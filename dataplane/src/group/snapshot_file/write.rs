@@ -17,9 +17,12 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use prost::Message;
 use std::fs::File;
-use std::io::{BufWriter, Write};
+use std::io::{BufWriter, Seek, SeekFrom, Write};
 use std::sync::Arc;
-use xxhash_rust::xxh3::xxh3_64;
+use xxhash_rust::xxh3::{Xxh3, xxh3_64};
+
+/// Changed pages that are encoded at a time.
+const SLOTS_AT_ONCE: usize = if cfg!(test) { 4 } else { 256 };
 
 /// Held while one is written.
 static WRITING: Mutex<()> = Mutex::new(());
@@ -88,7 +91,7 @@ impl Captured {
         Ok(named)
     }
 
-    fn write_to(&self, out: &mut impl Write) -> std::io::Result<()> {
+    fn write_to(&self, out: &mut (impl Write + Seek)) -> std::io::Result<()> {
         out.write_all(MAGIC)?;
         out.write_all(&FORMAT.to_le_bytes())?;
         let head = Head {
@@ -108,7 +111,7 @@ impl Captured {
         write_frame(out, &head)?;
         self.databases
             .iter()
-            .try_for_each(|database| write_frame(out, &database.message()))?;
+            .try_for_each(|database| write_database(out, database.message()))?;
         self.objects.iter().try_for_each(|object| {
             let message = ObjectMessage {
                 kind: object.key.kind.clone(),
@@ -123,9 +126,46 @@ impl Captured {
 
 fn write_frame(out: &mut impl Write, message: &impl Message) -> std::io::Result<()> {
     let bytes = message.encode_to_vec();
-    out.write_all(&(bytes.len() as u32).to_le_bytes())?;
-    out.write_all(&xxh3_64(&bytes).to_le_bytes())?;
+    write_header(out, bytes.len(), xxh3_64(&bytes))?;
     out.write_all(&bytes)
+}
+
+fn write_header(out: &mut impl Write, len: usize, checksum: u64) -> std::io::Result<()> {
+    let len = u32::try_from(len).map_err(std::io::Error::other)?;
+    out.write_all(&len.to_le_bytes())?;
+    out.write_all(&checksum.to_le_bytes())
+}
+
+/// One frame too, but a large one is written in pieces and its header last: else there would be a second copy of the overlay in memory.
+/// Protobuf reads messages that follow each other as one, with their lists joined.
+fn write_database(out: &mut (impl Write + Seek), mut message: DatabaseMessage) -> std::io::Result<()> {
+    if message.parts.is_empty() && message.slots.len() <= SLOTS_AT_ONCE {
+        return write_frame(out, &message);
+    }
+    let (slots, parts) = (
+        std::mem::take(&mut message.slots),
+        std::mem::take(&mut message.parts),
+    );
+    let slots = slots.chunks(SLOTS_AT_ONCE).map(|slots| DatabaseMessage {
+        slots: slots.to_vec(),
+        ..DatabaseMessage::default()
+    });
+    let parts = parts.into_iter().map(|part| DatabaseMessage {
+        parts: vec![part],
+        ..DatabaseMessage::default()
+    });
+    let header = out.stream_position()?;
+    write_header(out, 0, 0)?;
+    let (mut len, mut checksum) = (0, Xxh3::new());
+    for piece in [message].into_iter().chain(slots).chain(parts) {
+        let bytes = piece.encode_to_vec();
+        len += bytes.len();
+        checksum.update(&bytes);
+        out.write_all(&bytes)?;
+    }
+    out.seek(SeekFrom::Start(header))?;
+    write_header(out, len, checksum.digest())?;
+    out.seek(SeekFrom::End(0)).map(drop)
 }
 
 impl CapturedDatabase {
