@@ -41,6 +41,8 @@ pub struct Counters {
     pub keys_conflicts: AtomicU64,
     /// Requests that ended with an error of the database layer.
     pub errors: Family<CodeLabel, Counter>,
+    /// Requests that were for another node, and found none or failed there.
+    pub forwarding_errors: Counter,
     /// Connections that only read, busy or idle.
     pub readers: Arc<AtomicUsize>,
     /// Connections that write.
@@ -103,6 +105,7 @@ impl Default for Counters {
             keys_reused: AtomicU64::new(0),
             keys_conflicts: AtomicU64::new(0),
             errors: Family::default(),
+            forwarding_errors: Counter::default(),
             readers: Arc::default(),
             writers: Arc::default(),
         }

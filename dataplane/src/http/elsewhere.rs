@@ -57,6 +57,8 @@ pub(crate) trait Leaders: Send + Sync {
     fn node(&self, node: NodeId) -> Option<Arc<Link>>;
     /// Waits until somebody else leads a group.
     async fn changed(&self, group: &GroupName);
+    /// A request that was another node's has ended with an error of the service. For metrics.
+    fn count_failure(&self) {}
 }
 
 /// This node's routes.
@@ -137,6 +139,9 @@ pub(super) async fn go_on(
     let mut fate = Fate::NotDone;
     let response = find(here, leaders, parts, body, response, &mut fate).await;
     let status = response.status();
+    if status.is_server_error() {
+        leaders.count_failure();
+    }
     let is_refused = status.is_server_error()
         || matches!(
             status,

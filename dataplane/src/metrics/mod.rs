@@ -49,6 +49,12 @@ pub(crate) fn router(
     }
     let help = "Requests that ended with an error of the database layer, by code";
     registry.register("orion_database_errors", help, counters.errors.clone());
+    let help = "Requests for another node that ended with a status of 500 or above, as when nobody leads";
+    registry.register(
+        "orion_forwarding_errors",
+        help,
+        counters.forwarding_errors.clone(),
+    );
     let (bodies, replies) = (Arc::clone(&http.bodies), Arc::clone(http.service.replies()));
     registry.register_collector(Box::new(group::Group {
         node: Arc::clone(&node),

@@ -25,6 +25,10 @@ impl Leaders for NodeLeaders {
         groups.iter().map(|group| group.name.clone()).collect()
     }
 
+    fn count_failure(&self) {
+        self.node.databases.counters().forwarding_errors.inc();
+    }
+
     fn leader(&self, group: &GroupName) -> Leader {
         let group = self.node.groups.get(group);
         match group.and_then(|group| group.leader()) {

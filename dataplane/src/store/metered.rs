@@ -63,7 +63,7 @@ async fn count<T>(
     let waiting = metrics.health.asked();
     let outcome = request.await;
     metrics.answered(operation, area, start.elapsed());
-    let failure = outcome.as_ref().err().and_then(failure);
+    let failure = outcome.as_ref().err().and_then(|error| failure(operation, error));
     if failure.is_some() {
         metrics.failed(operation, area);
     }
@@ -76,9 +76,12 @@ async fn count<T>(
     outcome
 }
 
-/// An object that is not there or exists already is an answer. So is what a store cannot do: SlateDB tries each put with attributes first.
-fn failure(error: &object_store::Error) -> Option<Kind> {
-    Some(Kind::of(error)).filter(|kind| !matches!(kind, Kind::NotFound | Kind::Conflict | Kind::Unsupported))
+/// An object that is not there or exists already is an answer. So is a put that a store cannot do: SlateDB tries each with attributes first.
+fn failure(operation: Operation, error: &object_store::Error) -> Option<Kind> {
+    match (operation, Kind::of(error)) {
+        (_, Kind::NotFound | Kind::Conflict) | (Operation::Put, Kind::Unsupported) => None,
+        (_, kind) => Some(kind),
+    }
 }
 
 impl fmt::Display for Metered {
@@ -143,7 +146,7 @@ impl ObjectStore for Metered {
         let deleted = self.inner.delete_stream(Box::pin(counted));
         // An error does not say of which object it is.
         Box::pin(deleted.inspect_err(move |error| {
-            if failure(error).is_some() {
+            if failure(Operation::Delete, error).is_some() {
                 metrics.failed(Operation::Delete, Area::Other);
             }
         }))

@@ -165,6 +165,14 @@ async fn a_follower_without_a_leader_never_says_that_an_outcome_is_unknown() {
         let allowed = [Kind::NotLeader, Kind::Unavailable];
         assert!(allowed.contains(&refused.kind()), "{refused:?}");
     }
+    let metrics = client.text("/metrics").await.expect("metrics");
+    let counted = metrics
+        .lines()
+        .find_map(|line| line.strip_prefix("orion_forwarding_errors_total "));
+    assert!(
+        counted.and_then(|count| count.parse().ok()) >= Some(3),
+        "{counted:?}"
+    );
     for node in (0..3).filter(|node| *node != alone) {
         cluster.nodes[node].start();
     }
