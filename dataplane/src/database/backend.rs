@@ -137,6 +137,10 @@ impl Backend for ConnectionBackend {
         newest.map_err(|why| self.refused(why))
     }
 
+    fn lacks_turn(&self) -> bool {
+        !self.holds_turn() && self.unconfirmed.lock().is_none()
+    }
+
     fn commit(&self, batch: Batch) -> Result<Arc<dyn View>, Refusal> {
         fail::fail_point!("queue::commit");
         if !self.holds_turn() {

@@ -70,7 +70,7 @@ impl Session {
     pub(super) fn rest(self: Box<Self>, database: &Database) -> Option<Box<Session>> {
         let connection = &self.connection;
         let is_over = connection.is_autocommit() && self.turn.is_none();
-        let is_shareable = is_over && !connection.is_marked() && !connection.is_poisoned();
+        let is_shareable = is_over && connection.is_shareable();
         let mut idle = database.sessions.0.lock();
         if !is_shareable || idle.len() >= IDLE_MAX || database.counters.has_many_connections() {
             return Some(self);

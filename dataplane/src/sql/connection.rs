@@ -3,10 +3,13 @@
 use super::arguments::{self, Args};
 use super::budget::{Budget, Watch};
 use super::error::Circumstances;
+use super::facts::{Classification, Facts, Instead};
 use super::options::{Options, Role};
-use super::policy::{Classification, Facts, Policy};
+use super::policy::Policy;
+use super::prepare::For;
 use super::result::{Description, Parameter, StatementResult};
-use super::statement::{For, Wanted, columns, take_column, take_columns, too_large};
+use super::statement::{Wanted, columns, take_column, take_columns, too_large};
+use super::turn::Opening;
 use super::{Code, Error, Kind, Limits, functions, schema};
 use crate::vfs::{self, Backend, Counters, Link, Settings};
 use rusqlite::config::DbConfig;
@@ -34,6 +37,9 @@ pub struct Connection {
     pub(super) lost_transaction: RefCell<Option<Error>>,
     /// SAVEPOINT began the transaction, so that RELEASE may end it.
     pub(super) is_of_savepoint: Cell<bool>,
+    /// The open transaction has changed the statistics of the query planner.
+    pub(super) has_analyzed: Cell<bool>,
+    pub(super) opening: RefCell<Opening>,
     in_doubt: RefCell<Option<Error>>,
     /// FTS5's functions of ours are on it.
     pub(super) has_auxiliaries: Cell<bool>,
@@ -81,6 +87,8 @@ impl Connection {
             marked: Cell::new(false),
             lost_transaction: RefCell::default(),
             is_of_savepoint: Cell::new(false),
+            has_analyzed: Cell::new(false),
+            opening: RefCell::default(),
             in_doubt: RefCell::default(),
             has_auxiliaries: Cell::new(false),
             counters,
@@ -241,6 +249,12 @@ impl Connection {
                 }
                 let text = connection.text_of(&statement)?;
                 debug_assert!(sql[*ran..].starts_with(&text));
+                // What else stands in for a pragma only answers, and a script has no answers.
+                if facts.instead == Some(Instead::Optimize) && statement.is_explain() == 0 {
+                    let text = connection.text_instead(Instead::Optimize);
+                    let instead = connection.internally(|sqlite| sqlite.prepare(&text));
+                    statement = instead.map_err(|error| connection.failed(error))?;
+                }
                 connection.run_prepared(&mut statement, facts, Wanted::Nothing, budget, began)?;
                 *ran += text.len();
             }
@@ -251,11 +265,9 @@ impl Connection {
 
     /// The part of a script that a statement without parameters was made from, with what is before it and its semicolon.
     fn text_of(&self, statement: &Statement<'_>) -> Result<String, Error> {
-        statement.expanded_sql().ok_or_else(|| {
-            // It is longer than a value may be, or memory has run out.
-            let too_big = rusqlite::ffi::Error::new(rusqlite::ffi::SQLITE_TOOBIG);
-            self.failed(rusqlite::Error::SqliteFailure(too_big, None))
-        })
+        // None: it is longer than a value may be, or memory has run out.
+        let text = statement.expanded_sql();
+        text.ok_or_else(|| self.failed_with(rusqlite::ffi::SQLITE_TOOBIG))
     }
 
     /// INVARIANT: no long text is prepared where only what is brief may run. Tested by
@@ -404,6 +416,11 @@ impl Connection {
         self.marked.get()
     }
 
+    /// Another client may have it next.
+    pub fn is_shareable(&self) -> bool {
+        !self.is_marked() && !self.is_poisoned()
+    }
+
     /// A statement failed for this reason after the backend had taken its commit. SQLite has rolled back and believes that there
     /// is none: what became of it is the backend's to say, and the connection must be closed.
     pub fn in_doubt(&self) -> Option<Error> {
@@ -520,8 +537,7 @@ impl Connection {
 
     /// The error that SQLite would have given, had it looked at the watch.
     fn ended_by_watch(&self) -> Error {
-        let ended = rusqlite::ffi::Error::new(rusqlite::ffi::SQLITE_INTERRUPT);
-        self.failed(rusqlite::Error::SqliteFailure(ended, None))
+        self.failed_with(rusqlite::ffi::SQLITE_INTERRUPT)
     }
 
     /// A statement is over.

@@ -1,101 +1,22 @@
-//! What SQL may do: SQLite's authorizer, and what it tells about each statement.
+//! What SQL may do: SQLite's authorizer. What it tells about each statement becomes its [`Facts`].
 //!
 //! SQLite asks the authorizer while it prepares a statement: ours, or one that SQLite itself runs inside of a
 //! step (VACUUM copies into an attached file without a name). That difference is the [`Phase`]: a client's
 //! ATTACH is prepared in `Prepare` and always denied; in `Step` only the empty name passes, which no client can
 //! get there, because its ATTACH was already denied.
 
+use super::facts::{Facts, Instead, note, written_by};
 use super::functions::{self, polygons};
 use super::pragmas::{self, Rule};
 use crate::vfs::Link;
 use parking_lot::Mutex;
 use rusqlite::ffi;
-use rusqlite::hooks::{AuthAction, AuthContext, Authorization, TransactionOperation};
+use rusqlite::hooks::{AuthAction, AuthContext, Authorization};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// A statement that begins or ends a transaction.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum TransactionStep {
-    /// BEGIN.
-    Begin,
-    /// COMMIT or END.
-    Commit,
-    /// ROLLBACK.
-    Rollback,
-    /// SAVEPOINT.
-    Savepoint,
-    /// RELEASE.
-    Release,
-    /// ROLLBACK TO.
-    RollbackTo,
-}
-
-/// What SQLite says of a statement, without running it.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Classification {
-    /// It may change the database (`sqlite3_stmt_readonly` says no); BEGIN IMMEDIATE does, BEGIN, COMMIT and
-    /// SAVEPOINT do not.
-    pub writes: bool,
-    /// It begins or ends a transaction.
-    pub transaction: Option<TransactionStep>,
-    /// It leaves or asks for state of the connection: TEMP objects, pragmas, `last_insert_rowid()`.
-    pub touches_connection: bool,
-}
-
 /// Tables that have a bit of their own in [`Facts::written`].
 const OTHERS: usize = 63;
-
-/// What was seen while a statement was prepared.
-#[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Facts {
-    pub(super) transaction: Option<TransactionStep>,
-    /// It leaves or asks for state of the connection that a following user could see.
-    pub(super) touches_connection: bool,
-    /// It asks for the counters, which begin anew with each user of a shared connection.
-    pub(super) asks_counters: bool,
-    /// It calls a function that may take long in one call, in which nothing can end it.
-    pub(super) may_hold: bool,
-    /// It compares polygons, in a time that grows with their square.
-    pub(super) compares_polygons: bool,
-    /// It asks FTS5 for ranks or marks.
-    pub(super) asks_auxiliaries: bool,
-    pub(super) inserts: bool,
-    /// The tables that it writes, a bit each; the last bit is for all that have none of their own.
-    pub(super) written: u64,
-    /// It writes a virtual table, whose module runs statements of its own. None: nobody looked.
-    pub(super) writes_by_module: Option<bool>,
-    /// A PRAGMA. Many act when they are prepared, not when they run, so that one must never come out of a cache.
-    pub(super) is_pragma: bool,
-    /// What answers in place of the statement.
-    pub(super) instead: Option<Instead>,
-    /// SQLite would answer it without columns, the file with one.
-    pub(super) without_columns: bool,
-}
-
-impl Facts {
-    /// It begins a transaction or undoes one, which takes no time: it is not to be ended half-way.
-    pub(super) fn is_over_at_once(&self) -> bool {
-        matches!(
-            self.transaction,
-            Some(
-                TransactionStep::Begin
-                    | TransactionStep::Savepoint
-                    | TransactionStep::Rollback
-                    | TransactionStep::RollbackTo
-            )
-        )
-    }
-}
-
-/// What answers in place of a pragma that changes nothing here.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Instead {
-    /// The same pragma without its argument.
-    Asking(&'static str),
-    /// The number that is kept.
-    BusyTimeout,
-}
 
 /// What SQLite is doing when it asks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -260,7 +181,8 @@ impl Policy {
             state.asked = true;
             state.facts.written |= written;
             let is_known = written & !(1 << OTHERS) & state.runs.written != 0;
-            note(&mut state.facts, context);
+            let runs = state.phase == Phase::Step;
+            note(&mut state.facts, context, runs);
             if state.outgrows(&context.action) {
                 state.is_outgrown = true;
                 let reason = "the schema changed while the statement began; send it again";
@@ -314,6 +236,10 @@ impl Policy {
             (Rule::Off, Some(value)) => pragmas::is_off(value),
             (Rule::Told, Some(_)) => {
                 facts.instead = Some(Instead::Asking(name));
+                true
+            }
+            (Rule::Database, None) if name == "optimize" => {
+                facts.instead = Some(Instead::Optimize);
                 true
             }
             (Rule::File, Some(_)) => {
@@ -370,164 +296,6 @@ impl Policy {
                  use PRAGMA incremental_vacuum instead"
             )
         })
-    }
-}
-
-fn note(facts: &mut Facts, context: &AuthContext<'_>) {
-    match context.action {
-        AuthAction::Insert { .. } => facts.inserts = true,
-        AuthAction::Pragma { .. } => facts.is_pragma = true,
-        AuthAction::Function { function_name } => {
-            facts.may_hold |= !is_prompt(function_name);
-            facts.compares_polygons |= polygons::are_compared_by(function_name);
-            facts.asks_auxiliaries |= functions::is_auxiliary(function_name);
-        }
-        // FTS5's column, which calls `bm25`.
-        AuthAction::Read { column_name, .. } => {
-            facts.asks_auxiliaries |= column_name.eq_ignore_ascii_case("rank");
-        }
-        AuthAction::Transaction { operation } => {
-            facts.transaction = Some(match operation {
-                TransactionOperation::Begin => TransactionStep::Begin,
-                TransactionOperation::Rollback => TransactionStep::Rollback,
-                // rusqlite knows no name for "COMMIT".
-                _ => TransactionStep::Commit,
-            });
-        }
-        AuthAction::Savepoint { operation, .. } => {
-            facts.transaction = Some(match operation {
-                TransactionOperation::Begin => TransactionStep::Savepoint,
-                TransactionOperation::Rollback => TransactionStep::RollbackTo,
-                _ => TransactionStep::Release,
-            });
-        }
-        _ => {}
-    }
-    // SQLite says of a virtual table in which schema it is, and not that this is the temporary one. A trigger `temp.x` on a table of
-    // `main` shows only by the row that it inserts into the temporary schema.
-    let is_temporary = context.database_name == Some("temp");
-    facts.touches_connection |= is_temporary
-        && matches!(
-            context.action,
-            AuthAction::CreateVtable { .. } | AuthAction::Insert { .. }
-        );
-    facts.touches_connection |= touches_connection(&context.action);
-    facts.asks_counters |= asks_counters(&context.action);
-}
-
-/// Functions whose time grows no faster than their arguments, some because they are ours (`sql::functions`). Others
-/// may take the square, and look at no interrupt meanwhile.
-fn is_prompt(function: &str) -> bool {
-    const PROMPT: &[&str] = &[
-        "->",
-        "->>",
-        "abs",
-        "avg",
-        "ceil",
-        "changes",
-        "char",
-        "coalesce",
-        "concat",
-        "count",
-        "cume_dist",
-        "current_date",
-        "current_time",
-        "current_timestamp",
-        "date",
-        "datetime",
-        "dense_rank",
-        "exp",
-        "first_value",
-        "floor",
-        "format",
-        "group_concat",
-        "hex",
-        "if",
-        "ifnull",
-        "iif",
-        "instr",
-        "json_array",
-        "json_extract",
-        "json_object",
-        "julianday",
-        "lag",
-        "last_insert_rowid",
-        "last_value",
-        "lead",
-        "length",
-        "likelihood",
-        "likely",
-        "lower",
-        "ltrim",
-        "max",
-        "min",
-        "mod",
-        "nth_value",
-        "ntile",
-        "nullif",
-        "octet_length",
-        "pow",
-        "power",
-        "printf",
-        "quote",
-        "random",
-        "randomblob",
-        "rank",
-        "replace",
-        "round",
-        "row_number",
-        "rtrim",
-        "sign",
-        "sqrt",
-        "strftime",
-        "substr",
-        "substring",
-        "sum",
-        "time",
-        "total",
-        "total_changes",
-        "trim",
-        "typeof",
-        "unhex",
-        "unicode",
-        "unixepoch",
-        "unlikely",
-        "upper",
-        "zeroblob",
-    ];
-    PROMPT.iter().any(|known| function.eq_ignore_ascii_case(known))
-}
-
-fn written_by<'a>(action: &AuthAction<'a>) -> Option<&'a str> {
-    match *action {
-        AuthAction::Insert { table_name }
-        | AuthAction::Delete { table_name }
-        | AuthAction::Update { table_name, .. } => Some(table_name),
-        _ => None,
-    }
-}
-
-fn asks_counters(action: &AuthAction<'_>) -> bool {
-    const COUNTERS: [&str; 3] = ["last_insert_rowid", "changes", "total_changes"];
-    match *action {
-        AuthAction::Function { function_name } => COUNTERS
-            .iter()
-            .any(|name| function_name.eq_ignore_ascii_case(name)),
-        _ => false,
-    }
-}
-
-fn touches_connection(action: &AuthAction<'_>) -> bool {
-    match *action {
-        AuthAction::CreateTempIndex { .. }
-        | AuthAction::CreateTempTable { .. }
-        | AuthAction::CreateTempTrigger { .. }
-        | AuthAction::CreateTempView { .. } => true,
-        AuthAction::Pragma {
-            pragma_name,
-            pragma_value,
-        } => pragmas::touches_connection(pragma_name, pragma_value.is_some()),
-        _ => false,
     }
 }
 

@@ -122,7 +122,7 @@ pub(super) fn touches_connection(name: &str, is_set: bool) -> bool {
     let (name, rule) = rule(name);
     // SQLite keeps `auto_vacuum` for the next VACUUM of the connection, whoever sends it.
     let is_of_the_connection = rule == Rule::Connection || ["cache_size", "auto_vacuum"].contains(&name);
-    (is_set && is_of_the_connection) || name == "data_version"
+    is_set && is_of_the_connection
 }
 
 /// Whether it acts when SQLite prepares it, so that describing it must not prepare it as it stands.

@@ -7,15 +7,38 @@
 //! INVARIANT: nothing is refused or described by an outdated schema. Tested by `every_connection_knows_of_a_migration`.
 
 use super::connection::Connection;
+use rusqlite::config::DbConfig::SQLITE_DBCONFIG_DEFENSIVE;
 use rusqlite::ffi::SQLITE_ERROR;
 
 impl Connection {
     /// Reads the schema again if it has changed. Unlike a query this leaves no snapshot behind in an open transaction.
     pub(super) fn check_schema(&self) {
-        self.policy.begin_internal();
         // No table can have this name, and before SQLite says so it compares its schema's cookie.
-        let _ = self.inner.prepare("SELECT 1 FROM main.sqlite_absent");
-        self.policy.end_prepare();
+        let _ = self.internally(|sqlite| sqlite.prepare("SELECT 1 FROM main.sqlite_absent"));
+    }
+
+    /// After each statement. Connections read statistics with the schema, so its version moves on when new ones are committed. Tested by
+    /// `every_connection_plans_by_the_newest_statistics`.
+    ///
+    /// INVARIANT: never inside a transaction. This connection then reads its schema anew too, and FTS5 would go on without the terms
+    /// that it holds in memory. Tested by `statistics_in_the_middle_of_a_transaction_leave_a_full_text_index_whole`.
+    pub(super) fn announce_statistics(&self, analyzed: bool) {
+        self.has_analyzed.update(|has| has || analyzed);
+        if !self.is_autocommit() || !self.has_analyzed.take() || !self.link.has_committed() {
+            return;
+        }
+        let moved = self.internally(|sqlite| {
+            let version: i32 = sqlite.query_row("PRAGMA main.schema_version", [], |row| row.get(0))?;
+            sqlite.set_db_config(SQLITE_DBCONFIG_DEFENSIVE, false)?;
+            let moved = sqlite.pragma_update(Some("main"), "schema_version", version.wrapping_add(1));
+            sqlite.set_db_config(SQLITE_DBCONFIG_DEFENSIVE, true)?;
+            moved
+        });
+        // The client's commit stands, and old plans give right answers.
+        if let Err(error) = moved {
+            let fault = self.link.take_fault();
+            tracing::warn!(%error, ?fault, "open connections go on with the statistics that they have");
+        }
     }
 }
 

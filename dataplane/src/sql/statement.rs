@@ -1,20 +1,16 @@
-//! Statements of a connection: from text to a prepared statement, its steps and its values.
-//!
-//! Prepared statements are kept by rusqlite's cache, by their text; what the policy saw of each is kept beside
-//! it, because SQLite asks the authorizer only when it prepares.
+//! Running a prepared statement: its limits, its steps and its values.
 
 use super::budget::{Budget, Ended};
-use super::connection::{BEGIN_READ_ONLY, Connection, is_begin_read_only};
+use super::connection::Connection;
 use super::error::Circumstances;
+use super::facts::{Facts, TransactionStep};
 use super::functions::{self, polygons};
-use super::policy::{Facts, Instead, TransactionStep};
 use super::result::{Column, StatementResult};
 use super::{Code, Error, Kind, Value, schema};
 use bytes::Bytes;
-use rusqlite::fallible_iterator::FallibleIterator;
 use rusqlite::types::ValueRef;
-use rusqlite::{Batch, CachedStatement, Row, Statement, StatementStatus};
-use std::ops::{Deref, DerefMut};
+use rusqlite::{Row, Statement, StatementStatus};
+use std::ffi::c_int;
 use std::time::Instant;
 
 /// What a value, a column or a parameter costs in a result besides its bytes.
@@ -22,56 +18,6 @@ const VALUE_OVERHEAD: u64 = size_of::<Value>() as u64;
 
 /// What a row costs besides its values.
 const ROW_OVERHEAD: u64 = size_of::<Vec<Value>>() as u64;
-
-/// Longer texts are prepared anew each time: the connection would keep a hundred of up to a megabyte.
-const KEPT_SQL_BYTES: usize = 16 << 10;
-
-/// Why a statement is prepared.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum For {
-    Running,
-    Looking,
-    /// Its columns are wanted, which SQLite renews only when it runs.
-    Describing,
-}
-
-/// A statement and what was seen when it was prepared. It goes back to the cache, unless it is a PRAGMA or long.
-pub(super) struct Prepared<'c> {
-    /// `None` only while it is dropped.
-    statement: Option<CachedStatement<'c>>,
-    is_long: bool,
-    pub(super) facts: Facts,
-}
-
-impl Prepared<'_> {
-    /// It does not go back to the cache.
-    pub(super) fn forget(&mut self) {
-        self.is_long = true;
-    }
-}
-
-impl<'c> Deref for Prepared<'c> {
-    type Target = Statement<'c>;
-
-    fn deref(&self) -> &Statement<'c> {
-        self.statement.as_ref().expect("taken only when dropped")
-    }
-}
-
-impl<'c> DerefMut for Prepared<'c> {
-    fn deref_mut(&mut self) -> &mut Statement<'c> {
-        self.statement.as_mut().expect("taken only when dropped")
-    }
-}
-
-impl Drop for Prepared<'_> {
-    fn drop(&mut self) {
-        let is_kept = !self.facts.is_pragma && !self.is_long;
-        if let Some(statement) = self.statement.take().filter(|_| !is_kept) {
-            statement.discard();
-        }
-    }
-}
 
 /// What is wanted of a result.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -94,172 +40,9 @@ impl From<rusqlite::Error> for Stepped {
 }
 
 impl Connection {
-    pub(super) fn prepare(&self, sql: &str, purpose: For) -> Result<Prepared<'_>, Error> {
-        let text = match is_begin_read_only(sql) {
-            true => BEGIN_READ_ONLY,
-            false => sql.trim(),
-        };
-        self.admit_text(text)?;
-        let is_long = text.len() > KEPT_SQL_BYTES;
-        let (prepared, seen) = self.prepare_current(text, purpose);
-        let statement = prepared.map_err(|error| self.prepare_failed(text, error))?;
-        let facts = match seen {
-            Some(facts) if is_long => facts,
-            Some(facts) => self.remember(text, facts),
-            None => match self.facts.borrow().get(text) {
-                Some(facts) => *facts,
-                None if statement.expanded_sql().is_none() => {
-                    return Err(Error::new(
-                        Code::SqlNoStatement,
-                        Kind::Invalid,
-                        "the text holds no statement",
-                    ));
-                }
-                None => Facts::default(),
-            },
-        };
-        if purpose == For::Running {
-            self.mark(facts);
-        }
-        let facts = self.look_for_modules(text, &statement, facts);
-        let statement = match facts.instead {
-            Some(instead) if statement.is_explain() == 0 => {
-                statement.discard();
-                self.prepare_instead(instead)?
-            }
-            _ => statement,
-        };
-        Ok(Prepared {
-            statement: Some(statement),
-            is_long,
-            facts,
-        })
-    }
-
-    /// Prepares once more where an outdated [`schema`] would show.
-    fn prepare_current(
-        &self,
-        text: &str,
-        purpose: For,
-    ) -> (rusqlite::Result<CachedStatement<'_>>, Option<Facts>) {
-        let prepare = || self.under_policy(purpose, || self.inner.prepare_cached(text));
-        let (prepared, seen) = prepare();
-        let reports_schema = |statement: &Statement<'_>| {
-            // Settings have one column.
-            let is_list = seen.is_some_and(|facts| facts.is_pragma) && statement.column_count() > 1;
-            purpose == For::Describing || is_list || statement.is_explain() != 0
-        };
-        match prepared {
-            Ok(statement) if reports_schema(&statement) => statement.discard(),
-            Err(error) if schema::may_cause(&error) => {}
-            prepared => return (prepared, seen),
-        }
-        self.check_schema();
-        prepare()
-    }
-
-    /// What `prepare` gives, and what the authorizer saw meanwhile.
-    pub(super) fn under_policy<T>(&self, purpose: For, prepare: impl FnOnce() -> T) -> (T, Option<Facts>) {
-        match purpose {
-            For::Running => self.policy.begin_prepare(),
-            For::Looking | For::Describing => self.policy.begin_look(),
-        }
-        let prepared = prepare();
-        let seen = self.policy.end_prepare();
-        if purpose == For::Running {
-            // Also if it failed: a pragma may have acted before what follows it was refused.
-            self.mark(seen.unwrap_or_default());
-        }
-        (prepared, seen)
-    }
-
-    /// Before a brief write, where modules have written on this connection: whether it would do so by one.
-    fn look_for_modules(&self, text: &str, statement: &Statement<'_>, facts: Facts) -> Facts {
-        let is_known = facts.writes_by_module.is_some() || statement.readonly();
-        if is_known || !self.policy.modules_write() || !self.watch.is_brief() {
-            return facts;
-        }
-        self.policy.begin_internal();
-        let explained = self.inner.prepare(&format!("EXPLAIN {text}"));
-        let is_of_module = |row: &Row<'_>| -> rusqlite::Result<bool> {
-            let operation: String = row.get("opcode")?;
-            Ok(["VBegin", "VCreate", "VDestroy", "VRename"].contains(&operation.as_str()))
-        };
-        let writes = explained.and_then(|mut explained| {
-            // Whatever its parameters are: nothing is bound.
-            let mut operations = explained.raw_query();
-            while let Some(row) = operations.next()? {
-                if is_of_module(row)? {
-                    return Ok(true);
-                }
-            }
-            Ok(false)
-        });
-        self.policy.end_prepare();
-        // Where nobody can say it has all the time that it needs.
-        let facts = Facts {
-            writes_by_module: Some(writes.unwrap_or(true)),
-            ..facts
-        };
-        self.remember(text, facts)
-    }
-
-    /// A statement wrote what was not known of it, by a module or a trigger: which ones do is looked up anew.
-    fn look_again(&self) {
-        for facts in self.facts.borrow_mut().values_mut() {
-            facts.writes_by_module = None;
-        }
-    }
-
-    fn prepare_instead(&self, instead: Instead) -> Result<CachedStatement<'_>, Error> {
-        let text = match instead {
-            Instead::Asking(name) => format!("PRAGMA {name}"),
-            Instead::BusyTimeout => format!("SELECT {} AS timeout", self.link.busy_timeout_ms()),
-        };
-        self.policy.begin_internal();
-        let prepared = self.inner.prepare_cached(&text);
-        self.policy.end_prepare();
-        prepared.map_err(|error| self.failed(error))
-    }
-
-    fn mark(&self, facts: Facts) {
-        if facts.touches_connection {
-            self.marked.set(true);
-        }
-    }
-
     pub(super) fn arm(&self, budget: &Budget, began: Instant) {
         let own = began + self.options.limits.statement_time;
         self.watch.arm(budget.deadline().min(own));
-    }
-
-    /// A statement of rusqlite's cache is not prepared again, so what was seen then is kept beside it.
-    fn remember(&self, text: &str, facts: Facts) -> Facts {
-        let mut known = self.facts.borrow_mut();
-        if known.len() >= self.options.limits.cached_statements.saturating_mul(4) {
-            known.clear();
-            // INVARIANT: facts are known of every cached statement.
-            self.inner.flush_prepared_statement_cache();
-        }
-        known.insert(text.into(), facts);
-        facts
-    }
-
-    /// rusqlite prepares what follows the first statement too; if that is what fails, there are several.
-    fn prepare_failed(&self, text: &str, error: rusqlite::Error) -> Error {
-        let error = self.failed(error).while_preparing();
-        // Who has no time left has none to look again either.
-        if error.code() == Code::SqlManyStatements || error.kind() == Kind::Deadline {
-            return error;
-        }
-        self.policy.begin_look();
-        let mut batch = Batch::new(&self.inner, text);
-        let several = matches!(batch.next(), Ok(Some(_))) && !matches!(batch.next(), Ok(None));
-        self.policy.end_prepare();
-        if several {
-            return Error::new(Code::SqlManyStatements, Kind::Invalid, "more than one statement");
-        }
-        error
     }
 
     /// Its time, for the limit and in the result, counts from `began`, before it was prepared.
@@ -271,13 +54,12 @@ impl Connection {
         budget: &mut Budget,
         began: Instant,
     ) -> Result<StatementResult, Error> {
-        if facts.touches_connection {
-            self.marked.set(true);
-        }
+        self.mark(facts);
         if self.watch.is_cancelled() {
             return Err(Error::interrupted());
         }
         self.admit_after_loss(facts)?;
+        self.admit_write(statement, facts)?;
         let (is_brief, writes) = (self.watch.is_brief(), !statement.readonly());
         // INVARIANT: no module writes while only small values may be: FTS5 and FTS4 take no notice when one of their own is refused, and
         // the index would lack it for ever. Tested by `a_full_text_index_is_never_written_briefly`.
@@ -322,13 +104,8 @@ impl Connection {
         if facts.compares_polygons {
             self.set_value_bytes(value_bytes);
         }
-        if self
-            .policy
-            .end_prepare()
-            .is_some_and(|seen| seen.touches_connection)
-        {
-            self.marked.set(true);
-        }
+        let seen = self.policy.end_prepare().unwrap_or_default();
+        self.mark(seen);
         if self.policy.wrote_more() {
             self.look_again();
         }
@@ -341,6 +118,12 @@ impl Connection {
             true => self.after_loss(facts, error),
             false => error,
         });
+        if result.is_ok() && statement.is_explain() == 0 {
+            self.announce_statistics(facts.analyzes || seen.analyzes);
+            if facts.transaction.is_some() {
+                self.note_opening(statement, was_open);
+            }
+        }
         let (rows, returned) = self.settle(result)?;
         // Only now: a statement that was prepared before the schema changed has learned its columns by its first step.
         let cols = match has_columns {
@@ -442,6 +225,14 @@ impl Connection {
             kept.push(values);
         }
         Ok((kept, returned))
+    }
+
+    /// As if SQLite had answered with this code.
+    pub(super) fn failed_with(&self, code: c_int) -> Error {
+        self.failed(rusqlite::Error::SqliteFailure(
+            rusqlite::ffi::Error::new(code),
+            None,
+        ))
     }
 
     pub(super) fn failed(&self, error: rusqlite::Error) -> Error {

@@ -21,6 +21,11 @@ pub trait Backend: Send + Sync {
     /// SQLite wants to write on top of `view` (RESERVED lock).
     fn reserve(&self, view: &Arc<dyn View>) -> Result<(), Refusal>;
 
+    /// True if a write that began now would certainly be refused with [`Refusal::NoTurn`].
+    fn lacks_turn(&self) -> bool {
+        false
+    }
+
     /// Takes what the transaction changed and answers with the version that it made. Called between
     /// `reserve` and `release`, at most once.
     fn commit(&self, batch: Batch) -> Result<Arc<dyn View>, Refusal>;

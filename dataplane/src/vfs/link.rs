@@ -132,6 +132,16 @@ impl Link {
         self.meter.used()
     }
 
+    /// It may write, once it has the writer's turn.
+    pub fn lacks_turn(&self) -> bool {
+        !self.is_read_only() && self.backend.lacks_turn()
+    }
+
+    /// Notes the refusal that the file would give to a write without the turn.
+    pub fn ask_for_turn(&self) {
+        self.set_fault(Fault::Refused(Refusal::NoTurn));
+    }
+
     /// True if the last write was refused with `Refusal::NoTurn`; reading it clears it.
     pub fn take_wants_turn(&self) -> bool {
         take_flag(&self.wants_turn)

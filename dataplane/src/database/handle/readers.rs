@@ -66,7 +66,7 @@ impl Readers {
 
     /// Keeps a reader for the next unit, if nothing is left behind on it that this could see, and there is room.
     pub(super) fn give_back(&self, reader: Reader) {
-        if reader.connection.is_marked() || reader.connection.is_poisoned() {
+        if !reader.connection.is_shareable() {
             return;
         }
         if self.counters.readers.load(Ordering::Relaxed) > self.options.readers_node_max {

@@ -89,7 +89,7 @@ impl Queue {
         writer.backend.set_turn(true);
         let ran = self.run_on(writer, request, key, pace);
         writer.backend.set_turn(false);
-        let is_shareable = !writer.connection.is_marked() && !writer.connection.is_poisoned();
+        let is_shareable = writer.connection.is_shareable();
         if !is_shareable || matches!(ran, Ran::Undone(_)) {
             *slot = None;
         } else if self.counters.has_many_connections() {

@@ -1,11 +1,12 @@
 //! A schema that changes under readers, the shared writer and the connections of streams: clients see one database.
 
 use super::{Setup, on};
-use crate::sql::{Error, StatementResult};
+use crate::sql::{Error, StatementResult, Value};
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
 use rusqlite::fallible_iterator::FallibleIterator;
+use rusqlite::types::ValueRef;
 
 /// `$` is for a table, `#` for a column.
 const STATEMENTS: [&str; 16] = [
@@ -26,6 +27,17 @@ const STATEMENTS: [&str; 16] = [
     "PRAGMA index_list($)",
     "PRAGMA index_info(i)",
 ];
+
+fn values(row: &rusqlite::Row<'_>) -> rusqlite::Result<Vec<Value>> {
+    let value = |column| {
+        Ok(match row.get_ref(column)? {
+            ValueRef::Null => Value::Null,
+            ValueRef::Integer(integer) => Value::Integer(integer),
+            _ => Value::Text(row.get(column)?),
+        })
+    };
+    (0..row.as_ref().column_count()).map(value).collect()
+}
 
 async fn run(setup: &Setup, on_stream: bool, sql: &str) -> Result<StatementResult, Error> {
     if !on_stream {
@@ -103,10 +115,64 @@ async fn random_migrations_go_as_on_one_connection_of_plain_sqlite() {
             .replace('#', any(&["a", "b", "c"]));
         let expected = plain
             .prepare(&sql)
-            .and_then(|mut it| it.raw_query().map(|_| Ok(())).count());
+            .and_then(|mut it| it.raw_query().map(values).collect::<Vec<_>>());
         let found = run(&setup, random.random(), &sql).await;
-        let rows = found.as_ref().ok().map(|result| result.rows.len());
+        let rows = found.as_ref().ok().map(|result| result.rows.clone());
         assert_eq!(rows, expected.ok(), "step {step}, {sql}: {found:?}");
     }
+    setup.node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn every_connection_plans_by_the_newest_statistics() {
+    let fill = |rows, values| {
+        format!(
+            "WITH n(i) AS (SELECT 1 UNION SELECT i + 1 FROM n LIMIT {rows}) INSERT INTO u SELECT {values} FROM n"
+        )
+    };
+    let plan = "EXPLAIN QUERY PLAN SELECT * FROM u WHERE a = (SELECT 1) AND b = (SELECT 1)";
+    for analysis in ["ANALYZE", "PRAGMA optimize"] {
+        for on_stream in [false, true] {
+            let dir = tempfile::tempdir().expect("a folder");
+            let setup = Setup::start(dir.path(), |_| {}).await;
+            let schema = [
+                "CREATE TABLE u (a, b)",
+                "CREATE INDEX by_a ON u (a)",
+                "CREATE INDEX by_b ON u (b)",
+            ];
+            setup.run(&schema).await;
+            for (rows, values, index) in [(20, "i, 0", "by_a"), (1000, "0, i", "by_b")] {
+                setup.run(&[&fill(rows, values)]).await;
+                run(&setup, on_stream, analysis).await.expect(analysis);
+                let found = format!("{:?}", run(&setup, !on_stream, plan).await);
+                assert!(
+                    found.contains(index),
+                    "{analysis}, on a stream: {on_stream}: {found}"
+                );
+            }
+            setup.node.stop().await;
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn statistics_in_the_middle_of_a_transaction_leave_a_full_text_index_whole() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let setup = Setup::start(dir.path(), |_| {}).await;
+    let insert = "INSERT INTO f VALUES ('word')";
+    let statements = [
+        "CREATE VIRTUAL TABLE f USING fts5 (x)",
+        "ANALYZE",
+        "BEGIN",
+        insert,
+        "ANALYZE",
+        insert,
+        "COMMIT",
+        "INSERT INTO f (f) VALUES ('integrity-check')",
+    ];
+    for (sql, result) in statements.iter().zip(setup.run(&statements).await) {
+        result.expect(sql);
+    }
+    assert_eq!(setup.number("SELECT count(*) FROM f ('word')").await, 2);
     setup.node.stop().await;
 }

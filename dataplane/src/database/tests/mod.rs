@@ -13,6 +13,7 @@ mod migrations;
 mod reads;
 mod sharing;
 mod streams;
+mod turns;
 
 use super::{Database, Error, RequestOptions, Stream};
 use crate::entry::Limits;

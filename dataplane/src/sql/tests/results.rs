@@ -297,6 +297,8 @@ fn what_touches_the_connection_marks_it() {
     for sql in [
         "PRAGMA foreign_keys=on",
         "PRAGMA recursive_triggers=1",
+        "PRAGMA data_version",
+        "SELECT * FROM pragma_data_version",
         "CREATE TEMP TABLE x(a)",
         "CREATE VIRTUAL TABLE temp.x USING fts5vocab(main, docs, row)",
     ] {
@@ -306,6 +308,19 @@ fn what_touches_the_connection_marks_it() {
         assert!(!connection.is_marked());
         rows(&mut connection, sql);
         assert!(connection.is_marked(), "{sql}");
+    }
+}
+
+#[test]
+fn a_full_text_search_marks_nothing() {
+    let (memory, mut writer) = writer();
+    script(
+        &mut writer,
+        "CREATE VIRTUAL TABLE f USING fts5 (x); INSERT INTO f VALUES ('a')",
+    );
+    for mut connection in [open_reader(&memory), writer] {
+        assert_eq!(integer(&mut connection, "SELECT rowid FROM f ('a')"), 1);
+        assert!(!connection.is_marked());
     }
 }
 

@@ -1,0 +1,274 @@
+//! What a statement is, put together from the questions that SQLite asks its authorizer. No text is looked at.
+
+use super::functions::{self, polygons};
+use super::pragmas;
+use rusqlite::hooks::{AuthAction, AuthContext, TransactionOperation};
+
+/// A statement that begins or ends a transaction.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TransactionStep {
+    /// BEGIN.
+    Begin,
+    /// COMMIT or END.
+    Commit,
+    /// ROLLBACK.
+    Rollback,
+    /// SAVEPOINT.
+    Savepoint,
+    /// RELEASE.
+    Release,
+    /// ROLLBACK TO.
+    RollbackTo,
+}
+
+/// What SQLite says of a statement, without running it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Classification {
+    /// It may change the database (`sqlite3_stmt_readonly` says no); BEGIN IMMEDIATE does, BEGIN, COMMIT and
+    /// SAVEPOINT do not.
+    pub writes: bool,
+    /// It begins or ends a transaction.
+    pub transaction: Option<TransactionStep>,
+    /// It leaves or asks for state of the connection: TEMP objects, pragmas, `last_insert_rowid()`.
+    pub touches_connection: bool,
+}
+
+/// What was seen while a statement was prepared.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Facts {
+    pub(super) transaction: Option<TransactionStep>,
+    /// It leaves or asks for state of the connection that a following user could see.
+    pub(super) touches_connection: bool,
+    /// It asks for the counters, which begin anew with each user of a shared connection.
+    pub(super) asks_counters: bool,
+    /// It calls a function that may take long in one call, in which nothing can end it.
+    pub(super) may_hold: bool,
+    /// It compares polygons, in a time that grows with their square.
+    pub(super) compares_polygons: bool,
+    /// It asks FTS5 for ranks or marks.
+    pub(super) asks_auxiliaries: bool,
+    pub(super) inserts: bool,
+    /// It writes a table of `main`. Changes of the schema do not count: with IF NOT EXISTS they may need no lock.
+    pub(super) writes_rows: bool,
+    /// It gathers statistics for the query planner, or writes them as a dump does.
+    pub(super) analyzes: bool,
+    /// The tables that it writes, a bit each; the last bit is for all that have none of their own.
+    pub(super) written: u64,
+    /// It writes a virtual table, whose module runs statements of its own. None: nobody looked.
+    pub(super) writes_by_module: Option<bool>,
+    /// A PRAGMA. Many act when they are prepared, not when they run, so that one must never come out of a cache.
+    pub(super) is_pragma: bool,
+    /// What answers in place of the statement.
+    pub(super) instead: Option<Instead>,
+    /// SQLite would answer it without columns, the file with one.
+    pub(super) without_columns: bool,
+}
+
+impl Facts {
+    /// It begins a transaction or undoes one, which takes no time: it is not to be ended half-way.
+    pub(super) fn is_over_at_once(&self) -> bool {
+        matches!(
+            self.transaction,
+            Some(
+                TransactionStep::Begin
+                    | TransactionStep::Savepoint
+                    | TransactionStep::Rollback
+                    | TransactionStep::RollbackTo
+            )
+        )
+    }
+}
+
+/// What answers in place of a pragma that SQLite is not given as it stands.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Instead {
+    /// The same pragma without its argument.
+    Asking(&'static str),
+    /// The number that is kept.
+    BusyTimeout,
+    /// `optimize` of all tables. Left alone it takes those that its own connection has queried, and clients do not choose theirs.
+    Optimize,
+}
+
+/// Adds what one question tells. While a statement `runs`, questions are about those that SQLite prepares for itself.
+pub(super) fn note(facts: &mut Facts, context: &AuthContext<'_>, runs: bool) {
+    let is_main = context.database_name == Some("main");
+    facts.writes_rows |= is_main && written_by(&context.action).is_some_and(|table| table != "sqlite_master");
+    facts.analyzes |= is_main && analyzes(&context.action);
+    // FTS5 asks for it with each search, and shows it to nobody.
+    facts.touches_connection |= !runs && asks_data_version(&context.action);
+    match context.action {
+        AuthAction::Insert { .. } => facts.inserts = true,
+        AuthAction::Pragma { .. } => facts.is_pragma = true,
+        AuthAction::Function { function_name } => {
+            facts.may_hold |= !is_prompt(function_name);
+            facts.compares_polygons |= polygons::are_compared_by(function_name);
+            facts.asks_auxiliaries |= functions::is_auxiliary(function_name);
+        }
+        // FTS5's column, which calls `bm25`.
+        AuthAction::Read { column_name, .. } => {
+            facts.asks_auxiliaries |= column_name.eq_ignore_ascii_case("rank");
+        }
+        AuthAction::Transaction { operation } => {
+            facts.transaction = Some(match operation {
+                TransactionOperation::Begin => TransactionStep::Begin,
+                TransactionOperation::Rollback => TransactionStep::Rollback,
+                // rusqlite knows no name for "COMMIT".
+                _ => TransactionStep::Commit,
+            });
+        }
+        AuthAction::Savepoint { operation, .. } => {
+            facts.transaction = Some(match operation {
+                TransactionOperation::Begin => TransactionStep::Savepoint,
+                TransactionOperation::Rollback => TransactionStep::RollbackTo,
+                _ => TransactionStep::Release,
+            });
+        }
+        _ => {}
+    }
+    // SQLite says of a virtual table in which schema it is, and not that this is the temporary one. A trigger `temp.x` on a table of
+    // `main` shows only by the row that it inserts into the temporary schema.
+    let is_temporary = context.database_name == Some("temp");
+    facts.touches_connection |= is_temporary
+        && matches!(
+            context.action,
+            AuthAction::CreateVtable { .. } | AuthAction::Insert { .. }
+        );
+    facts.touches_connection |= touches_connection(&context.action);
+    facts.asks_counters |= asks_counters(&context.action);
+}
+
+/// Functions whose time grows no faster than their arguments, some because they are ours (`sql::functions`). Others
+/// may take the square, and look at no interrupt meanwhile.
+fn is_prompt(function: &str) -> bool {
+    const PROMPT: &[&str] = &[
+        "->",
+        "->>",
+        "abs",
+        "avg",
+        "ceil",
+        "changes",
+        "char",
+        "coalesce",
+        "concat",
+        "count",
+        "cume_dist",
+        "current_date",
+        "current_time",
+        "current_timestamp",
+        "date",
+        "datetime",
+        "dense_rank",
+        "exp",
+        "first_value",
+        "floor",
+        "format",
+        "group_concat",
+        "hex",
+        "if",
+        "ifnull",
+        "iif",
+        "instr",
+        "json_array",
+        "json_extract",
+        "json_object",
+        "julianday",
+        "lag",
+        "last_insert_rowid",
+        "last_value",
+        "lead",
+        "length",
+        "likelihood",
+        "likely",
+        "lower",
+        "ltrim",
+        "max",
+        "min",
+        "mod",
+        "nth_value",
+        "ntile",
+        "nullif",
+        "octet_length",
+        "pow",
+        "power",
+        "printf",
+        "quote",
+        "random",
+        "randomblob",
+        "rank",
+        "replace",
+        "round",
+        "row_number",
+        "rtrim",
+        "sign",
+        "sqrt",
+        "strftime",
+        "substr",
+        "substring",
+        "sum",
+        "time",
+        "total",
+        "total_changes",
+        "trim",
+        "typeof",
+        "unhex",
+        "unicode",
+        "unixepoch",
+        "unlikely",
+        "upper",
+        "zeroblob",
+    ];
+    PROMPT.iter().any(|known| function.eq_ignore_ascii_case(known))
+}
+
+pub(super) fn written_by<'a>(action: &AuthAction<'a>) -> Option<&'a str> {
+    match *action {
+        AuthAction::Insert { table_name }
+        | AuthAction::Delete { table_name }
+        | AuthAction::Update { table_name, .. } => Some(table_name),
+        _ => None,
+    }
+}
+
+fn asks_counters(action: &AuthAction<'_>) -> bool {
+    const COUNTERS: [&str; 3] = ["last_insert_rowid", "changes", "total_changes"];
+    match *action {
+        AuthAction::Function { function_name } => COUNTERS
+            .iter()
+            .any(|name| function_name.eq_ignore_ascii_case(name)),
+        _ => false,
+    }
+}
+
+fn analyzes(action: &AuthAction<'_>) -> bool {
+    match *action {
+        AuthAction::Analyze { .. } => true,
+        AuthAction::Insert { table_name } | AuthAction::Update { table_name, .. } => {
+            table_name == "sqlite_stat1"
+        }
+        _ => false,
+    }
+}
+
+/// Its values can only be compared on one connection.
+fn asks_data_version(action: &AuthAction<'_>) -> bool {
+    match *action {
+        AuthAction::Pragma { pragma_name, .. } => pragma_name.eq_ignore_ascii_case("data_version"),
+        AuthAction::Read { table_name, .. } => table_name.eq_ignore_ascii_case("pragma_data_version"),
+        _ => false,
+    }
+}
+
+fn touches_connection(action: &AuthAction<'_>) -> bool {
+    match *action {
+        AuthAction::CreateTempIndex { .. }
+        | AuthAction::CreateTempTable { .. }
+        | AuthAction::CreateTempTrigger { .. }
+        | AuthAction::CreateTempView { .. } => true,
+        AuthAction::Pragma {
+            pragma_name,
+            pragma_value,
+        } => pragmas::touches_connection(pragma_name, pragma_value.is_some()),
+        _ => false,
+    }
+}

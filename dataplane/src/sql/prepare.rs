@@ -1,0 +1,238 @@
+//! From text to a prepared statement.
+//!
+//! Prepared statements are kept by rusqlite's cache, by their text; what the policy saw of each is kept beside
+//! it, because SQLite asks the authorizer only when it prepares.
+
+use super::connection::{BEGIN_READ_ONLY, Connection, is_begin_read_only};
+use super::facts::{Facts, Instead};
+use super::{Code, Error, Kind, schema};
+use rusqlite::fallible_iterator::FallibleIterator;
+use rusqlite::{Batch, CachedStatement, Row, Statement};
+use std::ops::{Deref, DerefMut};
+
+/// Longer texts are prepared anew each time: the connection would keep a hundred of up to a megabyte.
+const KEPT_SQL_BYTES: usize = 16 << 10;
+
+/// Why a statement is prepared.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum For {
+    Running,
+    Looking,
+    /// Its columns are wanted, which SQLite renews only when it runs.
+    Describing,
+}
+
+/// A statement and what was seen when it was prepared. It goes back to the cache, unless it is a PRAGMA or long.
+pub(super) struct Prepared<'c> {
+    /// `None` only while it is dropped.
+    statement: Option<CachedStatement<'c>>,
+    is_long: bool,
+    pub(super) facts: Facts,
+}
+
+impl Prepared<'_> {
+    /// It does not go back to the cache.
+    pub(super) fn forget(&mut self) {
+        self.is_long = true;
+    }
+}
+
+impl<'c> Deref for Prepared<'c> {
+    type Target = Statement<'c>;
+
+    fn deref(&self) -> &Statement<'c> {
+        self.statement.as_ref().expect("taken only when dropped")
+    }
+}
+
+impl<'c> DerefMut for Prepared<'c> {
+    fn deref_mut(&mut self) -> &mut Statement<'c> {
+        self.statement.as_mut().expect("taken only when dropped")
+    }
+}
+
+impl Drop for Prepared<'_> {
+    fn drop(&mut self) {
+        let is_kept = !self.facts.is_pragma && !self.is_long;
+        if let Some(statement) = self.statement.take().filter(|_| !is_kept) {
+            statement.discard();
+        }
+    }
+}
+
+impl Connection {
+    pub(super) fn prepare(&self, sql: &str, purpose: For) -> Result<Prepared<'_>, Error> {
+        let text = match is_begin_read_only(sql) {
+            true => BEGIN_READ_ONLY,
+            false => sql.trim(),
+        };
+        self.admit_text(text)?;
+        let is_long = text.len() > KEPT_SQL_BYTES;
+        let (prepared, seen) = self.prepare_current(text, purpose);
+        let statement = prepared.map_err(|error| self.prepare_failed(text, error))?;
+        let facts = match seen {
+            Some(facts) if is_long => facts,
+            Some(facts) => self.remember(text, facts),
+            None => match self.facts.borrow().get(text) {
+                Some(facts) => *facts,
+                None if statement.expanded_sql().is_none() => {
+                    return Err(Error::new(
+                        Code::SqlNoStatement,
+                        Kind::Invalid,
+                        "the text holds no statement",
+                    ));
+                }
+                None => Facts::default(),
+            },
+        };
+        if purpose == For::Running {
+            self.mark(facts);
+        }
+        let facts = self.look_for_modules(text, &statement, facts);
+        let statement = match facts.instead {
+            Some(instead) if statement.is_explain() == 0 => {
+                statement.discard();
+                let text = self.text_instead(instead);
+                let instead = self.internally(|sqlite| sqlite.prepare_cached(&text));
+                instead.map_err(|error| self.failed(error))?
+            }
+            _ => statement,
+        };
+        Ok(Prepared {
+            statement: Some(statement),
+            is_long,
+            facts,
+        })
+    }
+
+    /// Prepares once more where an outdated [`schema`] would show.
+    fn prepare_current(
+        &self,
+        text: &str,
+        purpose: For,
+    ) -> (rusqlite::Result<CachedStatement<'_>>, Option<Facts>) {
+        let prepare = || self.under_policy(purpose, || self.inner.prepare_cached(text));
+        let (prepared, seen) = prepare();
+        let reports_schema = |statement: &Statement<'_>| {
+            // Settings have one column.
+            let is_list = seen.is_some_and(|facts| facts.is_pragma) && statement.column_count() > 1;
+            purpose == For::Describing || is_list || statement.is_explain() != 0
+        };
+        match prepared {
+            Ok(statement) if reports_schema(&statement) => statement.discard(),
+            Err(error) if schema::may_cause(&error) => {}
+            prepared => return (prepared, seen),
+        }
+        self.check_schema();
+        prepare()
+    }
+
+    /// What `prepare` gives, and what the authorizer saw meanwhile.
+    pub(super) fn under_policy<T>(&self, purpose: For, prepare: impl FnOnce() -> T) -> (T, Option<Facts>) {
+        let may_wait = self.may_wait_to_read();
+        match purpose {
+            For::Running => self.policy.begin_prepare(),
+            For::Looking | For::Describing => self.policy.begin_look(),
+        }
+        let prepared = prepare();
+        let seen = self.policy.end_prepare();
+        if purpose == For::Running {
+            // Also if it failed: a pragma may have acted before what follows it was refused.
+            self.mark(seen.unwrap_or_default());
+        }
+        if may_wait && self.link.is_pinned() {
+            self.begin_again();
+        }
+        (prepared, seen)
+    }
+
+    /// Statements of the service's own, beside one of a client: the policy lets them pass.
+    pub(super) fn internally<'c, T>(&'c self, work: impl FnOnce(&'c rusqlite::Connection) -> T) -> T {
+        self.policy.begin_internal();
+        let done = work(&self.inner);
+        self.policy.end_prepare();
+        done
+    }
+
+    /// Before a brief write, where modules have written on this connection: whether it would do so by one.
+    fn look_for_modules(&self, text: &str, statement: &Statement<'_>, facts: Facts) -> Facts {
+        let is_known = facts.writes_by_module.is_some() || statement.readonly();
+        if is_known || !self.policy.modules_write() || !self.watch.is_brief() {
+            return facts;
+        }
+        self.policy.begin_internal();
+        let explained = self.inner.prepare(&format!("EXPLAIN {text}"));
+        let is_of_module = |row: &Row<'_>| -> rusqlite::Result<bool> {
+            let operation: String = row.get("opcode")?;
+            Ok(["VBegin", "VCreate", "VDestroy", "VRename"].contains(&operation.as_str()))
+        };
+        let writes = explained.and_then(|mut explained| {
+            // Whatever its parameters are: nothing is bound.
+            let mut operations = explained.raw_query();
+            while let Some(row) = operations.next()? {
+                if is_of_module(row)? {
+                    return Ok(true);
+                }
+            }
+            Ok(false)
+        });
+        self.policy.end_prepare();
+        // Where nobody can say it has all the time that it needs.
+        let facts = Facts {
+            writes_by_module: Some(writes.unwrap_or(true)),
+            ..facts
+        };
+        self.remember(text, facts)
+    }
+
+    /// A statement wrote what was not known of it, by a module or a trigger: which ones do is looked up anew.
+    pub(super) fn look_again(&self) {
+        for facts in self.facts.borrow_mut().values_mut() {
+            facts.writes_by_module = None;
+        }
+    }
+
+    pub(super) fn text_instead(&self, instead: Instead) -> String {
+        match instead {
+            Instead::Asking(name) => format!("PRAGMA {name}"),
+            Instead::BusyTimeout => format!("SELECT {} AS timeout", self.link.busy_timeout_ms()),
+            // SQLite's default, and 0x10000 for tables that were not queried.
+            Instead::Optimize => "PRAGMA optimize = 0x1fffe".to_owned(),
+        }
+    }
+
+    pub(super) fn mark(&self, facts: Facts) {
+        if facts.touches_connection {
+            self.marked.set(true);
+        }
+    }
+
+    /// A statement of rusqlite's cache is not prepared again, so what was seen then is kept beside it.
+    fn remember(&self, text: &str, facts: Facts) -> Facts {
+        let mut known = self.facts.borrow_mut();
+        if known.len() >= self.options.limits.cached_statements.saturating_mul(4) {
+            known.clear();
+            // INVARIANT: facts are known of every cached statement.
+            self.inner.flush_prepared_statement_cache();
+        }
+        known.insert(text.into(), facts);
+        facts
+    }
+
+    /// rusqlite prepares what follows the first statement too; if that is what fails, there are several.
+    fn prepare_failed(&self, text: &str, error: rusqlite::Error) -> Error {
+        let error = self.failed(error).while_preparing();
+        // Who has no time left has none to look again either.
+        if error.code() == Code::SqlManyStatements || error.kind() == Kind::Deadline {
+            return error;
+        }
+        self.policy.begin_look();
+        let mut batch = Batch::new(&self.inner, text);
+        let several = matches!(batch.next(), Ok(Some(_))) && !matches!(batch.next(), Ok(None));
+        self.policy.end_prepare();
+        if several {
+            return Error::new(Code::SqlManyStatements, Kind::Invalid, "more than one statement");
+        }
+        error
+    }
+}
