@@ -208,7 +208,7 @@ impl Policy {
             pragma_value,
         } = context.action
             && phase != Phase::Step
-            && self.takes_without_effect(phase, pragma_name, pragma_value)
+            && self.takes_without_effect(phase, context.database_name, pragma_name, pragma_value)
         {
             return Authorization::Ignore;
         }
@@ -228,7 +228,13 @@ impl Policy {
     }
 
     /// Whether a client's pragma is SQLite's no more; what answers it is noted.
-    fn takes_without_effect(&self, phase: Phase, name: &str, value: Option<&str>) -> bool {
+    fn takes_without_effect(
+        &self,
+        phase: Phase,
+        schema: Option<&str>,
+        name: &str,
+        value: Option<&str>,
+    ) -> bool {
         let (name, rule) = pragmas::rule(name);
         let facts = &mut self.state.lock().facts;
         match (rule, value) {
@@ -238,7 +244,7 @@ impl Policy {
                 facts.instead = Some(Instead::Asking(name));
                 true
             }
-            (Rule::Database, None) if name == "optimize" => {
+            (Rule::Database, None) if name == "optimize" && schema != Some("temp") => {
                 facts.instead = Some(Instead::Optimize);
                 true
             }

@@ -92,6 +92,7 @@ impl Connection {
         self.policy.begin_run(facts, is_brief);
         let was_open = !self.inner.is_autocommit();
         if !was_open {
+            self.has_analyzed.set(false);
             self.is_of_savepoint
                 .set(facts.transaction == Some(TransactionStep::Savepoint));
         }

@@ -64,11 +64,13 @@ async fn a_first_write_to_a_virtual_table_is_not_overtaken() {
 async fn what_writes_nothing_of_the_database_waits_for_no_turn() {
     let dir = tempfile::tempdir().expect("a folder");
     let setup = Setup::start(dir.path(), |_| {}).await;
+    setup.run(&["CREATE TABLE u (v)"]).await;
     let holder = setup.stream();
     all(&holder, &["BEGIN IMMEDIATE"]).await;
     let statements = [
         "CREATE TABLE IF NOT EXISTS t (v)",
         "EXPLAIN DELETE FROM t",
+        "PRAGMA temp.optimize",
         "BEGIN",
         "CREATE TEMP TABLE own (v)",
         "INSERT INTO own SELECT v FROM t",
