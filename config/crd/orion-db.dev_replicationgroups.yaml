@@ -494,7 +494,7 @@ spec:
                 type: string
               networkPolicy:
                 default: true
-                description: Whether only nodes of the group and the operator reach the peers' port.
+                description: Whether only nodes of the group reach the peers' port.
                 type: boolean
               objectStore:
                 description: The lasting home of all data.
@@ -924,6 +924,8 @@ spec:
         title: ReplicationGroup
         type: object
         x-kubernetes-validations:
+        - message: "name: begin it with a letter and use no dots, because its Service has this name"
+          rule: "has(self.status) || self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')"
         - message: "name: at most 30 characters, not ending in -rw, -ro or -peers (names of Pods and Services are made from it)"
           rule: "self.metadata.name.size() <= 30 && !self.metadata.name.matches('-(rw|ro|peers)$')"
         - message: "bootstrap: cannot change once the group exists; make a new group"

@@ -22,7 +22,12 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// Rules over the whole object.
-pub(crate) const ROOT_RULES: [Rule; 2] = [
+pub(crate) const ROOT_RULES: [Rule; 3] = [
+    // Of new objects only: one that is older than the rule could not be let go.
+    rule(
+        "has(self.status) || self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')",
+        "name: begin it with a letter and use no dots, because its Service has this name",
+    ),
     rule(
         "self.metadata.name.size() <= 30 && !self.metadata.name.matches('-(rw|ro|peers)$')",
         "name: at most 30 characters, not ending in -rw, -ro or -peers (names of Pods and Services are made from it)",
@@ -144,7 +149,7 @@ pub struct ReplicationGroupSpec {
     /// Whether evictions are held to the quorum.
     #[serde(default = "yes")]
     pub pod_disruption_budget: bool,
-    /// Whether only nodes of the group and the operator reach the peers' port.
+    /// Whether only nodes of the group reach the peers' port.
     #[serde(default = "yes")]
     pub network_policy: bool,
     /// Whether Prometheus' operator is told to collect metrics.

@@ -10,6 +10,7 @@ const HOME: &str = "mode: with this mode every Voter set must have location.regi
 const CLOUDS: &str = "mode DualCloudQuorum: no cloud may hold half of the voters, so a third cloud needs at least a small Voter set";
 const CLOUD: &str = "mode DualCloudQuorum: needs location.cloud in every member set";
 const NAME: &str = "name: at most 30 characters, not ending in -rw, -ro or -peers (names of Pods and Services are made from it)";
+const LABEL: &str = "name: begin it with a letter and use no dots, because its Service has this name";
 const STORE: &str =
     "objectStore: set exactly one of credentialsSecret and workloadIdentity (neither for file://)";
 const TLS_STAYS: &str = "tls: peers, issuer and issuerRef do not change, because nodes would not believe each other meanwhile; make another group";
@@ -142,6 +143,8 @@ async fn groups_are_taken_or_refused_with_a_sentence() {
             json!({"metadata": {"name": "a-name-of-thirty-one-characters"}}),
             Some(NAME),
         ),
+        (json!({"metadata": {"name": "my.group"}}), Some(LABEL)),
+        (json!({"metadata": {"name": "1st"}}), Some(LABEL)),
         (json!({"metadata": {"name": "one-rw"}}), Some(NAME)),
         (json!({"metadata": {"name": "one-peers"}}), Some(NAME)),
         (spec(json!({"tls": {}})), None),
