@@ -64,7 +64,7 @@ impl Look<'_> {
     }
 
     async fn carry_out(&self, action: &Action) -> Result<Outcome, Error> {
-        tracing::info!(group = self.group.name_any(), ?action, "carried out");
+        tracing::info!(group = self.group.name_any(), ?action, "carrying out");
         self.shared.metrics.acts(metrics::Kind::Group, action.name());
         match action {
             Action::CreateMember {

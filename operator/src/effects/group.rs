@@ -312,7 +312,8 @@ impl<'a> Look<'a> {
                 }
                 Err(error) => match error.refusal().or_else(|| not_installed(object, &error)) {
                     Some(why) => {
-                        self.observed.refused = Some(format!("{}: {why}", title(object)));
+                        self.observed.refused =
+                            Some(format!("the API server refuses {}: {why}", title(object)));
                         self.observed.is_held |= self.is_needed(object);
                     }
                     None => return Err(error),
@@ -422,5 +423,7 @@ fn unsupported(group: &ReplicationGroup) -> Option<String> {
         (spec.drain, "drain"),
     ];
     let wish = wishes.into_iter().find(|(is_wished, _)| *is_wished)?.1;
-    Some(format!("{wish} is not carried out by this version"))
+    Some(format!(
+        "{wish} is not carried out by this version; take it out of the spec"
+    ))
 }

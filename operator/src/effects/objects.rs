@@ -119,7 +119,7 @@ impl<'a> Objects<'a> {
             return Ok(Ensured::Foreign);
         }
         let is_right =
-            holds(&seen, wanted) && !chooses_others(&seen, wanted) && left_behind(&seen, wanted).is_none();
+            holds(&seen, wanted) && surplus(&seen, wanted).is_none() && left_behind(&seen, wanted).is_none();
         let written = match is_right {
             true => found,
             false => self.put_right(&seen, wanted).await?,
@@ -128,30 +128,21 @@ impl<'a> Objects<'a> {
         Ok(Ensured::Right)
     }
 
+    /// An apply takes away nothing that a POST or somebody else wrote: merge patches do that first.
     async fn put_right(&self, found: &Value, wanted: &Value) -> Result<DynamicObject, Error> {
-        self.writes.next()?;
         let api = self.api(wanted);
-        if let Some(patch) = left_behind(found, wanted) {
-            api.patch(name(wanted), &by_us(), &Patch::Merge(&patch)).await?;
+        for patch in [left_behind(found, wanted), surplus(found, wanted)]
+            .into_iter()
+            .flatten()
+        {
             self.writes.next()?;
-        }
-        if chooses_others(found, wanted) {
-            // An apply takes away nothing that a POST wrote.
-            let selector = instead(&found["spec"]["selector"], &wanted["spec"]["selector"]);
-            let patch = json!({ "spec": { "selector": selector } });
             api.patch(name(wanted), &by_us(), &Patch::Merge(&patch)).await?;
-            self.writes.next()?;
         }
-        if wanted["kind"] != "PodDisruptionBudget" {
-            let parameters = PatchParams::apply(MANAGER).force();
-            return Ok(api
-                .patch(name(wanted), &parameters, &Patch::Apply(wanted))
-                .await?);
-        }
-        // Its two ways to count exclude each other, and an apply takes away nothing that a POST wrote.
-        let mut patch = wanted.clone();
-        patch["spec"] = instead(&found["spec"], &wanted["spec"]);
-        Ok(api.patch(name(wanted), &by_us(), &Patch::Merge(&patch)).await?)
+        self.writes.next()?;
+        let parameters = PatchParams::apply(MANAGER).force();
+        Ok(api
+            .patch(name(wanted), &parameters, &Patch::Apply(wanted))
+            .await?)
     }
 
     /// Makes it. Returns what is there where somebody was first.
@@ -313,9 +304,23 @@ fn left_behind(found: &Value, wanted: &Value) -> Option<Value> {
     (!patch.is_empty()).then(|| json!({ "metadata": patch }))
 }
 
-/// Whether a Service has another selector: one key more, and it may choose no pod.
-fn chooses_others(found: &Value, wanted: &Value) -> bool {
-    wanted["kind"] == "Service" && found["spec"]["selector"] != wanted["spec"]["selector"]
+/// The merge patch for those parts of a spec in which more is as wrong as less, if they differ: a selector with another key may choose no
+/// pod, and a port with another number would be there twice after an apply.
+fn surplus(found: &Value, wanted: &Value) -> Option<Value> {
+    let (kind, found, wanted) = (text(&wanted["kind"]), &found["spec"], &wanted["spec"]);
+    let spec = match kind {
+        "NetworkPolicy" | "PodDisruptionBudget" if found != wanted => instead(found, wanted),
+        "Service" if found["selector"] != wanted["selector"] || !holds(&found["ports"], &wanted["ports"]) => {
+            // The server keeps the node ports that it gave out.
+            let mut spec = wanted.clone();
+            for part in ["selector", "ports"] {
+                spec[part] = instead(&found[part], &wanted[part]);
+            }
+            spec
+        }
+        _ => return None,
+    };
+    Some(json!({ "spec": spec }))
 }
 
 /// The server leaves out what says nothing.

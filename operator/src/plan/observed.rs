@@ -38,7 +38,7 @@ pub struct Observed {
     pub namespace_goes: bool,
     /// Names of objects that are in the way and somebody else's.
     pub foreign: Vec<String>,
-    /// What the API server refused at the last attempt.
+    /// Why the objects beside its members cannot be as the spec says, as a sentence.
     pub refused: Option<String>,
     /// Whether that, or what is somebody else's, is something that members need: then none is made or changed.
     pub is_held: bool,

@@ -192,7 +192,7 @@ fn is_ready(report: &Report<'_>, has_begun: bool) -> Finding {
             let message = format!("{name} belongs to somebody else; delete it or rename the group");
             Some(no(reason::NAME_TAKEN, message))
         }
-        (None, Some(why)) => Some(no(reason::REFUSED, refused(why))),
+        (None, Some(why)) => Some(no(reason::REFUSED, why.clone())),
         (None, None) => None,
     };
     if let Some(finding) = in_the_way.clone().filter(|_| observed.is_held) {
@@ -229,7 +229,10 @@ fn is_ready(report: &Report<'_>, has_begun: bool) -> Finding {
         };
     }
     if let Some(why) = report.refused {
-        return no(reason::REFUSED, refused(why));
+        return no(
+            reason::REFUSED,
+            format!("what the spec asks for is refused: {why}"),
+        );
     }
     if !serves {
         return unready(report, has_begun, reason::WAITING_FOR_MEMBERS);
@@ -269,10 +272,6 @@ fn fenced(report: &Report<'_>) -> Option<String> {
             pods.join(", ")
         )
     })
-}
-
-fn refused(why: &str) -> String {
-    format!("the API server refuses what the spec asks for: {why}")
 }
 
 /// Fewer members are ready than wished, for a reason that something names, or for this one.

@@ -14,7 +14,7 @@ use orion_operator::effects::Writes;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 
-fn assert_no_violations(stage: &Stage) {
+pub fn assert_no_violations(stage: &Stage) {
     let cluster = stage.cluster.lock().expect("no panic");
     assert!(cluster.violations.is_empty(), "{:?}", cluster.violations);
     assert_eq!(cluster.begun, 1, "a group is begun once");
@@ -482,7 +482,7 @@ async fn a_group_takes_its_data_along_where_delete_says_so_whenever_the_operator
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_operator_that_dies_after_each_few_writes_converges() {
+async fn an_operator_that_dies_after_each_write_converges() {
     let stage = Stage::new().await;
     stage.make_group(3).await;
     stage.make_database("app", json!({})).await;
@@ -504,7 +504,7 @@ async fn an_operator_that_dies_after_each_few_writes_converges() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn operators_that_die_after_each_few_writes_scale_roll_and_drop() {
+async fn operators_that_die_after_each_write_scale_roll_and_drop() {
     let stage = Stage::new().await;
     stage.make_group(3).await;
     let wish = json!({"deletionPolicy": "Delete"});

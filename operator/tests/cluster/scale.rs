@@ -71,6 +71,8 @@ async fn fifty_groups_and_5000_databases_by_hand() {
         100.0 * figures.cpu_of_a_core,
         figures.resident_mib
     );
+    assert!(figures.cpu_of_a_core <= 0.05 && figures.resident_mib <= 150.0);
+    assert!(figures.one_more_ready <= Duration::from_secs(2));
 }
 
 async fn run(scale: &Scale) -> Figures {

@@ -98,6 +98,11 @@ impl Stage {
 
     /// The same, with other lives of certificates.
     pub fn operator_with(&self, writes: Writes, lives: Lives) -> Operator {
+        self.operator_by(self.client.clone(), writes, lives)
+    }
+
+    /// The same, with another way to the API server.
+    pub fn operator_by(&self, client: Client, writes: Writes, lives: Lives) -> Operator {
         let stop = CancellationToken::new();
         let urls = Arc::clone(&self.urls);
         let endpoint = move |pod: &Pod| urls.lock().expect("no panic").get(&pod.uid()?).cloned();
@@ -115,7 +120,7 @@ impl Stage {
             source_urls: self.source_urls.clone(),
             domain: "cluster.local".into(),
         };
-        let controller = Controller::start(self.client.clone(), settings);
+        let controller = Controller::start(client, settings);
         let until = stop.clone();
         let task = tokio::spawn(async move { controller.work(&until).await });
         Operator {
@@ -201,29 +206,6 @@ impl Stage {
         until("the group is ready", || self.ready_group(voters)).await
     }
 
-    /// Operators that die after one to four writes, one after the other, until all is done. One write alone may be a status that the
-    /// next one, who has asked less yet, writes again.
-    pub async fn until_done_by_mortals(&self, is_done: impl AsyncFn() -> bool) {
-        for life in 0..100 {
-            let operator = self.operator(Writes::limited(1 + life % 4));
-            let done = until("a life is over", || async {
-                let done = is_done().await;
-                if done || operator.writes.is_over() {
-                    Ok(done)
-                } else {
-                    Err(operator.looks())
-                }
-            })
-            .await;
-            operator.stop.cancel();
-            operator.task.await.expect("it ends by itself");
-            if done {
-                return;
-            }
-        }
-        panic!("100 lives were not enough");
-    }
-
     /// Waits for a reason of the group's condition Ready, which is not so.
     pub async fn group_says(&self, reason: &str) {
         self.group_has(condition::READY, Status::False, reason).await;
@@ -240,14 +222,21 @@ impl Stage {
         .await
     }
 
-    pub async fn get(&self, kind: &str, name: &str) -> Option<DynamicObject> {
-        let gvk = match kind {
-            "StatefulSet" => kube::core::GroupVersionKind::gvk("apps", "v1", kind),
-            _ => kube::core::GroupVersionKind::gvk("", "v1", kind),
+    pub fn api(&self, kind: &str) -> Api<DynamicObject> {
+        let (group, version) = match kind {
+            "StatefulSet" => ("apps", "v1"),
+            "NetworkPolicy" => ("networking.k8s.io", "v1"),
+            "PodDisruptionBudget" => ("policy", "v1"),
+            "ReplicationGroup" | "Database" => ("orion-db.dev", "v1alpha1"),
+            _ => ("", "v1"),
         };
+        let gvk = kube::core::GroupVersionKind::gvk(group, version, kind);
         let resource = kube::core::ApiResource::from_gvk(&gvk);
-        let api: Api<DynamicObject> = Api::namespaced_with(self.client.clone(), &self.namespace, &resource);
-        api.get_opt(name).await.expect("the server answers")
+        Api::namespaced_with(self.client.clone(), &self.namespace, &resource)
+    }
+
+    pub async fn get(&self, kind: &str, name: &str) -> Option<DynamicObject> {
+        self.api(kind).get_opt(name).await.expect("the server answers")
     }
 }
 

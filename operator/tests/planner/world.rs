@@ -351,6 +351,12 @@ impl World {
             let had_majority = self.has_majority();
             let is_of_a_person = matches!(&action, Action::UpdateMember { runs: false, .. });
             let is_alone = self.voter_ids().len() == 1;
+            if let Action::RestartPod { member, .. } = &action {
+                self.assert_may_restart(member);
+            }
+            if let Action::ChangeLeader { .. } = &action {
+                self.assert_leader_is_last();
+            }
             self.apply(&action);
             if had_majority && !is_of_a_person && !is_alone {
                 assert!(self.has_majority(), "{action:?} took the majority away");
@@ -467,6 +473,49 @@ impl World {
                 }
             }
         }
+    }
+
+    /// Members in Raft that are to run, and to stay.
+    fn serving(&self) -> impl Iterator<Item = &MemberName> {
+        let members = self.raft.values().map(|node| &node.member);
+        members.filter(|member| {
+            self.sets
+                .get(member)
+                .is_some_and(|set| set.runs && !set.is_leaving)
+        })
+    }
+
+    /// One at a time, and not who leads.
+    fn assert_may_restart(&self, member: &MemberName) {
+        if !self.is_ready(member) || !self.serving().any(|serves| serves == member) {
+            return;
+        }
+        let away = self.serving().find(|other| !self.is_ready(other));
+        assert_eq!(away, None, "{member} is restarted while another is away");
+        let leads = self.leader.is_some_and(|id| self.raft[&id].member == *member);
+        assert!(
+            !leads || self.voter_ids().len() == 1,
+            "{member} is restarted while it leads"
+        );
+    }
+
+    /// A leader that is well and stays a voter hands over only when all others run their newest template.
+    fn assert_leader_is_last(&self) {
+        let Some(leader) = self.leader.map(|id| &self.raft[&id].member) else {
+            return;
+        };
+        let mut sets = self.group.spec.member_sets.iter();
+        let votes_on = sets.any(|set| set.name == leader.set && set.role == Role::Voter);
+        if !votes_on || !self.is_ready(leader) || !self.serving().any(|serves| serves == leader) {
+            return;
+        }
+        let is_old = |member| {
+            self.pods
+                .get(member)
+                .is_some_and(|pod| pod.template != self.sets[member].template)
+        };
+        let old = self.serving().find(|other| *other != leader && is_old(*other));
+        assert_eq!(old, None, "{leader} hands over before a follower is restarted");
     }
 
     fn assert_out_of_raft(&self, member: &MemberName) {
