@@ -159,5 +159,6 @@ impl Backend for ConnectionBackend {
         if self.holds_turn() {
             self.queue.goes_on();
         }
+        self.queue.counters.crowd.rest_if_heavy();
     }
 }

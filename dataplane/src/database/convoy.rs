@@ -26,11 +26,28 @@ const IN_THE_AIR: usize = 2;
 
 /// After a part or another large write, while others write too: what is written is written again by the archive and by
 /// materialization, and all of that on the disk that others wait for. Parts go on arriving also while the disk or a member is slow: a commit that nothing is heard of is given up.
-pub(super) const PAUSE: Pause = Pause {
+const PAUSE: Pause = Pause {
     for_each: Duration::from_millis(50),
     times: 32,
     most: Duration::from_millis(200),
 };
+
+/// The same on a crowded node, where cores are scarcer than the disk: a MiB costs some 20 ms of CPU until it is merged into the base. So
+/// it does not count how quick the disk was, nor how many the others are.
+const CROWDED_PAUSE: Pause = Pause {
+    for_each: Duration::from_millis(500),
+    times: u32::MAX,
+    most: Duration::from_millis(500),
+};
+
+/// How long a database pauses after `bytes` that `took` so long, while other databases made `others` small commits.
+pub(super) fn pause_after(counters: &Counters, bytes: usize, took: Duration, others: u64) -> Duration {
+    let pause = PAUSE.after(bytes, took, others);
+    match others > 0 && counters.crowd.is_crowded() {
+        true => pause.max(CROWDED_PAUSE.after(bytes, took, 1)),
+        false => pause,
+    }
+}
 
 /// Where a convoy is.
 pub(super) struct Convoy {
@@ -102,7 +119,7 @@ impl Convoy {
                 let outcome = move |outcome| {
                     let took = since.elapsed();
                     let others = convoy.counters.small.load(Ordering::Relaxed) - small;
-                    convoy.arrived(outcome, PAUSE.after(bytes, took, others))
+                    convoy.arrived(outcome, pause_after(&convoy.counters, bytes, took, others))
                 };
                 self.group.propose(proposal, outcome)
             });

@@ -1,5 +1,6 @@
 //! What the databases of the node count, for metrics. Labels are bounded: never a database's name.
 
+use super::crowd::Crowd;
 use crate::sql::Statistics;
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
@@ -29,6 +30,8 @@ pub struct Counters {
     pub small: AtomicU64,
     /// Microseconds for which databases that write much left the disk to others.
     pub pauses_micros: AtomicU64,
+    /// Whether large work is to rest.
+    pub(crate) crowd: Crowd,
     /// Seconds from the proposal of an entry to its outcome.
     pub commit_seconds: Histogram,
     /// Requests merged into an entry.
@@ -98,6 +101,7 @@ impl Default for Counters {
             given_up: AtomicU64::new(0),
             small: AtomicU64::new(0),
             pauses_micros: AtomicU64::new(0),
+            crowd: Crowd::new(std::thread::available_parallelism().map_or(1, usize::from)),
             // 50 µs to 26 s.
             commit_seconds: Histogram::new(exponential_buckets(0.000_05, 2.0, 20)),
             entry_requests: Histogram::new(exponential_buckets(1.0, 2.0, 10)),

@@ -8,6 +8,7 @@ mod backend;
 mod brief;
 mod convoy;
 mod counters;
+mod crowd;
 mod databases;
 mod deadline;
 mod error;

@@ -16,16 +16,18 @@
 //! the others leave, and any other thread that wakes takes its core at once. (A nice value of 19 is not enough:
 //! such a thread keeps its core to the end of its slice, 3 ms, however little its share is.) Without privileges
 //! there is no way back from the policy, so the thread ends with its task, and a new one takes its place at once.
+//! While the node is crowded it also sleeps for most of its time (`crowd.rs`).
 //!
 //! LIMIT: the number of threads; per lane the number of tasks that run, and of tasks that wait; threads with a
 //! heavy task, beyond which they are not replaced before they end.
 
+use super::crowd;
 use super::line::Line;
 use parking_lot::{Condvar, Mutex};
 use rustix::process::Pid;
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 use thread_priority::{
@@ -106,7 +108,7 @@ struct Member {
     /// Its names, once it is up.
     names: Option<(Pid, ThreadId)>,
     /// It gives way and ends with its task.
-    is_heavy: bool,
+    is_heavy: Arc<AtomicBool>,
     /// It does not give way for now, whatever it uses.
     is_urgent: bool,
 }
@@ -392,7 +394,9 @@ impl Shared {
     /// Lowers the priority of threads with heavy tasks, and puts others in their place.
     fn make_way(self: &Arc<Self>, state: &mut State) {
         let used_much = |member: &Member| match (member.runs, member.names) {
-            (Running::Long(before), Some((tid, _))) if !member.is_heavy && !member.is_urgent => {
+            (Running::Long(before), Some((tid, _)))
+                if !member.is_heavy.load(Ordering::Relaxed) && !member.is_urgent =>
+            {
                 cpu_time(tid).is_some_and(|now| now.saturating_sub(before) >= HEAVY)
             }
             _ => false,
@@ -414,7 +418,7 @@ impl Shared {
             let Some(member) = state.crew.get_mut(&number) else {
                 continue;
             };
-            member.is_heavy = true;
+            member.is_heavy.store(true, Ordering::Relaxed);
             if let Some((_, thread)) = member.names
                 && let Err(error) = set_thread_priority_and_policy(thread, ThreadPriority::Min, GIVES_WAY)
             {
@@ -430,6 +434,7 @@ impl Shared {
     fn run(&self, thread: usize) {
         if let Some(member) = self.state.lock().crew.get_mut(&thread) {
             member.names = Some((rustix::thread::gettid(), thread_priority::thread_native_id()));
+            crowd::enlist(Arc::clone(&member.is_heavy));
         }
         let bed = Arc::new(Condvar::new());
         while let Some(lane) = self.next(thread, &bed) {
@@ -486,7 +491,7 @@ impl State {
         };
         let ran = std::mem::take(&mut member.runs);
         member.is_urgent = false;
-        if member.is_heavy {
+        if member.is_heavy.load(Ordering::Relaxed) {
             self.crew.remove(&thread);
             // Nobody waits for it: it ends by itself.
             self.joins.remove(&thread);
@@ -577,7 +582,7 @@ mod tests {
     fn a_heavy_task_gives_way_and_its_thread_is_replaced() {
         let threads = SqlThreads::start(1).expect("threads");
         let (hostile, other) = (Lane::new(8, 100), Lane::new(1, 100));
-        let stop = Arc::new(std::sync::atomic::AtomicBool::new(false));
+        let stop = Arc::new(AtomicBool::new(false));
         let (begun, begins) = mpsc::channel();
         for _ in 0..3 {
             let (stop, begun) = (Arc::clone(&stop), begun.clone());

@@ -187,6 +187,12 @@ impl Numbers {
             "Statements that used so much CPU that they had to give way to others",
             node.threads.gave_way(),
         )?;
+        counter(
+            encoder,
+            "orion_sql_heavy_rest_microseconds",
+            "Time for which they slept, because the node was busy with short requests",
+            counters.crowd.rested_micros(),
+        )?;
         errors(encoder, &counters.statements.errors())?;
         gauge(
             encoder,

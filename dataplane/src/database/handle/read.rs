@@ -42,6 +42,7 @@ impl Database {
             let version = reader.backend.read_version();
             self.readers.give_back(reader);
             if progress != Progress::NeedsPatience {
+                self.counters.crowd.note_served();
                 return Ok(self.read_ended(work, progress, version));
             }
             self.hints.note_long(unit);

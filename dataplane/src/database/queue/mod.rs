@@ -51,7 +51,7 @@ pub(super) struct Queue {
     /// All of the node, which its overlays share room with.
     pub(super) groups: Arc<Groups>,
     pub(super) options: Arc<Options>,
-    counters: Arc<Counters>,
+    pub(super) counters: Arc<Counters>,
     threads: Arc<SqlThreads>,
     lane: Arc<Lane>,
     state: Mutex<State>,

@@ -8,7 +8,7 @@
 use super::entry::Load;
 use super::landing::{landing, not_applied, not_proposed};
 use super::{Queue, State};
-use crate::database::convoy::{Convoy, PAUSE};
+use crate::database::convoy::{Convoy, pause_after};
 use crate::database::head::{Below, Flight};
 use crate::entry::{Commit, Kind, Proposal};
 use crate::page::{Image, PageNo};
@@ -156,10 +156,11 @@ impl Queue {
             queue.counters.commit_seconds.observe(took.as_secs_f64());
             if bytes >= LARGE {
                 let others = queue.small_of_others().saturating_sub(before);
-                queue.pause(PAUSE.after(bytes, took, others));
+                queue.pause(pause_after(&queue.counters, bytes, took, others));
             } else {
                 queue.small.fetch_add(1, Ordering::Relaxed);
                 queue.counters.small.fetch_add(1, Ordering::Relaxed);
+                queue.counters.crowd.note_served();
                 pause::count_small();
             }
             queue.landed(version, landing(&queue.group, outcome));

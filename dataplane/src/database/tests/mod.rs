@@ -4,6 +4,7 @@ mod admission;
 mod brief;
 mod concurrent;
 mod convoy;
+mod crowd;
 mod failures;
 mod history;
 mod idempotency;

@@ -1,0 +1,40 @@
+//! What large work does while the node is crowded.
+
+use super::Setup;
+use crate::database::convoy::pause_after;
+use crate::database::counters::Counters;
+use std::time::Duration;
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_heavy_query_rests_only_on_a_crowded_node_and_still_ends() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let setup = Setup::start(dir.path(), |_| {}).await;
+    let (crowd, threads) = (&setup.node.databases.counters().crowd, &setup.node.threads);
+    // Longer and longer ones, so that one is just heavy on any machine.
+    let run_until = async |is_done: &dyn Fn() -> bool| {
+        let mut rows = 10_000;
+        while !is_done() {
+            let sql = format!(
+                "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT {rows}) SELECT max(i) FROM n"
+            );
+            assert_eq!(setup.number(&sql).await, rows);
+            rows += rows / 4;
+        }
+    };
+    run_until(&|| threads.gave_way() >= 3).await;
+    assert_eq!(crowd.rested_micros(), 0, "nobody else asked for anything");
+    crowd.stay_crowded();
+    run_until(&|| crowd.rested_micros() > 0).await;
+    setup.node.stop().await;
+}
+
+#[test]
+fn a_large_write_pauses_longer_on_a_crowded_node_but_only_for_other_databases() {
+    let counters = Counters::default();
+    let pause = |bytes, others| pause_after(&counters, bytes, Duration::from_millis(2), others).as_millis();
+    assert_eq!(pause(1 << 20, 100), 64);
+    counters.crowd.stay_crowded();
+    assert_eq!(pause(1 << 20, 100), 499);
+    assert_eq!(pause(256 << 10, 100), 124);
+    assert_eq!(pause(1 << 20, 0), 0);
+}
