@@ -29,7 +29,7 @@ mod tests;
 mod threads;
 mod work;
 
-pub use counters::Counters;
+pub use counters::{CodeLabel, Counters};
 pub use databases::Databases;
 pub use error::{Elsewhere, Error};
 pub use handle::Database;

@@ -77,6 +77,18 @@ impl<D: Databases> Front<D> {
         }
     }
 
+    /// What is no plain pipeline.
+    async fn other(&self, request: Request<Incoming>) -> Response {
+        let origin = match browsers::is_for_pages(request.uri().path()) {
+            true => request.headers().get(header::ORIGIN).cloned(),
+            false => None,
+        };
+        match origin {
+            Some(origin) => Box::pin(self.page(request, origin)).await,
+            None => self.route(request).await,
+        }
+    }
+
     /// What a web page of this origin asked.
     async fn page(&self, request: Request<Incoming>, origin: HeaderValue) -> Response {
         let (parts, body) = request.into_parts();
@@ -94,17 +106,11 @@ impl<D: Databases> Front<D> {
 
 impl<D: Databases> Routes for Arc<Front<D>> {
     async fn answer(&self, request: Request<Incoming>) -> Response {
-        let request = match self.pipeline(request).await {
-            Ok(response) => return response,
-            Err(request) => request,
+        let response = match self.pipeline(request).await {
+            Ok(response) => response,
+            Err(request) => self.other(request).await,
         };
-        let origin = match browsers::is_for_pages(request.uri().path()) {
-            true => request.headers().get(header::ORIGIN).cloned(),
-            false => None,
-        };
-        match origin {
-            Some(origin) => Box::pin(self.page(request, origin)).await,
-            None => self.route(request).await,
-        }
+        self.http.errors.count(&response);
+        response
     }
 }

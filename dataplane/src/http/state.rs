@@ -74,6 +74,8 @@ pub struct Http<D: Databases> {
     pub readiness: Readiness,
     /// Room of the bodies that arrive and of what was made of them.
     pub bodies: Arc<Room>,
+    /// What its clients were refused.
+    pub errors: super::status::Errors,
     /// Settings.
     pub settings: HttpSettings,
 }

@@ -2,11 +2,13 @@
 //!
 //! Errors of statements are not here: they are inside a 200.
 
-use crate::database::{self, Elsewhere};
+use crate::database::{self, CodeLabel, Elsewhere};
 use axum::response::{IntoResponse, Response};
 use http::{HeaderName, HeaderValue, StatusCode, header};
 use orion_api::error::ErrorBody;
 use orion_api::{Code, Kind};
+use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::family::Family;
 
 /// The code of an error, for whoever does not read bodies: other nodes, proxies.
 pub(crate) const CODE: HeaderName = HeaderName::from_static("x-orion-code");
@@ -91,6 +93,23 @@ impl IntoResponse for HttpError {
             headers.insert(header::RETRY_AFTER, HeaderValue::from_static("1"));
         }
         response
+    }
+}
+
+/// Replies that were errors, by code.
+#[derive(Debug, Default)]
+pub struct Errors(pub Family<CodeLabel, Counter>);
+
+impl Errors {
+    /// By its header, which a reply from another node has too. LIMIT: only codes that this release knows.
+    pub(super) fn count(&self, response: &Response) {
+        if response.status().is_success() {
+            return;
+        }
+        let name = response.headers().get(CODE).and_then(|name| name.to_str().ok());
+        if let Some(code) = name.and_then(Code::from_name) {
+            self.0.get_or_create(&CodeLabel { code: code.as_str() }).inc();
+        }
     }
 }
 

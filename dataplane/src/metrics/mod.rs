@@ -55,6 +55,8 @@ pub(crate) fn router(
         help,
         counters.forwarding_errors.clone(),
     );
+    let help = "Requests that were answered with an error, by code; those of statements are not among them";
+    registry.register("orion_http_errors", help, http.errors.0.clone());
     let (bodies, replies) = (Arc::clone(&http.bodies), Arc::clone(http.service.replies()));
     registry.register_collector(Box::new(group::Group {
         node: Arc::clone(&node),

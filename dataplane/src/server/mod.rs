@@ -336,7 +336,11 @@ fn front(
             if !ready.is_ready() {
                 return Err("this node is not in its group, is cut off from it or out of disk space, or the group has no leader now".to_owned());
             }
-            match default.as_ref().filter(|name| !ready.databases.exists(name)) {
+            // One that was dropped is not waited for.
+            let was_made = |name: &str| {
+                ready.databases.exists(name) || ready.list(true).iter().any(|it| it.name.as_str() == name)
+            };
+            match default.as_ref().filter(|name| !was_made(name)) {
                 Some(name) => Err(format!("the default database {name} is not there yet")),
                 None => Ok(()),
             }
@@ -346,6 +350,7 @@ fn front(
             body_bytes_max as u64 + GRAIN,
             ROOM_WAIT,
         ),
+        errors: Default::default(),
         settings: HttpSettings {
             body_bytes_max,
             body_pace: config.http.pace,

@@ -21,6 +21,7 @@ mod flips;
 mod fuzz;
 mod idle;
 mod manifests;
+mod observed;
 mod outage;
 #[path = "../support/port.rs"]
 mod port;
