@@ -46,6 +46,9 @@ async fn attempt(
 ) -> Result<Version, Error> {
     let base = match open {
         Some(base) => base,
+        // INVARIANT: the base of a dropped database is not opened, here or to tidy it: after its purge that would make a new one, which
+        // nobody deletes. Tested by `upkeep_that_comes_after_a_purge_leaves_no_object`.
+        None if !database.is_active() => return Ok(Version(0)),
         None => {
             let writer = group.pages.bases.writer(database.id, database.epoch).await?;
             open.insert(OpenBase {
@@ -178,6 +181,9 @@ async fn write_records(snapshot: &Snapshot, writer: &mut Writer, now_ms: u64) ->
 
 /// Gives up the outdated checkpoints of a database that nobody writes to any more, and deletes what only they held.
 pub(crate) async fn tidy(group: &Arc<Group>, database: &Arc<group::Database>) -> Result<(), Error> {
+    if !database.is_active() {
+        return Ok(());
+    }
     let mut writer = group.pages.bases.writer(database.id, database.epoch).await?;
     group.barrier().await?;
     let current = database.published.load().checkpoint.clone();

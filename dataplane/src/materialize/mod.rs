@@ -19,9 +19,9 @@ mod job;
 mod merges;
 mod scheduler;
 
-#[cfg(test)]
-pub(crate) use job::materialize;
 pub(crate) use job::store;
+#[cfg(test)]
+pub(crate) use job::{materialize, tidy};
 pub(crate) use scheduler::{Options, Scheduler};
 
 /// Why a materialization did not get to its end. Nothing is lost by it; it is tried again.

@@ -261,6 +261,26 @@ async fn a_dropped_database_stays_until_its_retention_is_over_and_then_nothing_i
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn upkeep_that_comes_after_a_purge_leaves_no_object() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let node = Node::start(options(dir.path())).await.expect("starts");
+    with_table(&node, "app").await;
+    materialize(&node, "app").await;
+    let (group, database) = node.groups.find("app").expect("there");
+    node.drop_database("app").await.expect("dropped");
+    node.home.purge(&database).await.expect("purged");
+    crate::materialize::tidy(&group, &database)
+        .await
+        .expect("nothing to do");
+    let mut open = None;
+    let late = crate::materialize::materialize(&group, &database, &mut open).await;
+    late.expect("nothing to do");
+    let below = object_store::path::Path::from(format!("db/{}", database.id));
+    assert_eq!(node.store().list(&below).await.expect("listed"), []);
+    node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_database_whose_pages_are_lost_holds_up_no_other() {
     const ROOM: u64 = 1 << 20;
     let dir = tempfile::tempdir().expect("a folder");
