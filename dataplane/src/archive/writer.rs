@@ -228,7 +228,14 @@ impl Archiver {
     async fn step(&mut self) -> Result<(), Error> {
         let mut lead = match self.lead.take() {
             Some(lead) => lead,
-            None => self.begin().await?,
+            None => {
+                // INVARIANT: the loss window opens before the store is asked: a leader that was elected while that is away would
+                // report none. Tested by `a_leader_that_never_reached_the_store_reports_its_loss_window`.
+                if self.group.applied_index().0 >= self.group.archived_below() {
+                    self.counters.lacking.lock().get_or_insert_with(Instant::now);
+                }
+                self.begin().await?
+            }
         };
         let due = self.group.applied_index().0;
         let mut is_more = true;

@@ -411,6 +411,23 @@ async fn an_idle_group_sends_no_request() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_leader_that_never_reached_the_store_reports_its_loss_window() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let node = node(dir.path()).await;
+    create_with(&node, "app", &["CREATE TABLE t (v)"]).await;
+    // A link to itself: whatever is asked below it fails.
+    let archive = dir.path().join("objects/archive");
+    std::os::unix::fs::symlink(&archive, &archive).expect("a link");
+    let mut writer = Writer::new(&node, Options::default());
+    assert!(!writer.archiver.tick().await, "the store fails");
+    assert!(writer.counters.loss_window() > Duration::ZERO);
+    std::fs::remove_file(&archive).expect("removed");
+    writer.tick().await;
+    assert_eq!(writer.counters.loss_window(), Duration::ZERO);
+    node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn what_is_committed_is_archived_while_a_snapshot_is_not_made() {
     let dir = tempfile::tempdir().expect("a folder");
     let node = node(dir.path()).await;
