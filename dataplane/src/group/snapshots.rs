@@ -7,8 +7,11 @@ use std::time::Duration;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-/// Log that a new member is sent as it is.
-const NEWCOMER_LOG_BYTES: u64 = 1 << 20;
+/// Log and local snapshot, or overlays, that a new member is sent as they are.
+const NEWCOMER_BYTES: u64 = 1 << 20;
+
+/// How long it waits for the rest to reach the object store. Well within the time that it waits for an answer.
+const NEWCOMER_FLUSH: Duration = Duration::from_secs(3);
 
 /// See [`Options::snapshot_log_bytes`]; bounds what is replayed at a start.
 const LARGE_OVERLAYS: u64 = 4;
@@ -143,13 +146,38 @@ impl Group {
     /// object store, and not a long log of pages. Who lags behind now is sent the same.
     /// As long as nothing at all is archived, the log stays and is what is sent.
     pub(super) async fn receive_newcomer(&self) -> Result<(), Error> {
-        if self.log.bytes() <= NEWCOMER_LOG_BYTES {
+        let stored = std::fs::metadata(&self.snapshot_path).map_or(0, |file| file.len());
+        if self.log.bytes() + stored <= NEWCOMER_BYTES {
             return Ok(());
         }
+        // Without the object store it is sent the overlays.
+        let _ = tokio::time::timeout(NEWCOMER_FLUSH, self.flush_overlays(NEWCOMER_BYTES)).await;
         self.snapshot().await?;
         let newest = self.metrics().snapshot;
         self.purge(newest.map_or(0, |id| id.index)).await;
         Ok(())
+    }
+
+    /// Has what is applied now materialized, but for the smallest overlays of at most `bytes_left` together, and waits for that.
+    async fn flush_overlays(&self, bytes_left: u64) {
+        let mut dirty = self.catalog.dirty();
+        dirty.sort_by_cached_key(|database| database.published.load().overlay_bytes);
+        let (mut bytes, mut asked) = (0, Vec::new());
+        for database in dirty {
+            let snapshot = database.published.load_full();
+            bytes += snapshot.overlay_bytes;
+            if bytes > bytes_left {
+                self.catalog.ask_for_materialization(database.id);
+                asked.push((database, snapshot.version));
+            }
+        }
+        for (database, version) in asked {
+            let is_stored = || {
+                let stored = database.published.load().checkpoint.as_ref().map(|at| at.version);
+                stored >= Some(version) || !database.is_active()
+            };
+            self.wait_applied(is_stored).await;
+        }
     }
 
     /// Writes a local snapshot now and waits for it.

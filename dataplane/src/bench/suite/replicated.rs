@@ -85,9 +85,9 @@ pub(super) fn idle(suite: &Suite) -> anyhow::Result<Vec<Line>> {
     )])
 }
 
-/// A fourth member for a gibibyte of data that is in the object store.
+/// A fourth member for a gibibyte of data that was just written.
 pub(super) fn new_member(suite: &Suite) -> anyhow::Result<Vec<Line>> {
-    let mut nodes = Nodes::start(suite, "materialize:\n  age_seconds: 1\n")?;
+    let mut nodes = Nodes::start(suite, "")?;
     let leader = nodes.leader()?;
     nodes.execute(leader, "CREATE TABLE big (id INTEGER PRIMARY KEY, content BLOB)")?;
     for _ in 0..64 {
@@ -95,9 +95,6 @@ pub(super) fn new_member(suite: &Suite) -> anyhow::Result<Vec<Line>> {
                       INSERT INTO big (content) SELECT randomblob(8000) FROM n";
         nodes.execute(leader, insert)?;
     }
-    let patience = Duration::from_secs(120);
-    let overlay = "orion_overlay_bytes";
-    nodes.children[leader].until_metric(overlay, patience, |bytes| bytes == 0.0)?;
     let (began, before) = (Instant::now(), nodes.metric(SENT_BYTES)?);
     nodes.add_one(suite)?;
     nodes.until("the new member votes", |group| votes(group) == 4)?;

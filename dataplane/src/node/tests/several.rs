@@ -330,12 +330,6 @@ async fn a_new_member_is_sent_no_log_of_pages() {
     for _ in 0..8 {
         super::run(&first, "app", &["INSERT INTO t VALUES (randomblob(500000))"]).await;
     }
-    let database = first.home.group.catalog.find("app").expect("there");
-    first.home.group.catalog.ask_for_materialization(database.id);
-    wait(&first, "all is in the object store", || {
-        first.home.group.catalog.overlay_bytes() == 0
-    })
-    .await;
     // What is not archived stays in the log, and what the log has from its beginning on needs no snapshot.
     wait(&first, "the log's beginning is archived", || {
         first.home.group.archived_below() > 1
