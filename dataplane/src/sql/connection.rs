@@ -406,6 +406,11 @@ impl Connection {
         self.link.take_wants_patience()
     }
 
+    /// Since the last call a statement failed because the object store did not give it a page.
+    pub fn take_lacked_page(&mut self) -> bool {
+        self.link.take_lacked_page()
+    }
+
     /// An explicit transaction has taken its snapshot.
     pub fn has_read(&self) -> bool {
         !self.is_autocommit() && self.link.is_pinned()

@@ -62,6 +62,7 @@ pub struct Link {
     read_only: AtomicBool,
     wants_turn: AtomicBool,
     wants_patience: AtomicBool,
+    lacked_page: AtomicBool,
     commit_failed: AtomicBool,
     committed: AtomicBool,
     poisoned: AtomicBool,
@@ -81,6 +82,7 @@ impl Link {
             read_only: AtomicBool::new(false),
             wants_turn: AtomicBool::new(false),
             wants_patience: AtomicBool::new(false),
+            lacked_page: AtomicBool::new(false),
             commit_failed: AtomicBool::new(false),
             committed: AtomicBool::new(false),
             poisoned: AtomicBool::new(false),
@@ -215,6 +217,11 @@ impl Link {
         self.commit_failed.store(true, Ordering::Relaxed);
     }
 
+    /// Whether a read met [`ReadError::Unavailable`] since the last call.
+    pub fn take_lacked_page(&self) -> bool {
+        take_flag(&self.lacked_page)
+    }
+
     pub(super) fn set_committed(&self) {
         self.committed.store(true, Ordering::Relaxed);
     }
@@ -225,6 +232,9 @@ impl Link {
         }
         if matches!(fault, Fault::Read(ReadError::WouldWait { .. })) {
             self.set_wants_patience();
+        }
+        if matches!(fault, Fault::Read(ReadError::Unavailable { .. })) {
+            self.lacked_page.store(true, Ordering::Relaxed);
         }
         // The first failure is the reason; what follows while SQLite rolls back is its consequence.
         self.fault.lock().get_or_insert(fault);

@@ -254,7 +254,7 @@ impl Database {
     }
 
     /// Closes the connections of an idle database.
-    pub(super) fn close_connections(&self) {
+    pub(crate) fn close_connections(&self) {
         self.readers.close_idle();
         self.sessions.close();
         self.queue.close_writer();

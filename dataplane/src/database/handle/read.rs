@@ -57,17 +57,32 @@ impl Database {
                 let run = |connection: &mut Connection| resume(connection, &mut work);
                 let progress = interruptible.run(&mut reader.connection, is_awaited, run);
                 let version = reader.backend.read_version();
+                let lacked_page = reader.connection.take_lacked_page();
                 // One that may have been interrupted is closed.
                 if is_awaited() {
                     readers.give_back(reader);
                 }
                 // Whoever is not there to take the answer takes any.
-                (work, progress.unwrap_or(Progress::Done), version)
+                (work, progress.unwrap_or(Progress::Done), version, lacked_page)
             });
             drop(reply.send(result));
         });
         let _awaited = submitted.map_err(|full| Error::new(Code::Overloaded, full.to_string()))?;
-        let (work, progress, version) = receiver.await.map_err(|_| stopped())??;
+        let read = receiver.await.map_err(|_| stopped())?;
+        let lacked_page = match &read {
+            Ok((.., lacked_page)) => *lacked_page,
+            // Opening reads pages too.
+            Err(error) => error.code == Code::Unavailable,
+        };
+        // The leader may have it: in its cache, or in a newer checkpoint where this member lags so far that its own is gone.
+        if lacked_page && let Some(leader) = self.leader_elsewhere() {
+            let message = "this member could not read a page from the object store; nothing was done";
+            return Err(Error {
+                elsewhere: Some(leader),
+                ..Error::new(Code::Unavailable, message)
+            });
+        }
+        let (work, progress, version, _) = read?;
         Ok(self.read_ended(work, progress, version))
     }
 

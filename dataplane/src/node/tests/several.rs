@@ -2,7 +2,7 @@
 
 use super::{Script, options, writes};
 use crate::archive;
-use crate::database::RequestOptions;
+use crate::database::{Elsewhere, RequestOptions};
 use crate::group::Group;
 use crate::node::{Cluster, Node, Options};
 use crate::peer::Member;
@@ -12,6 +12,7 @@ use crate::raft::{LEASE, Vote};
 use futures::FutureExt;
 use openraft::raft::VoteRequest;
 use orion_api::admin::Role;
+use orion_api::hrana::ReadPolicy;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::Path;
@@ -763,6 +764,64 @@ async fn a_member_whose_disk_stalls_does_not_keep_the_leaders_log() {
     drop(stalls);
     wait(&nodes[number], "it catches up", has_all).await;
     stop(nodes).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_member_whose_checkpoint_is_gone_leaves_reads_to_the_leader() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let addresses = [free_address(), free_address()];
+    let without_cache = |number| Options {
+        page_cache_bytes: 1,
+        ..options_of(dir.path(), &addresses, number)
+    };
+    let nodes = group_of((0..2).map(without_cache)).await;
+    let leads = Arc::clone(leader(&nodes).await);
+    let follows = nodes
+        .iter()
+        .find(|node| node.id() != leads.id())
+        .expect("another");
+    super::with_table(&leads, "app").await;
+    super::materialize(&leads, "app").await;
+    let stored = || {
+        follows
+            .home
+            .group
+            .catalog
+            .find("app")?
+            .published
+            .load()
+            .checkpoint
+            .clone()
+    };
+    wait(follows, "it knows the checkpoint", || stored().is_some()).await;
+    super::run(follows, "app", &["SELECT 1"]).await;
+    // As the leader does, long after it has made another one that this member has not heard of.
+    let (bases, old) = (&follows.home.group.pages.bases, stored().expect("it knows it"));
+    bases.delete_checkpoint(&old).await.expect("deleted");
+    let (database, local) = (
+        follows.databases.find("app").expect("there"),
+        with_policy(ReadPolicy::Local),
+    );
+    for when in ["on an open connection", "on a new one"] {
+        let read = database
+            .run(Script::new(&["SELECT count(*) FROM t"]), &local)
+            .await;
+        let error = read.map(drop).expect_err(when);
+        assert_eq!(
+            error.elsewhere,
+            Some(Elsewhere::Leader(leads.home.group.name.clone())),
+            "{when}"
+        );
+        database.close_connections();
+    }
+    stop(nodes).await;
+}
+
+fn with_policy(read_policy: ReadPolicy) -> RequestOptions {
+    RequestOptions {
+        read_policy,
+        ..RequestOptions::default()
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
