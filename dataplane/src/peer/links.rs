@@ -9,7 +9,7 @@
 use super::Error;
 use super::generated::peer_client::PeerClient;
 use super::way::{CONNECT, Dial, Traffic, Way};
-use super::wire::{FROM, GROUP, Hello, INCARNATION, Known, TO};
+use super::wire::{FROM, GROUP, Hello, INCARNATION, Known, PROTOCOLS, TO};
 use crate::owner::Incarnation;
 use orion_api::{GroupName, NodeId};
 use parking_lot::Mutex;
@@ -45,6 +45,7 @@ pub(crate) struct Link {
     pub(super) is_full: AtomicBool,
     from: AsciiMetadataValue,
     to: AsciiMetadataValue,
+    protocols: AsciiMetadataValue,
     /// For what is urgent and small.
     pub(crate) control: PeerClient<Way>,
     /// For entries.
@@ -124,19 +125,7 @@ impl Links {
             .own
             .as_ref()
             .ok_or_else(|| call("it does not say who it is".into()))?;
-        if !own.understands(&self.own) {
-            let speaks = |it: &Hello| {
-                format!(
-                    "release {} speaks protocols {} to {}",
-                    it.release, it.oldest_protocol, it.protocol
-                )
-            };
-            return Err(call(format!(
-                "{}, and {}: update by a release between them",
-                speaks(own),
-                speaks(&self.own)
-            )));
-        }
+        self.own.check_speaks(own.protocols()).map_err(call)?;
         self.learn_from_itself(NodeId(own.node), &own.address);
         Ok(known)
     }
@@ -155,6 +144,11 @@ impl Links {
             is_full: AtomicBool::new(false),
             from: id_text(self.own.node),
             to: id_text(node.map_or(0, |node| node.0)),
+            protocols: AsciiMetadataValue::try_from(format!(
+                "{}-{}",
+                self.own.oldest_protocol, self.own.protocol
+            ))
+            .expect("digits are ASCII"),
             control: client(Traffic::Raft)?,
             log: client(Traffic::Raft)?,
             bulk: client(Traffic::Requests)?,
@@ -173,6 +167,7 @@ impl Link {
         let metadata = request.metadata_mut();
         metadata.insert(FROM, self.from.clone());
         metadata.insert(TO, self.to.clone());
+        metadata.insert(PROTOCOLS, self.protocols.clone());
         if let Some((group, incarnation)) = group
             && let Ok(group) = AsciiMetadataValue::try_from(group.as_str())
         {

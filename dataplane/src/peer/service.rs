@@ -5,8 +5,8 @@ use super::links::MESSAGE_BYTES_MAX;
 use super::member::{Gone, Member};
 use super::snapshot::Incoming;
 use super::wire::{
-    Append, Appended, Ballot, FROM, GROUP, Hello, INCARNATION, Join, Joined, Known, Malformed, Part, ReadAt,
-    ReadIndex, SnapshotPart, SnapshotTaken, TO, Transfer, Transferred, Voted,
+    Append, Appended, Ballot, FROM, GROUP, Hello, INCARNATION, Join, Joined, Known, Malformed, PROTOCOLS,
+    Part, ReadAt, ReadIndex, SnapshotPart, SnapshotTaken, TO, Transfer, Transferred, Voted,
 };
 use super::{Peers, forward, tls};
 use crate::raft::Types;
@@ -83,9 +83,17 @@ fn id(metadata: &MetadataMap, key: &str) -> Option<NodeId> {
     metadata.get(key)?.to_str().ok()?.parse().ok()
 }
 
+fn protocols(metadata: &MetadataMap) -> Option<(u32, u32)> {
+    let (oldest, newest) = metadata.get(PROTOCOLS)?.to_str().ok()?.split_once('-')?;
+    Some((oldest.parse().ok()?, newest.parse().ok()?))
+}
+
 impl Service {
-    /// INVARIANT: whoever means another node gets nothing but that.
+    /// INVARIANT: whoever means another node, or shares no protocol with this one, gets nothing but that. Members that know each other
+    /// do not greet. Tested by `a_call_without_a_common_protocol_is_refused`.
     fn check_meant(&self, metadata: &MetadataMap) -> Result<NodeId, Status> {
+        let speaks = self.peers.own.check_speaks(protocols(metadata).unwrap_or((1, 1)));
+        speaks.map_err(Status::unimplemented)?;
         let own = NodeId(self.peers.own.node);
         if id(metadata, TO) != Some(own) {
             let text = format!("this is node {own}, not the one that is meant");
@@ -144,7 +152,7 @@ fn disk(error: std::io::Error) -> Status {
 impl Peer for Service {
     async fn hello(&self, request: Request<Hello>) -> Result<Response<Known>, Status> {
         let hello = request.into_inner();
-        if hello.understands(&self.peers.own) && hello.node != self.peers.own.node {
+        if self.peers.own.check_speaks(hello.protocols()).is_ok() && hello.node != self.peers.own.node {
             self.peers
                 .links
                 .learn_from_itself(NodeId(hello.node), &hello.address);

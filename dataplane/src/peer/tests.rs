@@ -94,6 +94,21 @@ async fn releases_with_a_common_protocol_speak_with_each_other() {
 }
 
 #[tokio::test]
+async fn a_call_without_a_common_protocol_is_refused() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let (_this, at_this, _stop) = peer(1, dir.path(), None).await;
+    let (later, _, _stop) = peer_of(PROTOCOL + 1..=PROTOCOL + 2, 2, dir.path(), None).await;
+    later.links.learn_from_membership(NodeId(1), &at_this);
+    let link = later.links.to(NodeId(1)).expect("known");
+    let group = "default".parse().expect("a name");
+    let request = link.request(Some((&group, Incarnation(1))), ReadIndex::default());
+    let refused = link.control.clone().read_index(request).await;
+    let refused = refused.expect_err("refused");
+    assert_eq!(refused.code(), tonic::Code::Unimplemented, "{refused}");
+    assert!(refused.message().contains("speaks protocols"), "{refused}");
+}
+
+#[tokio::test]
 async fn a_call_for_another_node_is_refused() {
     let dir = tempfile::tempdir().expect("a folder");
     let (one, _, _stop) = peer(1, dir.path(), None).await;

@@ -24,9 +24,20 @@ pub(crate) struct Hello {
 }
 
 impl Hello {
-    /// Whether there is a protocol that both speak.
-    pub(crate) fn understands(&self, other: &Hello) -> bool {
-        self.oldest_protocol <= other.protocol && other.oldest_protocol <= self.protocol
+    /// The oldest and the newest that it speaks.
+    pub(crate) fn protocols(&self) -> (u32, u32) {
+        (self.oldest_protocol, self.protocol)
+    }
+
+    /// Says what to do unless it speaks one of another node's protocols.
+    pub(crate) fn check_speaks(&self, (oldest, newest): (u32, u32)) -> Result<(), String> {
+        if self.oldest_protocol <= newest && oldest <= self.protocol {
+            return Ok(());
+        }
+        Err(format!(
+            "release {} speaks protocols {} to {}, and its peer {oldest} to {newest}: update by a release between them",
+            self.release, self.oldest_protocol, self.protocol
+        ))
     }
 }
 

@@ -30,3 +30,5 @@ pub(crate) const TO: &str = "orion-to";
 pub(crate) const GROUP: &str = "orion-group";
 /// Metadata: which life of that group, as a decimal number. Members of different ones refuse each other.
 pub(crate) const INCARNATION: &str = "orion-incarnation";
+/// Metadata: the oldest and the newest protocol that the caller speaks, as `1-2`. A caller that does not say speaks 1.
+pub(crate) const PROTOCOLS: &str = "orion-protocols";
