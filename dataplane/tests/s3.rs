@@ -27,6 +27,7 @@ const ALL_TROUBLE: Trouble = Trouble {
     throttled: 40,
     failed: 40,
     slow: 40,
+    hung: 0,
     garbage: 40,
     lost_request: 40,
     lost_reply: 40,

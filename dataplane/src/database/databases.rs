@@ -32,14 +32,11 @@ pub struct Databases {
     views: OnceLock<Arc<Database>>,
 }
 
-/// Time without a request after which the connections of a database are closed.
-const IDLE_AFTER: Duration = Duration::from_secs(60);
-
-/// The same for readers, while the node has nearly as many as it keeps.
+/// Time without a request after which a database's readers are closed, while the node has nearly as many as it keeps.
 const IDLE_READERS_AFTER: Duration = Duration::from_secs(5);
 
-/// The same for checkpoints that are open for reading, which take several requests to open again.
-const IDLE_BASES_AFTER: Duration = Duration::from_secs(600);
+/// Checkpoints that are open for reading take several requests to open again: they stay so many times as long as connections.
+const IDLE_BASES_TIMES: u32 = 10;
 
 impl Databases {
     /// None open yet.
@@ -129,7 +126,8 @@ impl Databases {
 
     /// Lets go of what is idle, until `stop`.
     pub(crate) async fn close_idle(self: Arc<Databases>, stop: CancellationToken) {
-        let mut ticks = tokio::time::interval(IDLE_READERS_AFTER);
+        let idle_after = self.options.idle_after;
+        let mut ticks = tokio::time::interval(IDLE_READERS_AFTER.min(idle_after));
         while stop.run_until_cancelled(ticks.tick()).await.is_some() {
             let readers = self.counters.readers.load(Ordering::Relaxed);
             if readers > self.options.readers_node_max / 4 * 3 {
@@ -143,7 +141,7 @@ impl Databases {
                 // One reference is the table's: nobody else has the database at hand, and nobody can get it
                 // while the table is locked.
                 open.extract_if(|_, database| {
-                    Arc::strong_count(database) == 1 && database.is_idle(IDLE_AFTER)
+                    Arc::strong_count(database) == 1 && database.is_idle(idle_after)
                 })
                 .map(|(_, database)| database)
                 .collect()
@@ -153,7 +151,7 @@ impl Databases {
             }
             // All groups of a node share them.
             if let Some(home) = self.groups.all().first() {
-                home.pages.bases.close_idle(IDLE_BASES_AFTER);
+                home.pages.bases.close_idle(idle_after * IDLE_BASES_TIMES);
             }
         }
     }

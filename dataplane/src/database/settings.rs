@@ -38,6 +38,8 @@ pub struct Options {
     pub overlay_wait: Duration,
     /// Streams of one database.
     pub streams_max: usize,
+    /// Time without a request after which the connections of a database are closed.
+    pub idle_after: Duration,
     /// Idle reader connections kept per database.
     pub idle_readers_max: usize,
     /// Reader connections of the node, beyond which none is kept after its use.
@@ -92,6 +94,7 @@ impl Options {
             overlay_node_bytes: 256 * MIB,
             overlay_wait: Duration::from_secs(2),
             streams_max: 1024,
+            idle_after: Duration::from_secs(60),
             idle_readers_max: 8,
             // About 50 KiB each.
             readers_node_max: 1000,

@@ -141,7 +141,7 @@ fn trouble(rng: &mut SmallRng) -> Trouble {
         slow: little(),
         lost_request: little(),
         lost_reply: little(),
-        garbage: 0,
+        ..Trouble::default()
     };
     let none = Trouble::default();
     match rng.random_range(0..4) {

@@ -19,11 +19,26 @@ const SHAPE: Shape = Shape {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_full_disk_refuses_writes_serves_reads_and_heals_without_losing_a_row() {
-    let dir = tempfile::tempdir().expect("a folder");
-    let life = Life {
+    fills_and_heals(Life {
         disk_mib: Some(96),
         ..Life::default()
-    };
+    })
+    .await;
+}
+
+/// Then materialization, merges and the archive find no room either.
+#[tokio::test(flavor = "multi_thread")]
+async fn so_does_one_that_has_the_object_store_too() {
+    fills_and_heals(Life {
+        keeps_objects: true,
+        disk_mib: Some(1024),
+        ..Life::default()
+    })
+    .await;
+}
+
+async fn fills_and_heals(life: Life<'_>) {
+    let dir = tempfile::tempdir().expect("a folder");
     let server = Server::live(dir.path(), life).await;
     let mut oracle = Oracle::of(SHAPE);
     oracle.check(&server).await;
@@ -70,7 +85,8 @@ async fn a_full_disk_refuses_writes_serves_reads_and_heals_without_losing_a_row(
     drop(server);
     let next = Life {
         data: "after",
-        ..Life::default()
+        disk_mib: None,
+        ..life
     };
     let server = Server::live(dir.path(), next).await;
     oracle.check(&server).await;

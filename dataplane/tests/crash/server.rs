@@ -15,6 +15,8 @@ pub const PATIENCE: Duration = Duration::from_secs(30);
 pub struct Life<'a> {
     /// Its data directory, below the test's; objects are shared by all lives of a test.
     pub data: &'a str,
+    /// Its objects are its own, in its data directory, as they are by default.
+    pub keeps_objects: bool,
     /// `<failpoint>:<n>` at which it dies.
     pub die_at: Option<&'a str>,
     /// `<failpoint>:<n>` at which it stops until it is woken.
@@ -29,6 +31,7 @@ impl Default for Life<'_> {
     fn default() -> Self {
         Life {
             data: "data",
+            keeps_objects: false,
             die_at: None,
             stop_at: None,
             slow_at: None,
@@ -62,7 +65,10 @@ impl Server {
         let text = format!(
             "data_dir: {data}\nlisten: 127.0.0.1:{port}\nobject_store:\n  url: file://{objects}\nmaterialize:\n  flush_bytes: 65536\n  age_seconds: 1\n  snapshot_log_bytes: 65536\nlog:\n  filter: warn\n",
             data = dir.join(life.data).display(),
-            objects = dir.join("objects").display(),
+            objects = dir
+                .join(if life.keeps_objects { life.data } else { "" })
+                .join("objects")
+                .display(),
         );
         std::fs::write(&config, text).expect("the configuration is written");
         let mut command = match life.disk_mib {

@@ -3,7 +3,8 @@
 //! The old process stops itself between two steps of a materialization, as SIGSTOP would. Another one goes on
 //! from a copy of its data directory, which is what a kill would have left, over the same object store, and
 //! materializes. Then the old one is woken and carries its attempt to the end. It is killed as it begins the
-//! next one: what keeps it from that is the barrier, and a group of one voter confirms itself.
+//! next one: what keeps it from that is the barrier, and a group of one voter confirms itself (the barrier's
+//! test is `a_replaced_leader_writes_no_checkpoint`).
 
 use crate::copy;
 use crate::oracle::Oracle;

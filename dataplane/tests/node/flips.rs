@@ -49,6 +49,12 @@ async fn a_flipped_bit_is_never_wrong_data_and_never_a_silent_loss() {
         // What is still being made in it goes with the test's folder.
         let _ = std::fs::remove_dir_all(&copy);
     }
+    let is_served = |outcome: &String| outcome.ends_with("served rightly");
+    let served = outcomes.keys().filter(|outcome| is_served(outcome)).count();
+    assert!(
+        rounds < 100 || (1..outcomes.len()).contains(&served),
+        "{outcomes:?}"
+    );
     for (outcome, many) in outcomes {
         println!("{many:6} {outcome}");
     }
@@ -133,6 +139,11 @@ async fn outcome(dir: &Path, expected: &BTreeMap<&str, Rows>, what: &str, materi
         Err(error) => {
             let error = anyhow::Error::from(error);
             println!("{what}: does not start: {error:#}");
+            let (text, folder) = (format!("{error:#}"), dir.display().to_string());
+            let is_named = [folder.as_str(), "archive/", "groups/"]
+                .iter()
+                .any(|place| text.contains(place));
+            assert!(is_named, "{what}: no file or object is named: {text}");
             return "refused to start";
         }
     };

@@ -1,4 +1,4 @@
-//! An object store that is away, throttles or answers garbage, while clients write and read.
+//! An object store that is away, hangs, throttles or answers garbage, while clients write and read.
 //!
 //! The law: what is in memory is read and written on, until the committed pages that the store does not take
 //! reach their limit; then writes are refused with `ORION_OVERLOADED`, and with nothing else. Nothing grows past
@@ -156,6 +156,7 @@ async fn a_troubled_object_store_stops_only_writes_and_only_at_the_limit() {
             garbage: 1000,
             ..quiet
         },
+        Trouble { hung: 1000, ..quiet },
     ];
     let server = S3Server::start(40).await.expect("a server");
     let dir = tempfile::tempdir().expect("a folder");

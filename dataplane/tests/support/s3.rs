@@ -39,6 +39,8 @@ pub struct Trouble {
     pub failed: u32,
     /// Answered after a pause.
     pub slow: u32,
+    /// Never answered.
+    pub hung: u32,
     /// A body with flipped bytes.
     pub garbage: u32,
     /// The connection breaks before the request is done.
@@ -53,6 +55,7 @@ enum Fate {
     Throttled,
     Failed,
     Slow,
+    Hung,
     Garbage,
     LostRequest,
     LostReply,
@@ -182,6 +185,7 @@ impl Front {
                 tokio::time::sleep(Duration::from_millis(30)).await;
                 self.serve(request).await
             }
+            Fate::Hung => std::future::pending().await,
             Fate::LostReply => {
                 self.serve(request).await?;
                 Err(io::ErrorKind::ConnectionReset.into())
@@ -218,6 +222,7 @@ impl Front {
             (trouble.throttled, Fate::Throttled),
             (trouble.failed, Fate::Failed),
             (trouble.slow, Fate::Slow),
+            (trouble.hung, Fate::Hung),
             (trouble.garbage, Fate::Garbage),
             (trouble.lost_request, Fate::LostRequest),
             (trouble.lost_reply, Fate::LostReply),

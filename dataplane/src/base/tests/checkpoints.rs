@@ -48,6 +48,42 @@ async fn a_checkpoint_is_exact_while_newer_ones_are_written_merged_and_collected
 }
 
 #[tokio::test]
+async fn tables_that_nothing_needs_are_deleted() {
+    let (in_directory, _directory) = directory();
+    for store in [Store::memory(), in_directory] {
+        let (bases, database) = (Bases::new(store.clone(), options()), DatabaseId::random());
+        let tables = async || {
+            let below = Bases::path(database, EPOCH).join("compacted");
+            store.list(&below).await.expect("listed").len()
+        };
+        let mut writer = bases.writer(database, EPOCH).await.expect("open");
+        let mut old = Vec::new();
+        for version in 1..=12 {
+            old.push(materialize(&mut writer, version, 1..=5).await);
+        }
+        writer.compact().await.expect("compact");
+        let newest = materialize(&mut writer, 13, 1..=2).await;
+        writer.collect_garbage().await.expect("collect");
+        assert!(tables().await > 13, "checkpoints hold all of them");
+        for at in &old {
+            writer.delete_checkpoint(at).await.expect("delete");
+        }
+        // The merge's own checkpoint holds them for a second.
+        let collected = async {
+            while tables().await > 3 {
+                writer.collect_garbage().await.expect("collect");
+                tokio::task::yield_now().await;
+            }
+        };
+        let in_time = tokio::time::timeout(Duration::from_secs(30), collected).await;
+        in_time.expect("the merged tables go");
+        assert_page(&bases, &newest, 1, 13).await;
+        assert_page(&bases, &newest, 5, 12).await;
+        writer.close().await.expect("close");
+    }
+}
+
+#[tokio::test]
 async fn a_second_writer_fences_the_first_and_old_checkpoints_stay_exact() {
     let (in_directory, _directory) = directory();
     for store in [Store::memory(), in_directory] {

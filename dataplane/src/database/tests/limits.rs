@@ -316,3 +316,86 @@ async fn a_write_after_a_change_of_limits_may_wait_for_the_object_store() {
     assert_eq!(setup.number(COUNT).await, 3);
     setup.node.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_database_does_not_grow_past_its_size_and_can_always_shrink() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let setup = Setup::start(dir.path(), |_| {}).await;
+    let limit = async |database_bytes| {
+        let limits = Limits {
+            database_bytes,
+            ..Limits::default()
+        };
+        setup
+            .node
+            .change_limits("app", |_| limits)
+            .await
+            .expect("changed");
+    };
+    limit(200_000).await;
+    setup.run(&[&many(100, 1_000)]).await.remove(0).expect("it fits");
+    let refused = setup.run(&[&many(100, 1_000)]).await.remove(0);
+    assert_eq!(refused.expect_err("it does not").kind(), Kind::Full);
+    assert_eq!(setup.number(COUNT).await, 100);
+    limit(50_000).await;
+    setup
+        .run(&["DELETE FROM t"])
+        .await
+        .remove(0)
+        .expect("over its limit");
+    assert_eq!(setup.number(COUNT).await, 0);
+    setup.node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_statement_ends_at_its_databases_own_time_limit() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let hour = Duration::from_secs(3600);
+    let setup = Setup::start(dir.path(), |options| options.database.sql.statement_time = hour).await;
+    let limits = Limits {
+        statement_ms: 50,
+        ..Limits::default()
+    };
+    setup
+        .node
+        .change_limits("app", |_| limits)
+        .await
+        .expect("changed");
+    let endless = ["WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT max(i) FROM n"];
+    // Before the ten seconds that the script itself has.
+    let ended = tokio::time::timeout(Duration::from_secs(9), setup.run(&endless)).await;
+    let error = ended.expect("it ends").remove(0).expect_err("without a result");
+    assert_eq!(error.kind(), Kind::Deadline, "{error}");
+    setup.node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_idle_database_keeps_nothing_open_and_is_served_again() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let setup = Setup::start(dir.path(), |options| {
+        options.database.idle_after = Duration::from_millis(100);
+        options.page_cache_bytes = 1;
+    })
+    .await;
+    setup.run(&[&many(100, 1_000)]).await.remove(0).expect("inserted");
+    setup.materialize().await;
+    assert_eq!(setup.number(COUNT).await, 100);
+    let node = Arc::clone(&setup.node);
+    let (counters, bases) = (node.databases.counters(), &node.home.group.pages.bases);
+    let open = || {
+        let connections = [&counters.readers, &counters.writers].map(|count| count.load(Ordering::Relaxed));
+        [
+            bases.open_readers(),
+            node.databases.open_count(),
+            connections[0],
+            connections[1],
+        ]
+    };
+    assert_eq!(open(), [1; 4]);
+    drop(setup);
+    super::until("all is closed", || open() == [0; 4]).await;
+    let setup = Setup::of(Arc::clone(&node));
+    setup.run(&[&many(1, 1_000)]).await.remove(0).expect("inserted");
+    assert_eq!(setup.number(COUNT).await, 101);
+    node.stop().await;
+}

@@ -723,6 +723,60 @@ async fn a_stream_of_a_replaced_leader_begins_no_stale_read() {
     stop(nodes).await;
 }
 
+/// Its open fences the base's rightful writer, so fencing does not stop it: the barrier does.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_replaced_leader_writes_no_checkpoint() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let addresses = [free_address(), free_address(), free_address()];
+    let mut nodes = group(dir.path(), &addresses).await;
+    let old = Arc::clone(leader(&nodes).await);
+    nodes.retain(|node| node.id() != old.id());
+    super::with_table(&old, "app").await;
+    let (group, database) = old.groups.find("app").expect("there");
+    group.stop().await;
+    let new = leader(&nodes).await;
+    super::insert(new, "app", 1).await;
+    super::materialize(new, "app").await;
+    let checkpoints = async || {
+        let all = group.pages.bases.checkpoints(database.id, database.epoch).await;
+        all.expect("asked")
+    };
+    let before = checkpoints().await;
+    let late = crate::materialize::materialize(&group, &database, &mut None).await;
+    late.expect_err("it does not lead");
+    assert_eq!(checkpoints().await, before);
+    nodes.push(old);
+    stop(nodes).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_revocation_safe_read_trusts_no_lease() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let addresses = [free_address(), free_address()];
+    let nodes = group(dir.path(), &addresses).await;
+    let leads = Arc::clone(leader(&nodes).await);
+    super::with_table(&leads, "app").await;
+    let (database, safe) = (
+        leads.databases.find("app").expect("there"),
+        with_policy(ReadPolicy::RevocationSafe),
+    );
+    let read = async || {
+        database
+            .run(Script::new(&["SELECT count(*) FROM t"]), &safe)
+            .await
+            .map(drop)
+    };
+    read().await.expect("a quorum answers");
+    let follows = nodes
+        .iter()
+        .find(|node| node.id() != leads.id())
+        .expect("another");
+    // The lease outlasts it.
+    follows.home.group.stop().await;
+    read().await.expect_err("no quorum answers");
+    stop(nodes).await;
+}
+
 /// It answers heartbeats all the while, and the leader's disk has room.
 #[cfg(feature = "failpoints")]
 #[tokio::test(flavor = "multi_thread")]
