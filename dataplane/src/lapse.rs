@@ -9,6 +9,8 @@ pub(crate) enum Lapse {
     LeaseFromTheAnswer,
     /// A node that is started again leads on in the term that it led.
     LeaderIsRestored,
+    /// A voter that is started again votes at once.
+    PromiseIsForgotten,
     /// A change of members that an earlier leader began stays as it is.
     ChangeIsLeftHalfWay,
 }

@@ -186,7 +186,7 @@ impl Group {
             .last_log_id;
         let is_behind = newest.map_or(0, |id| id.index + 1) < committed_below;
         let votes_from = Instant::now()
-            + if is_known && others {
+            + if is_known && others && !lapse::made(Lapse::PromiseIsForgotten) {
                 FORGOTTEN_VOTE
             } else {
                 Duration::ZERO

@@ -322,6 +322,10 @@ async fn a_leader_that_dies_around_an_object_leaves_a_chain_that_goes_on() {
             }
             for node in &mut cluster.nodes {
                 node.orders.clear();
+                if !node.is_running() {
+                    // As it was ordered to.
+                    node.kill();
+                }
             }
             cluster.repair().await;
             let now = rows.many();

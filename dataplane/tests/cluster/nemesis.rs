@@ -2,7 +2,7 @@
 //! so that the laws are tested on a group that works.
 
 use crate::links::Rule;
-use crate::nodes::Cluster;
+use crate::nodes::{Cluster, Node};
 use crate::s3::Trouble;
 use rand::RngExt;
 use rand::rngs::SmallRng;
@@ -80,7 +80,11 @@ async fn begin(cluster: &mut Cluster, rng: &mut SmallRng, lasts: Duration) {
     let others = (0..cluster.nodes.len()).filter(|other| *other != victim);
     let node = &mut cluster.nodes[victim];
     match fault {
-        Fault::Kill => node.kill(),
+        Fault::Kill => {
+            // Else the kill would hide that it had ended by itself.
+            node.revive();
+            node.kill();
+        }
         Fault::Freeze => node.freeze(),
         Fault::Restart => {
             // One that is stopped would not hear it.
@@ -158,10 +162,5 @@ fn trouble(rng: &mut SmallRng) -> Trouble {
 /// What was struck works again; clocks stay as they were set.
 fn end(cluster: &mut Cluster) {
     cluster.mend();
-    for node in &mut cluster.nodes {
-        node.wake();
-        if !node.is_running() {
-            node.start();
-        }
-    }
+    cluster.nodes.iter_mut().for_each(Node::revive);
 }

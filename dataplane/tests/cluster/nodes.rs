@@ -8,6 +8,7 @@ use orion_api::admin::{Group, RaftState};
 use orion_api::client::Client;
 use rustix::process::{Pid, Signal, kill_process};
 use std::net::SocketAddr;
+use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Stdio};
 use std::sync::Arc;
@@ -221,12 +222,7 @@ impl Cluster {
     /// Everything works, and every process runs and serves.
     pub async fn repair(&mut self) {
         self.mend();
-        for node in &mut self.nodes {
-            node.wake();
-            if !node.is_running() {
-                node.start();
-            }
-        }
+        self.nodes.iter_mut().for_each(Node::revive);
         self.wait_until_ready().await;
     }
 }
@@ -262,6 +258,16 @@ impl Node {
         self.child = Some(command.spawn().expect("the server starts"));
     }
 
+    /// Wakes its process, or starts one in place of one that the test has ended. None may have ended by itself.
+    pub fn revive(&mut self) {
+        let Some(child) = &mut self.child else {
+            return self.start();
+        };
+        let ended = child.try_wait().expect("its state");
+        assert_eq!(ended, None, "node {} ended by itself", self.number);
+        self.wake();
+    }
+
     /// `orion recover` with its configuration.
     pub fn recover(&self) -> std::process::Command {
         let mut command = self.place.command(&binary());
@@ -278,6 +284,16 @@ impl Node {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
         self.child = None;
+    }
+
+    /// What `orion db` with these arguments prints when it asks this node.
+    pub async fn db(&self, arguments: &[&str]) -> String {
+        let mut command = std::process::Command::new(binary());
+        command.arg("db").args(arguments).env("ORION_URL", &self.url);
+        let ran = tokio::task::spawn_blocking(move || command.output()).await;
+        let output = ran.expect("no panic").expect("it runs");
+        assert!(output.status.success(), "{arguments:?}: {output:?}");
+        String::from_utf8(output.stdout).expect("text")
     }
 
     /// A client of its default database.
@@ -346,7 +362,12 @@ impl Node {
             assert!(Instant::now() < until, "node {} does not end", self.number);
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
-        self.child = None;
+        if let Some(mut child) = self.child.take() {
+            let status = child.wait().expect("its state");
+            // One that has just been started does not listen for the signal yet.
+            let is_in_order = status.success() || status.signal() == Some(Signal::TERM.as_raw());
+            assert!(is_in_order, "node {} ended with {status}", self.number);
+        }
     }
 
     /// kill -9; waits for its end.

@@ -166,19 +166,51 @@ async fn answers_come_late(seed: u64) -> Option<String> {
     world.truth.violation()
 }
 
-#[test]
-fn late_answers_give_a_replaced_leader_no_lease() {
+/// The scene finds out that a rule is broken, and nothing while it is kept.
+fn assert_finds_out<Scene: Future<Output = Option<String>>>(lapse: Lapse, scene: fn(u64) -> Scene) {
     let violations = |lapse| {
         lapse::make(lapse);
-        let runs = (0..5).filter_map(|seed| on_one_thread(seed, answers_come_late(seed)));
+        let runs = (0..5).filter_map(|seed| on_one_thread(seed, scene(seed)));
         runs.collect::<Vec<_>>()
     };
-    let broken = violations(Some(Lapse::LeaseFromTheAnswer));
-    assert!(
-        !broken.is_empty(),
-        "a lease that counts from the answer is not found out"
-    );
+    assert!(!violations(Some(lapse)).is_empty(), "{lapse:?} is not found out");
     assert_eq!(violations(None), Vec::<String>::new());
+}
+
+#[test]
+fn late_answers_give_a_replaced_leader_no_lease() {
+    assert_finds_out(Lapse::LeaseFromTheAnswer, answers_come_late);
+}
+
+/// The lease rests on the promise of one follower alone, which is started again as the leader is cut off. The other asks for its vote.
+async fn the_promising_voter_restarts(seed: u64) -> Option<String> {
+    let (world, leader) = three_voters(seed).await;
+    let mut followers = world.lives().into_iter().filter(|life| life.node != leader.node);
+    let (promises, asks) = (
+        followers.next().expect("one").node,
+        followers.next().expect("another"),
+    );
+    world
+        .net
+        .cut(&[(leader.node, asks.node), (asks.node, leader.node)]);
+    tokio::time::sleep(4 * LEASE).await;
+    nemesis::isolate(&world, leader.node, true, true);
+    let member = world.member(promises).expect("a member");
+    member.crash(&world);
+    world.start(&member).await;
+    let end = Instant::now() + 10 * LEASE;
+    while Instant::now() < end {
+        tokio::time::sleep(LOOKS).await;
+        world.truth.look(&world.lives());
+    }
+    let is_replaced = world.leader().is_some_and(|new| new.node != leader.node);
+    assert!(is_replaced, "seed {seed}: nobody was elected");
+    world.truth.violation()
+}
+
+#[test]
+fn a_voter_that_restarts_inside_the_lease_keeps_its_promise() {
+    assert_finds_out(Lapse::PromiseIsForgotten, the_promising_voter_restarts);
 }
 
 /// Too long for Raft to take anything, and too short for an election.
