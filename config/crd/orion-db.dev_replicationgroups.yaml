@@ -117,6 +117,9 @@ spec:
                     - name
                     x-kubernetes-list-type: map
                 type: object
+                x-kubernetes-validations:
+                - message: "auth: mode does not change, because nodes, operator and applications would disagree about tokens meanwhile; make another group"
+                  rule: "!has(self.mode) || !has(oldSelf.mode) || self.mode == oldSelf.mode"
               bootstrap:
                 default: {}
                 description: How the group begins.

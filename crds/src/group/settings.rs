@@ -168,9 +168,16 @@ pub enum IssuerKind {
     ClusterIssuer,
 }
 
+/// Nodes learn of another mode only by a restart, and until then the operator could not ask them what a roll needs to know.
+const AUTH_RULES: [Rule; 1] = [rule(
+    "!has(self.mode) || !has(oldSelf.mode) || self.mode == oldSelf.mode",
+    "auth: mode does not change, because nodes, operator and applications would disagree about tokens meanwhile; make another group",
+)];
+
 /// Who may do what.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
+#[schemars(extend("x-kubernetes-validations" = AUTH_RULES))]
 pub struct Auth {
     /// Whether requests need a token.
     #[serde(default)]

@@ -268,6 +268,11 @@ async fn what_may_not_change_does_not() {
             spec(json!({"tls": {"clients": "Required"}})),
             Some("tls: clients does not change"),
         ),
+        (
+            spec(json!({"auth": {"mode": "None"}})),
+            Some("auth: mode does not change"),
+        ),
+        (spec(json!({"auth": {"tokenLifetime": "1h"}})), None),
     ];
     kind.check_change("plain", &cases).await;
 }
