@@ -75,6 +75,8 @@ pub struct ObjectsSeen {
     pub foreign: Vec<String>,
     /// Why the API server does not take one of them.
     pub refused: Option<String>,
+    /// Whether it is only the Service that is in the way or refused.
+    pub is_service_at_fault: bool,
     /// Whether they are as they are to be, and none is left that the spec names no more.
     pub are_right: bool,
     /// Whether they may not be written now: others are before it, or nobody can sign.

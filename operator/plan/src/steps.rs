@@ -163,16 +163,15 @@ impl<'a> Planner<'a> {
             self.stop(Phase::Degraded, condition::SECRET_READY, reason::REFUSED, message);
             return;
         }
+        let at_fault = match objects.is_service_at_fault {
+            true => condition::SERVICE_READY,
+            false => condition::SECRET_READY,
+        };
         if let Some(name) = objects.foreign.first() {
             let message = format!(
                 "{name} belongs to somebody else; delete it or choose another name in spec.connection"
             );
-            self.stop(
-                Phase::Degraded,
-                condition::SECRET_READY,
-                reason::NAME_TAKEN,
-                message,
-            );
+            self.stop(Phase::Degraded, at_fault, reason::NAME_TAKEN, message);
             return;
         }
         if !objects.are_right && !objects.must_wait {
@@ -180,7 +179,7 @@ impl<'a> Planner<'a> {
         }
         if let Some(why) = &objects.refused {
             let message = format!("the API server refuses a part of it: {why}");
-            self.stop(Phase::Degraded, condition::SECRET_READY, reason::REFUSED, message);
+            self.stop(Phase::Degraded, at_fault, reason::REFUSED, message);
             return;
         }
         let status = self.observed.database.status.as_ref();
@@ -313,7 +312,9 @@ impl<'a> Planner<'a> {
         }
         match &observed.made {
             Seen::Unknown => {
-                let message = "the group could not be asked; the database is dropped when it answers";
+                let why = observed.refused.as_deref();
+                let message =
+                    why.unwrap_or("the group could not be asked; the database is dropped when it answers");
                 self.stop(
                     Phase::Deleting,
                     condition::GROUP_ACCEPTED,

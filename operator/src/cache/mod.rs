@@ -38,6 +38,8 @@ pub enum Target {
     Group(ObjectKey),
     /// A database.
     Database(ObjectKey),
+    /// The databases of a namespace.
+    Namespace(String),
 }
 
 /// Told of each change.
@@ -53,8 +55,10 @@ pub struct NamespaceSeen {
 }
 
 /// What is kept of a Node.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MachineSeen {
+    /// By its label.
+    pub zone: Option<String>,
     /// Whether somebody said that it does not come back.
     pub is_out_of_service: bool,
 }
@@ -65,10 +69,18 @@ impl MachineSeen {
         let taints = node.spec.as_ref().and_then(|spec| spec.taints.as_ref());
         let mut taints = taints.into_iter().flatten();
         MachineSeen {
+            zone: node
+                .metadata
+                .labels
+                .as_ref()
+                .and_then(|labels| labels.get(ZONE).cloned()),
             is_out_of_service: taints.any(|taint| taint.key == OUT_OF_SERVICE),
         }
     }
 }
+
+/// Label of machines. Not every cluster copies it to their pods.
+pub(crate) const ZONE: &str = "topology.kubernetes.io/zone";
 
 /// Taint of a machine that does not come back.
 const OUT_OF_SERVICE: &str = "node.kubernetes.io/out-of-service";

@@ -148,7 +148,9 @@ impl Watches {
             };
             (ObjectKey::of(metadata), Entry::new(metadata, seen))
         };
-        self.follow(events, None, |caches| &caches.namespaces, keep, |_| None);
+        let target =
+            |object: &PartialObjectMeta<Namespace>| object.meta().name.clone().map(Target::Namespace);
+        self.follow(events, None, |caches| &caches.namespaces, keep, target);
     }
 
     /// Who is on a machine that goes is looked at soon: its pods are not ready.

@@ -13,8 +13,9 @@ use kube::Client;
 use orion_api::client::Downloads;
 use orion_crds::database::Phase;
 use queue::{Outcome, Queue};
+use std::collections::BTreeMap;
 use std::future::Future;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
 use tokio::task::{JoinHandle, JoinSet};
@@ -162,17 +163,35 @@ impl Controller {
     }
 }
 
-/// A change of an object asks for a look at it, and one of a group for a look at those that wait for it, or at all where it is gone.
+/// A change of an object asks for a look at it, and one of a group for a look at those that wait for it, or at all where it is gone
+/// or asks something else of them. A namespace's labels may let its databases in, or no more.
 fn wake(caches: &Arc<Caches>, queues: &Arc<Queues>) -> Wake {
     let (caches, queues) = (Arc::downgrade(caches), Arc::clone(queues));
+    let terms = Mutex::new(BTreeMap::new());
     Arc::new(move |target| match target {
         Target::Database(key) => queues.databases.add(key),
+        Target::Namespace(name) => {
+            let its = caches
+                .upgrade()
+                .map(|caches| caches.databases.names(|key, _| key.namespace == name));
+            its.into_iter()
+                .flatten()
+                .for_each(|key| queues.databases.add(key));
+        }
         Target::Group(key) => {
             let caches = caches.upgrade();
-            let is_gone = caches.as_ref().is_some_and(|it| it.groups.get(&key).is_none());
+            let group = caches.as_ref().and_then(|caches| caches.groups.get(&key));
+            let concerns_all = {
+                let mut terms = terms.lock().unwrap_or_else(PoisonError::into_inner);
+                let now = group.map(|group| (group.spec.allowed_namespaces.clone(), group.spec.auth.clone()));
+                let before = terms.remove(&key);
+                let are_other = now.is_none() || now != before;
+                terms.extend(now.map(|now| (key.clone(), now)));
+                are_other
+            };
             for (database, object) in caches.iter().flat_map(|caches| caches.databases_of(&key)) {
                 let phase = object.status.as_ref().and_then(|status| status.phase);
-                if phase != Some(Phase::Ready) || is_gone {
+                if phase != Some(Phase::Ready) || concerns_all {
                     queues.databases.add(database);
                 }
             }

@@ -12,7 +12,7 @@ use crate::metrics;
 use crate::plan::{
     DatabaseAction, DatabaseObserved, DatabasePlan, GroupSeen, ObjectsSeen, Rotation, Seen, SourceSeen,
     database_action_notice, database_notices, is_adopted, is_loaded, main_secret_name, name_in_group,
-    note_limits, plan_database, present_group, shared_secret,
+    note_limits, plan_database, present_group, retained_notice, shared_secret,
 };
 use crate::render::{DatabaseObjects, Home, TokenSecret, database_objects, endpoint};
 use kube::{Api, Resource, ResourceExt};
@@ -43,13 +43,25 @@ pub async fn reconcile_database(shared: &Shared, database: &Database) -> Result<
     let mut plan = plan_database(&look.observed, &now());
     let actions = std::mem::take(&mut plan.actions);
     let is_busy = !actions.is_empty();
+    let mut failure = None;
     for action in actions {
         if action == DatabaseAction::RemoveFinalizer {
             status::finalize(&api, &shared.writes, database, false).await?;
+            shared
+                .events
+                .tell(&database.object_ref(&()), retained_notice(&look.observed));
             return Ok(Duration::from_secs(60));
         }
         let notice = database_action_notice(&action);
-        look.carry_out(&api, action).await?;
+        let is_vital = matches!(action, DatabaseAction::Create(_) | DatabaseAction::Drop(_));
+        match look.carry_out(&api, action).await {
+            Err(Error::Node(error)) if is_vital => {
+                look.note_failure(&error);
+                failure = Some(Error::Node(error));
+                break;
+            }
+            done => done?,
+        }
         shared.events.tell(&database.object_ref(&()), notice);
     }
     // What was found out on the way is said too.
@@ -61,6 +73,7 @@ pub async fn reconcile_database(shared: &Shared, database: &Database) -> Result<
         shared.events.tell(&database.object_ref(&()), notices);
         shared.caches.wrote_database(written);
     }
+    failure.map_or(Ok(()), Err)?;
     let is_ready = status
         .conditions
         .first()
@@ -182,6 +195,7 @@ impl<'a> Look<'a> {
         look.observed.objects = Some(ObjectsSeen {
             foreign: Vec::new(),
             refused: None,
+            is_service_at_fault: false,
             are_right,
             must_wait: is_lost || look.waits.is_some(),
             token_key: look.signer().map(Key::public),
@@ -318,6 +332,16 @@ impl<'a> Look<'a> {
         }
     }
 
+    /// A creation or a drop failed for now: nobody knows what the group has. In few words that stay the same, because each other status
+    /// brings another look.
+    fn note_failure(&mut self, error: &orion_api::client::Error) {
+        let said = error.code().map_or("nothing", |code| code.as_str());
+        self.observed.made = Seen::Unknown;
+        self.observed.refused = Some(format!(
+            "the group answered {said}; it is asked again. It needs a leader and its object store: see the group's conditions"
+        ));
+    }
+
     fn note(&self, made: &Made) {
         if let Some(catalog) = &self.catalog {
             catalog.note(made);
@@ -329,7 +353,11 @@ impl<'a> Look<'a> {
             return Ok(());
         };
         let (writer, mut foreign, mut refused) = (Objects::of(self.shared), Vec::new(), None);
+        let mut are_secrets_right = false;
         for object in objects.secrets.iter().chain(&objects.service) {
+            if object["kind"] == "Service" {
+                are_secrets_right = foreign.is_empty() && refused.is_none();
+            }
             match writer.ensure(object).await {
                 Ok(Ensured::Right) => {}
                 Ok(Ensured::Foreign) => foreign.push(title(object)),
@@ -346,6 +374,7 @@ impl<'a> Look<'a> {
         }
         let seen = self.observed.objects.get_or_insert_default();
         (seen.are_right, seen.foreign, seen.refused) = (are_right, foreign, refused);
+        seen.is_service_at_fault = are_secrets_right && !are_right;
         Ok(())
     }
 

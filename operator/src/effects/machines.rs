@@ -12,13 +12,17 @@ use std::collections::BTreeMap;
 /// Label by which volumes are tied to a machine.
 const HOSTNAME: &str = "kubernetes.io/hostname";
 
-/// Marks members whose machines are gone.
+/// Marks members whose machines are gone, and notes the zones of the others.
 pub(super) async fn look(shared: &Shared, members: &mut BTreeMap<MemberName, MemberSeen>) {
     // Where nobody may read Nodes and volumes, people say it: `orion-db.dev/replace`.
     if shared.caches.scope != Scope::Cluster {
         return;
     }
     for seen in members.values_mut() {
+        if let Some(pod) = seen.pod.as_mut().filter(|pod| pod.zone.is_none()) {
+            let key = pod.machine.as_deref().map(|name| ObjectKey::new("", name));
+            pod.zone = key.and_then(|key| shared.caches.machines.get(&key)?.zone.clone());
+        }
         if let Some((machine, volume)) = in_question(seen) {
             let is_lost = is_gone(shared, machine).await && is_tied(shared, volume, machine).await;
             seen.machine_is_gone = is_lost;

@@ -144,7 +144,7 @@ fn see_pod(seen: &mut MemberSeen, pod: &Pod) {
         restart: pod.annotations().get(names::RESTART).cloned(),
         role: pod.labels().get(names::ROLE).cloned(),
         leader: pod.labels().get(names::LEADER).cloned(),
-        zone: pod.labels().get("topology.kubernetes.io/zone").cloned(),
+        zone: pod.labels().get(crate::cache::ZONE).cloned(),
         trouble: trouble::of(pod, Timestamp::now()),
         machine: pod.spec.as_ref().and_then(|spec| spec.node_name.clone()),
         // Its node says it.

@@ -8,10 +8,12 @@ use super::observed::{Observed, PodSeen};
 use super::roll::{self, Roll};
 use super::status::{self, Report};
 use super::store;
+use super::view::is_of_store;
 use super::view::{Entry, Fate, entries, listed};
 use crate::names::{self, MemberName};
 use crate::render::{Context, MemberTemplate, template_hash};
-use orion_crds::group::{Automation, ReplicationGroupStatus, Role};
+use orion_crds::condition::find;
+use orion_crds::group::{Automation, ReplicationGroupStatus, Role, condition, reason};
 use orion_plan::Seen;
 use std::collections::BTreeSet;
 
@@ -397,6 +399,7 @@ impl Planner<'_> {
         let has_no_data = self.must_recover() || store::is_refused(&self.observed.group);
         let keeps = keeps || self.observed.namespace_goes || has_no_data;
         match self.observed.referring.is_empty() && (keeps || is_empty) {
+            true if keeps && awaits_store(self.observed) => End::Blocked,
             true if keeps => End::Now,
             true if !is_paused => self.end_data(),
             _ => End::Blocked,
@@ -426,6 +429,24 @@ impl Planner<'_> {
             false => End::Later,
         }
     }
+}
+
+/// INVARIANT: a group with databases does not go while a node says that the object store is away: its newest commits would be left
+/// on disks that nothing reads again. Tested by `a_group_that_keeps_its_data_waits_for_the_object_store`.
+pub(super) fn awaits_store(observed: &Observed) -> bool {
+    let before = observed.group.status.clone().unwrap_or_default();
+    let is_away = observed.answers.values().flatten().any(is_of_store);
+    let is_at_stake = match &observed.databases {
+        Seen::Known(databases) => databases.total > 0 && is_away,
+        // An election during the outage lets nothing go.
+        Seen::Unknown => {
+            let blocked = find(&before.conditions, condition::DELETION_BLOCKED);
+            let was_away = blocked.is_some_and(|blocked| blocked.reason == reason::OBJECT_STORE_UNAVAILABLE);
+            let total = before.databases.and_then(|databases| databases.total);
+            total > Some(0) && (is_away || was_away)
+        }
+    };
+    is_at_stake && !observed.namespace_goes
 }
 
 /// How many vote now, as far as is known: what a disruption budget is counted from. Pods that are labelled as voters count too,

@@ -38,6 +38,7 @@ pub use keys::{Behind, KeyStep, KeyTimes, KeysSeen, NextKey, OldKey, plan_keys};
 pub use lint::lint;
 pub use notices::{
     Notice, action_notice, database_action_notice, database_notices, group_notices, key_notice,
+    retained_notice,
 };
 pub use observed::{
     Certificates, ClaimSeen, Credentials, DatabasesSeen, MemberSeen, Membership, Observed, PodSeen,

@@ -4,9 +4,12 @@
 use super::action::{Action, Restart};
 use super::keys::KeyStep;
 use super::observed::Observed;
+use super::{DatabaseObserved, Seen};
 use crate::names::MemberName;
+use orion_api::admin::DatabaseState;
 use orion_crds::condition::{Condition, Status, find};
 use orion_crds::database::{DatabaseStatus, condition as of_databases, reason as of_database};
+use orion_crds::group::DeletionPolicy;
 use orion_crds::group::{Member, MemberState, ReplicationGroupStatus, condition, reason};
 use orion_plan::DatabaseAction;
 
@@ -325,6 +328,22 @@ pub fn database_notices(before: &DatabaseStatus, now: &DatabaseStatus) -> Vec<No
         }
     }
     notices
+}
+
+/// For a Database that goes without the drop that it asked for: where its data lies.
+pub fn retained_notice(observed: &DatabaseObserved) -> Option<Notice> {
+    let database = &observed.database;
+    let id = database.status.as_ref()?.database_id.as_deref()?;
+    let is_left = match &observed.made {
+        Seen::Known(made) => made
+            .as_ref()
+            .is_some_and(|made| made.state != DatabaseState::Dropped && made.id.to_string() == id),
+        Seen::Unknown => true,
+    };
+    let note =
+        format!("the database was not dropped; its objects stay below db/{id}/ in its group's object store");
+    (is_left && database.spec.deletion_policy == DeletionPolicy::Delete)
+        .then(|| warning("DatabaseRetained", "Drop", note))
 }
 
 /// What an action on a database that was carried out means to people; None: nothing.

@@ -428,6 +428,10 @@ fn deletion(report: &Report<'_>) -> Finding {
             let message = "no node could be asked which databases remain".to_owned();
             finding(Status::True, reason::UNKNOWN, message)
         }
+        (true, None, _) if super::group::awaits_store(observed) => {
+            let message = "its newest commits may not be in the object store yet; mend that, or give them up by the annotation orion-db.dev/abandon";
+            finding(Status::True, reason::OBJECT_STORE_UNAVAILABLE, message.to_owned())
+        }
         (true, None, _) if keeps => finding(Status::False, reason::DELETING, "nothing is in the way".into()),
         (true, None, _) if report.is_paused => {
             let message = "its data is deleted when the annotation orion-db.dev/paused is gone".to_owned();

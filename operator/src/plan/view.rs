@@ -46,13 +46,7 @@ impl Entry<'_> {
 
     /// Its node says that the object store does not answer, or refuses it.
     pub(super) fn lacks_store(&self) -> bool {
-        let of_store = [
-            TroubleKind::ObjectStoreUnavailable,
-            TroubleKind::ObjectStoreDenied,
-        ];
-        self.troubles
-            .iter()
-            .any(|trouble| of_store.contains(&trouble.kind))
+        self.troubles.iter().any(is_of_store)
     }
 
     pub(super) fn has_pod(&self) -> bool {
@@ -204,4 +198,12 @@ fn is_removed(entry: &Entry<'_>, membership: Option<&Membership>) -> bool {
 /// certainly in. Nobody knows is not in.
 fn may_have_left(entry: &Entry<'_>) -> bool {
     entry.seen.is_leaving && entry.node.is_none()
+}
+
+/// The object store does not answer, or refuses the node.
+pub(super) fn is_of_store(trouble: &Trouble) -> bool {
+    matches!(
+        trouble.kind,
+        TroubleKind::ObjectStoreUnavailable | TroubleKind::ObjectStoreDenied
+    )
 }

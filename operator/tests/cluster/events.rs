@@ -94,3 +94,32 @@ async fn what_happens_is_told_once() {
     stage.delete_database("app").await;
     are_told(&stage, &[("Database/DatabaseDropped", 1)]).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_database_that_goes_without_its_drop_says_where_its_data_lies() {
+    let stage = Stage::new().await;
+    let _operator = stage.operator(Writes::limited(0));
+    stage.make_group(1).await;
+    for name in ["dropped", "abandoned"] {
+        stage
+            .make_database(name, json!({"deletionPolicy": "Delete"}))
+            .await;
+    }
+    are_told(&stage, &[("Database/DatabaseMade", 2)]).await;
+    let abandon =
+        kube::api::Patch::Merge(json!({"metadata": {"annotations": {"orion-db.dev/abandon": "true"}}}));
+    let patched = stage
+        .databases()
+        .patch("abandoned", &Default::default(), &abandon)
+        .await;
+    patched.expect("it is taken");
+    for name in ["dropped", "abandoned"] {
+        stage.delete_database(name).await;
+        stage.is_gone("Database", name).await;
+    }
+    are_told(
+        &stage,
+        &[("Database/DatabaseDropped", 1), ("Database/DatabaseRetained", 1)],
+    )
+    .await;
+}

@@ -39,7 +39,7 @@ async fn three_machines() -> (Stage, Operator, Api<Node>) {
     let stage = Stage::new().await;
     let nodes: Api<Node> = Api::all(stage.client.clone());
     for name in ["n1", "n2", "n3"] {
-        let node = serde_json::from_value(json!({"metadata": {"name": name}})).expect("a Node");
+        let node = serde_json::from_value(json!({"metadata": {"name": name, "labels": {"topology.kubernetes.io/zone": format!("zone-{name}")}}})).expect("a Node");
         nodes
             .create(&PostParams::default(), &node)
             .await
@@ -48,7 +48,10 @@ async fn three_machines() -> (Stage, Operator, Api<Node>) {
     }
     let operator = stage.operator(Writes::limited(0));
     stage.make_group(3).await;
-    stage.group_is_ready(3).await;
+    let members = stage.group_is_ready(3).await.status.expect("it has one").members;
+    let mut zones: Vec<String> = members.into_iter().filter_map(|member| member.zone).collect();
+    zones.sort();
+    assert_eq!(zones, ["zone-n1", "zone-n2", "zone-n3"]);
     make_disks(&stage).await;
     (stage, operator, nodes)
 }

@@ -4,6 +4,8 @@
 mod bad_days;
 mod cert_manager;
 mod certificates;
+mod databases;
+mod deletion;
 mod events;
 mod keys;
 mod kubelet;

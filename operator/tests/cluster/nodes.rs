@@ -9,7 +9,7 @@ use orion_api::admin::{
     Group, Member, RaftState, Role, TOKEN_KEYS_FORMAT, TokenKeys, Trouble,
 };
 use orion_api::hrana::ReadPolicy;
-use orion_api::{DatabaseId, Epoch, LogIndex, NodeId, Version};
+use orion_api::{Code, DatabaseId, Epoch, LogIndex, NodeId, Version};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -44,7 +44,7 @@ pub struct Shared {
     pub lag: BTreeSet<NodeId>,
     /// The group was ended.
     pub has_ended: bool,
-    /// What every node says to be wrong with it.
+    /// What every node says to be wrong with it. Meanwhile no database is made or dropped.
     pub troubles: Vec<Trouble>,
     /// Machines that pods are bound to; none: they run without.
     pub machines: Vec<String>,
@@ -317,7 +317,11 @@ async fn list(State(node): Own) -> Answer {
 }
 
 async fn create(State(node): Own, Json(wish): Json<CreateDatabase>) -> Answer {
-    match node.cluster.lock().expect("no panic").make(wish) {
+    let mut cluster = node.cluster.lock().expect("no panic");
+    if !cluster.troubles.is_empty() {
+        return refuse(StatusCode::SERVICE_UNAVAILABLE, Code::Unavailable.as_str());
+    }
+    match cluster.make(wish) {
         Some(made) => ok(&made),
         None => refuse(StatusCode::CONFLICT, "DATABASE_EXISTS"),
     }
@@ -351,6 +355,9 @@ async fn change(State(node): Own, Path(name): Path<String>, Json(change): Json<C
 
 async fn drop_one(State(node): Own, Path(name): Path<String>) -> Answer {
     let mut cluster = node.cluster.lock().expect("no panic");
+    if !cluster.troubles.is_empty() {
+        return refuse(StatusCode::SERVICE_UNAVAILABLE, Code::Unavailable.as_str());
+    }
     match cluster.databases.get_mut(&name) {
         Some(there) => {
             there.state = DatabaseState::Dropped;

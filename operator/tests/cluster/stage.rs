@@ -6,6 +6,7 @@ use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::api::{DeleteParams, DynamicObject, Patch, PatchParams, PostParams};
 use kube::{Api, Client, ResourceExt};
+use orion_api::admin::{Trouble, TroubleKind};
 use orion_apiserver::{ApiServer, Controllers};
 use orion_crds::condition::{Status, find};
 use orion_crds::group::{ReplicationGroupStatus, condition};
@@ -220,6 +221,34 @@ impl Stage {
             found.map(|found| found.message).ok_or(group.status)
         })
         .await
+    }
+
+    /// Waits until a condition of a Database is so, for this reason. Returns the message.
+    pub async fn database_has(&self, name: &str, type_: &str, status: Status, reason: &str) -> String {
+        until(reason, || async {
+            let database = self.databases().get(name).await.expect("it is there");
+            let found = find(&database.status.clone().unwrap_or_default().conditions, type_).cloned();
+            let found = found.filter(|found| found.status == status && found.reason == reason);
+            found.map(|found| found.message).ok_or(database.status)
+        })
+        .await
+    }
+
+    /// Waits until an object is not there.
+    pub async fn is_gone(&self, kind: &str, name: &str) {
+        until(&format!("{kind} {name} is gone"), || async {
+            self.get(kind, name).await.map_or(Ok(()), Err)
+        })
+        .await;
+    }
+
+    /// From now on all nodes say that the object store is away, or nothing.
+    pub fn set_store_away(&self, is_away: bool) {
+        let trouble = is_away.then(|| Trouble {
+            kind: TroubleKind::ObjectStoreUnavailable,
+            message: "no answer".into(),
+        });
+        self.cluster.lock().expect("no panic").troubles = trouble.into_iter().collect();
     }
 
     pub fn api(&self, kind: &str) -> Api<DynamicObject> {

@@ -486,6 +486,7 @@ fn the_key_in_the_status_is_the_one_that_signed_the_secrets() {
         seen.objects = Some(ObjectsSeen {
             foreign: foreign.iter().map(ToString::to_string).collect(),
             refused: None,
+            is_service_at_fault: false,
             are_right,
             must_wait,
             token_key: key("new"),
