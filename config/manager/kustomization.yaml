@@ -3,3 +3,4 @@ resources:
 - service.yaml
 - poddisruptionbudget.yaml
 - networkpolicy.yaml
+- deletionguard.yaml

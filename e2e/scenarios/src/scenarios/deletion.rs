@@ -33,6 +33,15 @@ pub async fn databases_go_or_stay_as_they_say(stage: &Stage) -> Result<String> {
     .await?;
     ensure!(unmanaged(stage).await? == 0, "the dropped database is counted");
 
+    let foreground =
+        stage.kubectl("-n data delete rg main --wait=false --cascade=foreground --dry-run=server");
+    let refusal = foreground.err().map(|error| format!("{error:#}"));
+    ensure!(
+        refusal
+            .as_ref()
+            .is_some_and(|why| why.contains("use --cascade=background")),
+        "deletion in the foreground: {refusal:?}"
+    );
     stage.kubectl("-n data delete rg main --wait=false")?;
     until("the deletion is blocked", GONE, || async {
         let status = stage.group().await?.status.unwrap_or_default();

@@ -1,0 +1,43 @@
+# In the foreground Kubernetes deletes a group's pods and keys before the operator's finalizer has a say.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: {{ include "orion.name" . }}-deletion
+  labels:
+    {{- include "orion.labels" . | nindent 4 }}
+spec:
+  failurePolicy: Ignore
+  matchConstraints:
+    resourceRules:
+    - apiGroups: [orion-db.dev]
+      apiVersions: ["*"]
+      operations: [DELETE]
+      resources: [replicationgroups]
+  matchConditions:
+  - name: in-the-foreground
+    expression: has(request.options.propagationPolicy) && request.options.propagationPolicy == 'Foreground'
+  - name: not-abandoned
+    expression: "!has(oldObject.metadata.annotations) || !('orion-db.dev/abandon' in oldObject.metadata.annotations)"
+  validations:
+  - expression: oldObject.?status.?databases.?total.orValue(0) == 0
+    message: >-
+      the group holds databases, and deletion in the foreground would stop its pods at once; use --cascade=background
+      (Argo CD: PrunePropagationPolicy=background)
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: {{ include "orion.name" . }}-deletion
+  labels:
+    {{- include "orion.labels" . | nindent 4 }}
+spec:
+  policyName: {{ include "orion.name" . }}-deletion
+  validationActions: [Deny]
+  {{- with .Values.namespaces }}
+  matchResources:
+    namespaceSelector:
+      matchExpressions:
+      - key: kubernetes.io/metadata.name
+        operator: In
+        values: {{ toJson . }}
+  {{- end }}
