@@ -200,6 +200,7 @@ impl SqlThreads {
             for _ in 0..count {
                 Shared::hire(&shared, state)?;
             }
+            state.relief_watches = true;
             let relief = Arc::clone(&shared);
             let thread = std::thread::Builder::new()
                 .name("orion-sql-relief".to_owned())
@@ -325,7 +326,9 @@ impl Shared {
         state.ready.push_back(lane);
         if self.may_wake(state) {
             Shared::call_one(state);
-        } else if !state.relief_watches {
+        }
+        // Also for a task that begins at once: it may turn out to be heavy.
+        if !state.relief_watches {
             state.relief_watches = true;
             self.relief.notify_one();
         }
@@ -606,6 +609,25 @@ mod tests {
             assert_eq!(policy, GIVES_WAY);
         }
         stop.store(true, Ordering::Relaxed);
+        threads.stop();
+    }
+
+    #[test]
+    fn a_heavy_task_that_comes_alone_after_a_quiet_time_gives_way() {
+        let threads = SqlThreads::start(2).expect("threads");
+        let until = Instant::now() + DEADLINE;
+        while threads.shared.state.lock().relief_watches {
+            assert!(Instant::now() < until, "the relief thread never rests");
+            std::thread::yield_now();
+        }
+        let (own, (done, waits)) = (Arc::clone(&threads), mpsc::channel());
+        let spins = move || {
+            let until = Instant::now() + DEADLINE;
+            while own.gave_way() == 0 && Instant::now() < until {}
+            let _ = done.send(own.gave_way());
+        };
+        threads.submit(&Lane::new(1, 1), spins).expect("queued");
+        assert_eq!(waits.recv(), Ok(1));
         threads.stop();
     }
 
