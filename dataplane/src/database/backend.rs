@@ -157,8 +157,17 @@ impl Backend for ConnectionBackend {
 
     fn goes_on(&self) {
         if self.holds_turn() {
-            self.queue.goes_on();
+            // It takes no rest: the database's other writes wait for it.
+            return self.queue.goes_on();
         }
-        self.queue.counters.crowd.rest_if_heavy();
+        let Queue {
+            counters,
+            options,
+            database,
+            ..
+        } = &*self.queue;
+        counters
+            .crowd
+            .rest_if_heavy(|| options.sql_limits(&database.limits.load()).statement_time);
     }
 }

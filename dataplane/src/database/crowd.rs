@@ -54,6 +54,8 @@ struct Worker {
     is_heavy: Arc<AtomicBool>,
     /// Since when that works without a rest.
     stint: Option<Instant>,
+    /// How long it has slept. The thread ends with it.
+    rested: Duration,
 }
 
 /// This thread takes rests once `is_heavy` says so.
@@ -61,6 +63,7 @@ pub(super) fn enlist(is_heavy: Arc<AtomicBool>) {
     WORKER.set(Some(Worker {
         is_heavy,
         stint: None,
+        rested: Duration::ZERO,
     }));
 }
 
@@ -91,7 +94,10 @@ impl Crowd {
     }
 
     /// Called by a statement between its steps: a heavy one sleeps, if the node is crowded.
-    pub(super) fn rest_if_heavy(&self) {
+    ///
+    /// INVARIANT: for half of its `time_limit` at most, so that rests alone end no query that needs less than the other half. Tested by
+    /// `rests_leave_a_query_half_of_its_time`.
+    pub(super) fn rest_if_heavy(&self, time_limit: impl FnOnce() -> Duration) {
         WORKER.with_borrow_mut(|worker| {
             let Some(worker) = worker.as_mut().filter(|worker| worker.is_heavy.load(Relaxed)) else {
                 return;
@@ -101,7 +107,9 @@ impl Crowd {
                 return;
             }
             if self.is_crowded() {
-                let rest = REST_MOST.min(worked * REST_TIMES);
+                let left = (time_limit() / 2).saturating_sub(worker.rested);
+                let rest = REST_MOST.min(worked * REST_TIMES).min(left);
+                worker.rested += rest;
                 self.rested_micros.fetch_add(rest.as_micros() as u64, Relaxed);
                 std::thread::sleep(rest);
             }
@@ -114,11 +122,11 @@ impl Crowd {
         self.rested_micros.load(Relaxed)
     }
 
-    /// Crowded from now on, whatever the process uses.
+    /// Crowded from now on, or not, whatever the process uses.
     #[cfg(test)]
-    pub(super) fn stay_crowded(&self) {
+    pub(super) fn stay_crowded(&self, is_crowded: bool) {
         let mut last = self.last.lock();
-        (last.at, last.is_crowded) = (Instant::now() + Duration::from_secs(3600), true);
+        (last.at, last.is_crowded) = (Instant::now() + Duration::from_secs(3600), is_crowded);
     }
 
     fn look(&self, now: Instant, used: impl FnOnce() -> Duration) -> bool {

@@ -21,10 +21,40 @@ async fn a_heavy_query_rests_only_on_a_crowded_node_and_still_ends() {
             rows += rows / 4;
         }
     };
+    crowd.stay_crowded(false);
     run_until(&|| threads.gave_way() >= 3).await;
-    assert_eq!(crowd.rested_micros(), 0, "nobody else asked for anything");
-    crowd.stay_crowded();
+    assert_eq!(crowd.rested_micros(), 0);
+    crowd.stay_crowded(true);
     run_until(&|| crowd.rested_micros() > 0).await;
+    setup.node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn rests_leave_a_query_half_of_its_time() {
+    const LIMIT: Duration = Duration::from_secs(1);
+    const ENDLESS: &str =
+        "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT max(i) FROM n";
+    let dir = tempfile::tempdir().expect("a folder");
+    let setup = Setup::start(dir.path(), |options| options.database.sql.statement_time = LIMIT).await;
+    let crowd = &setup.node.databases.counters().crowd;
+    crowd.stay_crowded(true);
+    let write = format!("INSERT INTO t (v) {ENDLESS}");
+    setup
+        .run(&[&write])
+        .await
+        .remove(0)
+        .expect_err("its time ends it");
+    assert_eq!(
+        crowd.rested_micros(),
+        0,
+        "who has the writer's turn takes no rest"
+    );
+    setup
+        .run(&[ENDLESS])
+        .await
+        .remove(0)
+        .expect_err("its time ends it");
+    assert!(Duration::from_micros(crowd.rested_micros()) <= LIMIT / 2);
     setup.node.stop().await;
 }
 
@@ -33,7 +63,7 @@ fn a_large_write_pauses_longer_on_a_crowded_node_but_only_for_other_databases() 
     let counters = Counters::default();
     let pause = |bytes, others| pause_after(&counters, bytes, Duration::from_millis(2), others).as_millis();
     assert_eq!(pause(1 << 20, 100), 64);
-    counters.crowd.stay_crowded();
+    counters.crowd.stay_crowded(true);
     assert_eq!(pause(1 << 20, 100), 499);
     assert_eq!(pause(256 << 10, 100), 124);
     assert_eq!(pause(1 << 20, 0), 0);
