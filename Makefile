@@ -1,4 +1,4 @@
-# `make run` and `make test` are all that a new machine with Rust and a C compiler needs.
+# `make run` needs Rust and a C compiler; `make test` also Go, Node.js and Python, for Kubernetes and the real clients.
 # `make check` is what CI runs and never writes; `make fix` writes.
 
 CARGO ?= cargo
