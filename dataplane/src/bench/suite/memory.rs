@@ -19,7 +19,8 @@ pub(super) fn measure(suite: &Suite) -> anyhow::Result<Vec<Line>> {
     std::thread::sleep(SETTLE);
     let mut lines = vec![line("memory, idle", server.memory()?, 40)];
     let runtime = runtime()?;
-    runtime.block_on(session::create_databases(&server.target, DATABASES))?;
+    // The default database is one of them, and a group takes no more.
+    runtime.block_on(session::create_databases(&server.target, DATABASES - 1))?;
     let load = suite.load(&server.target, Workload::Databases(ACTIVE), 64);
     let report = crate::bench::measure(&load, None)?;
     std::thread::sleep(SETTLE);
