@@ -36,8 +36,6 @@ pub mod owner;
 pub mod page;
 pub(crate) mod pause;
 pub(crate) mod peer;
-#[cfg(test)]
-#[path = "../tests/support/port.rs"]
 mod port;
 pub(crate) mod raft;
 pub mod room;

@@ -29,7 +29,7 @@ mod manifests;
 mod members;
 mod nemesis;
 mod nodes;
-#[path = "../support/port.rs"]
+#[path = "../../src/port.rs"]
 mod port;
 mod reads;
 mod releases;

@@ -18,7 +18,7 @@ mod full;
 mod manifests;
 mod oracle;
 mod parts;
-#[path = "../support/port.rs"]
+#[path = "../../src/port.rs"]
 mod port;
 #[path = "../support/seed.rs"]
 mod seed;

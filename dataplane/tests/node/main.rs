@@ -23,7 +23,7 @@ mod idle;
 mod manifests;
 mod observed;
 mod outage;
-#[path = "../support/port.rs"]
+#[path = "../../src/port.rs"]
 mod port;
 #[path = "../support/race.rs"]
 mod race;

@@ -8,7 +8,7 @@
 #![allow(clippy::print_stdout, reason = "of the crash tests' server")]
 
 mod plain;
-#[path = "../support/port.rs"]
+#[path = "../../src/port.rs"]
 mod port;
 #[allow(dead_code, reason = "the crash tests use more of it")]
 #[path = "../crash/server.rs"]

@@ -1,7 +1,7 @@
 //! A server process of the suite: started with fresh data, stopped by its own process id, its data removed.
 
 use std::fs::File;
-use std::net::TcpListener;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
@@ -54,7 +54,7 @@ impl Child {
             .prefix("orion-bench-")
             .tempdir_in(parent)
             .with_context(|| format!("cannot make a directory in {parent:?}"))?;
-        let address = free_address()?;
+        let address = free_address();
         let target = Target::new(&format!("http://{address}"), None)?;
         std::fs::write(directory.path().join(CONFIG), config)?;
         let start = Instant::now();
@@ -262,8 +262,9 @@ fn sum_of(text: &str, name: &str) -> Option<f64> {
 }
 
 /// An address that is free, and stays so unless somebody else takes it in between.
-pub(super) fn free_address() -> anyhow::Result<String> {
-    Ok(TcpListener::bind("127.0.0.1:0")?.local_addr()?.to_string())
+pub(super) fn free_address() -> String {
+    let ip = Ipv4Addr::LOCALHOST.into();
+    SocketAddr::new(ip, crate::port::free_port(ip)).to_string()
 }
 
 #[cfg(test)]

@@ -38,7 +38,7 @@ impl Nodes {
             .tempdir_in(&suite.options.dir)?;
         let mut nodes = Nodes {
             children: Vec::new(),
-            addresses: (0..3).map(|_| free_address()).collect::<Result<_, _>>()?,
+            addresses: (0..3).map(|_| free_address()).collect(),
             config: config.to_owned(),
             runtime: runtime()?,
             objects,
@@ -52,7 +52,7 @@ impl Nodes {
 
     /// One more, with an empty disk.
     pub(super) fn add_one(&mut self, suite: &Suite) -> anyhow::Result<()> {
-        let address = free_address()?;
+        let address = free_address();
         self.add(suite, &address)
     }
 

@@ -1,4 +1,4 @@
-//! Where servers under test listen.
+//! Where the servers of tests and benches listen.
 
 use std::net::{IpAddr, SocketAddr, TcpListener};
 
