@@ -26,7 +26,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
-use tokio::sync::{oneshot, watch};
+use tokio::sync::{Notify, oneshot, watch};
 use tokio::time::Instant;
 
 /// What became of a proposal.
@@ -109,6 +109,8 @@ pub(crate) struct Group {
     pub(super) awaited: parking_lot::Mutex<Option<Instant>>,
     /// When a leader last called.
     pub(super) called: Arc<parking_lot::Mutex<Option<Instant>>>,
+    /// Told of each heartbeat that was accepted.
+    pub(super) heard: Arc<Notify>,
     /// Held while the membership is changed.
     pub(super) changing_members: tokio::sync::Mutex<()>,
     /// Until then no vote is given, because one that was given before a restart is forgotten.
@@ -209,6 +211,7 @@ impl Group {
             awaited: parking_lot::Mutex::default(),
             changing_members: tokio::sync::Mutex::default(),
             called: Arc::default(),
+            heard: Arc::default(),
             votes_from,
             committed_below,
             snapshot_bytes: AtomicU64::new(0),
@@ -218,6 +221,7 @@ impl Group {
         });
         if let Some(peers) = &group.peers {
             peers.register(&group.name, Arc::clone(&group) as Arc<dyn Member>);
+            group.let_ticks_rest();
         }
         if let Some(deferred) = &group.deferred {
             group.hand_on_deferred(Arc::clone(deferred));

@@ -98,6 +98,9 @@ impl Member for Group {
                 false => durable.await,
             },
         };
+        if matches!(answer, Ok(AppendEntriesResponse::Success)) {
+            self.heard.notify_one();
+        }
         answer.map_err(|error| gone(&error))
     }
 

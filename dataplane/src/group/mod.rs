@@ -27,6 +27,7 @@ mod snapshot_file;
 mod snapshots;
 #[cfg(test)]
 pub(crate) mod tests;
+mod ticks;
 
 pub(crate) use catalog::{Catalog, Database, PartsHash, State};
 pub(crate) use groups::Groups;
