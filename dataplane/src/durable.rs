@@ -27,6 +27,14 @@ pub(crate) fn sync_name(path: &Path) -> Result<()> {
     File::open(folder_of(path))?.sync_all()
 }
 
+/// Takes what is synced of a large file out of the system's page cache, as far as that follows advice.
+///
+/// What is read again has a cache of ours. Left there, each byte written is a fresh page of memory, which counts against a
+/// container's limit and which a virtual machine has to get from its host: an eighth of a bulk load's CPU.
+pub(crate) fn uncache(file: &File) {
+    let _ = rustix::fs::fadvise(file, 0, None, rustix::fs::Advice::DontNeed);
+}
+
 /// The folder that a file is in, or is to be.
 pub(crate) fn folder_of(path: &Path) -> &Path {
     let named = path.parent().filter(|folder| !folder.as_os_str().is_empty());

@@ -146,9 +146,9 @@ fn write_zeros(path: &Path, len: u64) -> Result<(), Error> {
             .map_err(Error::io_or_full("write", path))?;
         at += part as u64;
         // Piece by piece: a frame that is written meanwhile waited 10 ms behind a whole segment. And out of the page cache, where nobody
-        // reads them and each frame that is written past it would have to remove them. That is only advice.
+        // reads them and each frame that is written past it would have to remove them.
         file.sync_data().map_err(Error::io_or_full("sync", path))?;
-        let _ = rustix::fs::fadvise(&file, 0, None, rustix::fs::Advice::DontNeed);
+        durable::uncache(&file);
     }
     file.sync_all().map_err(Error::io("sync", path))
 }

@@ -97,6 +97,7 @@ impl Unnamed {
             unsynced += piece.len();
             if unsynced >= PIECE {
                 sync(&self.file)?;
+                durable::uncache(&self.file);
                 unsynced = 0;
             }
         }

@@ -69,6 +69,7 @@ impl Captured {
             .into_inner()
             .map_err(|error| io("write the local snapshot")(error.into_error()))?;
         file.sync_all().map_err(io("sync the local snapshot"))?;
+        durable::uncache(&file);
         fail::fail_point!("snapshot::before_rename");
         let named = SnapshotFile {
             path: self.path.clone(),
