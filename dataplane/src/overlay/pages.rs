@@ -14,6 +14,7 @@ use orion_api::Version;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::runtime::Handle;
+use tokio_util::context::TokioContext;
 
 /// What reading a page needs besides the snapshot; one for the node.
 pub(crate) struct Pages {
@@ -234,22 +235,39 @@ impl Pages {
         }
     }
 
+    /// The value of a record at a checkpoint, for who holds no thread while it waits.
+    pub(crate) async fn stored_record(
+        &self,
+        at: &Checkpoint,
+        key: &[u8],
+    ) -> Result<Option<Bytes>, ReadError> {
+        let read = self.waits.bounded_without_thread(self.bases.record(at, key));
+        // Connections to the object store belong to the runtime that opens them, which is not to be a client's loop.
+        let read = TokioContext::new(read, self.runtime.clone());
+        of_base(PageNo::FIRST, read.await)
+    }
+
     fn block_on<T>(
         &self,
         page: PageNo,
         read: impl Future<Output = Result<T, base::Error>>,
     ) -> Result<T, ReadError> {
-        match self.runtime.block_on(self.waits.bounded(read)) {
-            Ok(Ok(value)) => Ok(value),
-            Ok(Err(error)) if error.kind() == base::Kind::Corrupt => Err(corrupt(page, causes::text(&error))),
-            Ok(Err(error)) => Err(ReadError::Unavailable {
-                page,
-                detail: causes::text(&error),
-            }),
-            Err(waited) => {
-                let detail = format!("the object store did not answer within {waited:?}");
-                Err(ReadError::Unavailable { page, detail })
-            }
+        of_base(page, self.runtime.block_on(self.waits.bounded(read)))
+    }
+}
+
+/// What a read of the base came to, or after how long it was given up.
+fn of_base<T>(page: PageNo, read: Result<Result<T, base::Error>, Duration>) -> Result<T, ReadError> {
+    match read {
+        Ok(Ok(value)) => Ok(value),
+        Ok(Err(error)) if error.kind() == base::Kind::Corrupt => Err(corrupt(page, causes::text(&error))),
+        Ok(Err(error)) => Err(ReadError::Unavailable {
+            page,
+            detail: causes::text(&error),
+        }),
+        Err(waited) => {
+            let detail = format!("the object store did not answer within {waited:?}");
+            Err(ReadError::Unavailable { page, detail })
         }
     }
 }

@@ -47,6 +47,14 @@ impl Waits {
         let _permit = self.long.try_acquire().map_err(|_| first)?;
         timeout_at(end, read).await.map_err(|_| self.longest)
     }
+
+    /// The same for a task, of which any number may wait.
+    pub(super) async fn bounded_without_thread<T>(
+        &self,
+        read: impl Future<Output = T>,
+    ) -> Result<T, Duration> {
+        timeout(self.longest, read).await.map_err(|_| self.longest)
+    }
 }
 
 #[cfg(test)]

@@ -81,7 +81,12 @@ impl Database {
                 }
                 place
             }
-            key => self.queue.push(request, key.clone())?,
+            None => self.queue.push(request, None)?,
+            Some(key) => {
+                // Large, and every request has room for what is not boxed here.
+                let key = Box::pin(self.queue.look_up(key)).await?;
+                self.queue.push(request, Some(key))?
+            }
         };
         let wait = Wait {
             ticket,

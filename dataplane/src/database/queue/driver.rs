@@ -4,9 +4,9 @@
 //! `transactions_of_many_clients_are_as_if_one_ran_after_the_other`.
 
 use super::landing::not_applied;
-use super::{Job, Queue, State, Turn};
+use super::{Job, Key, Queue, State, Turn};
+use crate::database::Error;
 use crate::database::request::Erased;
-use crate::database::{Error, IdempotencyKey};
 use orion_api::Code;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -20,7 +20,7 @@ const TURN: Duration = Duration::from_millis(5);
 pub(super) enum Begun {
     Request {
         request: Box<dyn Erased>,
-        key: Option<IdempotencyKey>,
+        key: Option<Key>,
         generation: u64,
     },
     Turn(oneshot::Sender<Turn>),

@@ -2,16 +2,42 @@
 //! The records' format is in `database/idempotency.rs`.
 
 use super::Queue;
+use crate::base::Checkpoint;
 use crate::clock::now_ms;
 use crate::database::idempotency;
 use crate::database::request::Erased;
 use crate::database::{Error, IdempotencyKey, Recorded};
+use bytes::Bytes;
 use orion_api::Code;
 use std::sync::atomic::Ordering;
 
+/// The key of a request that joins the line.
+pub(in crate::database) struct Key {
+    asked: IdempotencyKey,
+    /// What the base had under it, and at which checkpoint.
+    stored: Option<(Checkpoint, Option<Bytes>)>,
+}
+
 impl Queue {
+    /// Asks the base before the request waits for the turn: with it, every other writer of the database would wait for the object store too.
+    pub(in crate::database) async fn look_up(&self, key: &IdempotencyKey) -> Result<Key, Error> {
+        let (record_key, asked) = (idempotency::record_key(key), key.clone());
+        let checkpoint = {
+            let state = self.state.lock();
+            let snapshot = self.database.published.load();
+            let is_here = state.head.record(&record_key).is_some() || snapshot.record(&record_key).is_some();
+            snapshot.checkpoint.as_deref().copied().filter(|_| !is_here)
+        };
+        let Some(checkpoint) = checkpoint else {
+            return Ok(Key { asked, stored: None });
+        };
+        let value = self.group.pages.stored_record(&checkpoint, &record_key).await;
+        let stored = Some((checkpoint, value.map_err(|error| Error::read(&error))?));
+        Ok(Key { asked, stored })
+    }
+
     /// What an earlier request with this key left; None for a new key that there is room for.
-    pub(super) fn admit_key(&self, key: &IdempotencyKey) -> Result<Option<Recorded>, Error> {
+    pub(super) fn admit_key(&self, key: &Key) -> Result<Option<Recorded>, Error> {
         let recorded = self.recorded(key).inspect_err(|error| {
             if error.code == Code::IdempotencyConflict {
                 self.counters.keys_conflicts.fetch_add(1, Ordering::Relaxed);
@@ -26,8 +52,11 @@ impl Queue {
     }
 
     /// What was kept under the key: on its way, in the overlay or in the base.
-    fn recorded(&self, key: &IdempotencyKey) -> Result<Option<Recorded>, Error> {
-        let record_key = idempotency::record_key(key);
+    ///
+    /// INVARIANT: what the base said counts only as long as its checkpoint is the newest: a record may have gone from the overlay into the
+    /// next. Tested by `a_key_that_reaches_the_base_while_its_twin_waits_is_found`.
+    fn recorded(&self, key: &Key) -> Result<Option<Recorded>, Error> {
+        let record_key = idempotency::record_key(&key.asked);
         let (on_its_way, snapshot) = {
             let state = self.state.lock();
             (
@@ -35,15 +64,19 @@ impl Queue {
                 self.database.published.load_full(),
             )
         };
-        let stored = match on_its_way {
-            Some(value) => Some(value),
-            None => {
+        let is_newest = |at| snapshot.checkpoint.as_deref() == Some(at);
+        let stored = match (on_its_way, &key.stored) {
+            (Some(value), _) => Some(value),
+            (None, Some((at, value))) if is_newest(at) && snapshot.record(&record_key).is_none() => {
+                value.clone()
+            }
+            (None, _) => {
                 let read = self.group.pages.record(&snapshot, &record_key);
                 read.map_err(|error| Error::read(&error))?
             }
         };
         stored
-            .map(|value| idempotency::recall(key, &value))
+            .map(|value| idempotency::recall(&key.asked, &value))
             .transpose()
             .map(Option::flatten)
     }
@@ -64,12 +97,13 @@ impl Queue {
     }
 
     /// Keeps the reply with the request's commits, if it committed anything.
-    pub(super) fn record(&self, key: &IdempotencyKey, step_before: u64, request: &dyn Erased) -> Recorded {
+    pub(super) fn record(&self, key: &Key, step_before: u64, request: &dyn Erased) -> Recorded {
         let state = &mut *self.state.lock();
         if state.head.step == step_before {
             return Recorded::Nothing;
         }
-        let (record, recorded) = idempotency::remember(key, request.record(), self.options.keys_kept_for);
+        let (record, recorded) =
+            idempotency::remember(&key.asked, request.record(), self.options.keys_kept_for);
         state.head.remember(record);
         recorded
     }

@@ -28,10 +28,11 @@ use super::line::Line;
 use super::request::Erased;
 use super::settings::Quotas;
 use super::threads::{Lane, SqlThreads};
-use super::{Error, IdempotencyKey, Options};
+use super::{Error, Options};
 use crate::group::{self, Group, Groups};
 use crate::sql::Observer;
 use driver::Pace;
+use keys::Key;
 use orion_api::{Code, Version};
 use parking_lot::Mutex;
 use std::sync::Arc;
@@ -93,7 +94,7 @@ struct Commits {
 enum Job {
     Request {
         request: Box<dyn Erased>,
-        key: Option<IdempotencyKey>,
+        key: Option<Key>,
     },
     Turn(oneshot::Sender<Turn>),
 }
@@ -170,11 +171,7 @@ impl Queue {
     }
 
     /// Queues a request that writes. Answers its place in the line.
-    pub(super) fn push(
-        self: &Arc<Self>,
-        request: Box<dyn Erased>,
-        key: Option<IdempotencyKey>,
-    ) -> Result<u64, Error> {
+    pub(super) fn push(self: &Arc<Self>, request: Box<dyn Erased>, key: Option<Key>) -> Result<u64, Error> {
         let place = self.enqueue(Job::Request { request, key })?;
         self.wake();
         Ok(place)

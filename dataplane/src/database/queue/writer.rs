@@ -3,12 +3,12 @@
 //! INVARIANT: a request is kept or undone as a whole, and a connection that saw what was undone is not used again.
 
 use super::driver::{Begun, Pace};
-use super::{Holder, Queue};
+use super::{Holder, Key, Queue};
 use crate::database::backend::ConnectionBackend;
 use crate::database::brief::briefly;
 use crate::database::counters::Counted;
 use crate::database::request::{Erased, Started};
-use crate::database::{Error, IdempotencyKey, Progress};
+use crate::database::{Error, Progress};
 use crate::entry::Limits;
 use crate::sql::{Connection, Role};
 use orion_api::Code;
@@ -56,7 +56,7 @@ impl Queue {
     pub(super) fn run(
         self: &Arc<Self>,
         request: Box<dyn Erased>,
-        key: Option<IdempotencyKey>,
+        key: Option<Key>,
         generation: u64,
         pace: Pace,
     ) -> Option<Begun> {
@@ -149,7 +149,7 @@ impl Queue {
         self: &Arc<Self>,
         writer: &mut Writer,
         mut request: Box<dyn Erased>,
-        key: Option<IdempotencyKey>,
+        key: Option<Key>,
         pace: Pace,
     ) -> Ran {
         let looked_at = self.generation();

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use orion_api::Code;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::task::JoinHandle;
 
 /// A script whose reply is kept, with so many bytes after it.
 struct Keyed(Script, usize);
@@ -209,5 +210,57 @@ async fn a_key_whose_time_is_over_is_free_and_its_record_goes_from_the_base() {
     setup.materialize().await;
     assert!(!in_the_base(&setup).await, "what is over is gone from the base");
     assert_eq!(setup.number("SELECT count(*) FROM t").await, 4);
+    setup.node.stop().await;
+}
+
+/// Starts a request under the key `k`.
+fn send(setup: &Setup) -> JoinHandle<Result<Finished<Keyed>, Error>> {
+    let database = Arc::clone(&setup.database);
+    tokio::spawn(async move { keyed(&database, "k", 1, INSERT).await })
+}
+
+async fn recorded(sent: JoinHandle<Result<Finished<Keyed>, Error>>) -> Option<Recorded> {
+    sent.await.expect("no panic").expect("it runs").idempotency
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn no_key_asks_the_object_store_while_it_has_the_turn() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let setup = Setup::start(dir.path(), |_| {}).await;
+    setup.materialize().await;
+    let (bases, stream) = (&setup.node.home.group.pages.bases, setup.stream());
+    super::on(&stream, &["BEGIN IMMEDIATE"]).await.expect("it runs");
+    bases.close_idle(Duration::ZERO);
+    let sent = send(&setup);
+    setup.until_waiting(1).await;
+    assert_eq!(bases.open_readers(), 1, "it asked before it joined the line");
+    bases.close_idle(Duration::ZERO);
+    stream.close();
+    assert_eq!(recorded(sent).await, Some(Recorded::Stored));
+    assert_eq!(bases.open_readers(), 0, "and not again");
+    setup.node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_key_that_reaches_the_base_while_its_twin_waits_is_found() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let setup = Setup::start(dir.path(), |_| {}).await;
+    setup.materialize().await;
+    // In line: the first, a turn that lasts, the twin. The base has told both that it has no such key.
+    let queue = Arc::clone(&setup.database.queue);
+    let before = queue.turn().await.expect("the turn");
+    let first = send(&setup);
+    setup.until_waiting(1).await;
+    let between = tokio::spawn(async move { queue.turn().await });
+    setup.until_waiting(2).await;
+    let twin = send(&setup);
+    setup.until_waiting(3).await;
+    drop(before);
+    assert_eq!(recorded(first).await, Some(Recorded::Stored));
+    let between = between.await.expect("no panic").expect("the turn");
+    setup.materialize().await;
+    drop(between);
+    assert!(matches!(recorded(twin).await, Some(Recorded::Replayed(_))));
+    assert_eq!(setup.number("SELECT count(*) FROM t").await, 1);
     setup.node.stop().await;
 }
