@@ -12,6 +12,7 @@ use super::statement::{Wanted, columns, take_column, take_columns, too_large};
 use super::turn::Opening;
 use super::{Code, Error, Kind, Limits, functions, schema};
 use crate::vfs::{self, Backend, Counters, Link, Settings};
+use foldhash::fast::RandomState;
 use rusqlite::config::DbConfig;
 use rusqlite::fallible_iterator::FallibleIterator;
 use rusqlite::limits::Limit;
@@ -31,7 +32,7 @@ pub struct Connection {
     pub(super) policy: Arc<Policy>,
     pub(super) watch: Arc<Watch>,
     pub(super) options: Options,
-    pub(super) facts: RefCell<HashMap<Box<str>, Facts>>,
+    pub(super) facts: RefCell<HashMap<Box<str>, Facts, RandomState>>,
     pub(super) marked: Cell<bool>,
     /// A transaction was rolled back for no reason of the client's, which does not know yet that it is over.
     pub(super) lost_transaction: RefCell<Option<Error>>,

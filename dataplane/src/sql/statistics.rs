@@ -94,8 +94,11 @@ const OTHERS: Shape = Shape {
     fingerprint: 0,
 };
 
+/// With a quick hash: each statement looks here, and however keys collide a shard has few.
+type Shapes = HashMap<Shape, Cost, foldhash::fast::RandomState>;
+
 /// Counts the half with the fewest calls among the others.
-fn fold_rare(shapes: &mut HashMap<Shape, Cost>) {
+fn fold_rare(shapes: &mut Shapes) {
     let mut others = shapes.remove(&OTHERS).unwrap_or_default();
     let mut by_calls: Vec<(u64, Shape)> = shapes.iter().map(|(shape, cost)| (cost.calls, *shape)).collect();
     by_calls.sort_unstable();
@@ -108,7 +111,7 @@ fn fold_rare(shapes: &mut HashMap<Shape, Cost>) {
 /// Of a node.
 #[derive(Debug, Default)]
 pub struct Statistics {
-    shards: [Mutex<HashMap<Shape, Cost>>; SHARDS],
+    shards: [Mutex<Shapes>; SHARDS],
     errors: Mutex<BTreeMap<&'static str, u64>>,
 }
 
