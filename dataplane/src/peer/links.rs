@@ -125,7 +125,8 @@ impl Links {
             .own
             .as_ref()
             .ok_or_else(|| call("it does not say who it is".into()))?;
-        self.own.check_speaks(own.protocols()).map_err(call)?;
+        let speaks = self.own.check_speaks(own.protocols());
+        speaks.map_err(|why| call(format!("it is of release {}; {why}", own.release)))?;
         self.learn_from_itself(NodeId(own.node), &own.address);
         Ok(known)
     }
