@@ -12,6 +12,7 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::Client;
 use orion_api::client::Downloads;
 use orion_crds::database::Phase;
+use orion_crds::group::{AllowedNamespaces, Auth, ReplicationGroup};
 use queue::{Outcome, Queue};
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -163,11 +164,28 @@ impl Controller {
     }
 }
 
+/// What each group asked of its databases when it was last seen.
+#[derive(Default)]
+struct Terms(Mutex<BTreeMap<ObjectKey, (AllowedNamespaces, Auth)>>);
+
+impl Terms {
+    /// Notes them; true if they are not what they were, or the group is gone.
+    fn are_other(&self, key: &ObjectKey, group: Option<&ReplicationGroup>) -> bool {
+        let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let Some(group) = group else {
+            known.remove(key);
+            return true;
+        };
+        let now = (group.spec.allowed_namespaces.clone(), group.spec.auth.clone());
+        known.insert(key.clone(), now.clone()) != Some(now)
+    }
+}
+
 /// A change of an object asks for a look at it, and one of a group for a look at those that wait for it, or at all where it is gone
 /// or asks something else of them. A namespace's labels may let its databases in, or no more.
 fn wake(caches: &Arc<Caches>, queues: &Arc<Queues>) -> Wake {
     let (caches, queues) = (Arc::downgrade(caches), Arc::clone(queues));
-    let terms = Mutex::new(BTreeMap::new());
+    let terms = Terms::default();
     Arc::new(move |target| match target {
         Target::Database(key) => queues.databases.add(key),
         Target::Namespace(name) => {
@@ -181,14 +199,7 @@ fn wake(caches: &Arc<Caches>, queues: &Arc<Queues>) -> Wake {
         Target::Group(key) => {
             let caches = caches.upgrade();
             let group = caches.as_ref().and_then(|caches| caches.groups.get(&key));
-            let concerns_all = {
-                let mut terms = terms.lock().unwrap_or_else(PoisonError::into_inner);
-                let now = group.map(|group| (group.spec.allowed_namespaces.clone(), group.spec.auth.clone()));
-                let before = terms.remove(&key);
-                let are_other = now.is_none() || now != before;
-                terms.extend(now.map(|now| (key.clone(), now)));
-                are_other
-            };
+            let concerns_all = terms.are_other(&key, group.as_deref());
             for (database, object) in caches.iter().flat_map(|caches| caches.databases_of(&key)) {
                 let phase = object.status.as_ref().and_then(|status| status.phase);
                 if phase != Some(Phase::Ready) || concerns_all {

@@ -434,15 +434,17 @@ impl Planner<'_> {
 /// INVARIANT: a group with databases does not go while a node says that the object store is away: its newest commits would be left
 /// on disks that nothing reads again. Tested by `a_group_that_keeps_its_data_waits_for_the_object_store`.
 pub(super) fn awaits_store(observed: &Observed) -> bool {
-    let before = observed.group.status.clone().unwrap_or_default();
     let is_away = observed.answers.values().flatten().any(is_of_store);
     let is_at_stake = match &observed.databases {
         Seen::Known(databases) => databases.total > 0 && is_away,
         // An election during the outage lets nothing go.
         Seen::Unknown => {
+            let Some(before) = &observed.group.status else {
+                return false;
+            };
             let blocked = find(&before.conditions, condition::DELETION_BLOCKED);
             let was_away = blocked.is_some_and(|blocked| blocked.reason == reason::OBJECT_STORE_UNAVAILABLE);
-            let total = before.databases.and_then(|databases| databases.total);
+            let total = before.databases.as_ref().and_then(|databases| databases.total);
             total > Some(0) && (is_away || was_away)
         }
     };

@@ -91,29 +91,21 @@ async fn an_operator_that_loses_every_other_race_converges() {
     let (between, client) = (Arc::clone(&rival), stage.client.clone());
     let way = tower::service_fn(move |request| Arc::clone(&between).pass_on(client.clone(), request));
     let _operator = stage.operator_by(Client::new(way, "default"), Writes::limited(0), Lives::default());
-    let is_there = async |kind: &str, name: &str, wanted: bool| {
-        until(name, || async {
-            let found = stage.get(kind, name).await;
-            if found.is_some() == wanted {
-                Ok(())
-            } else {
-                Err(found)
-            }
-        })
-        .await;
-    };
     stage.make_group(3).await;
     stage.group_is_ready(3).await;
     stage
         .make_database("app", json!({"deletionPolicy": "Delete"}))
         .await;
-    is_there("Secret", "app-db", true).await;
+    until("its Secret is there", || async {
+        stage.get("Secret", "app-db").await.map(drop).ok_or("none")
+    })
+    .await;
     stage.change_group(json!({"spec": {"image": "orion:2"}})).await;
     stage.group_is_ready(3).await;
     stage.scale(1).await;
     stage.group_is_ready(1).await;
     stage.delete_database("app").await;
-    is_there("Database", "app", false).await;
+    stage.is_gone("Database", "app").await;
     assert_no_violations(&stage);
     let state = stage.cluster.lock().expect("no panic").databases["app"].state;
     assert_eq!(state, DatabaseState::Dropped);
