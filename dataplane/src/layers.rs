@@ -11,6 +11,7 @@ const GROUND: &[&str] = &[
     "authority",
     "causes",
     "clock",
+    "cores",
     "durable",
     "failpoints",
     "lapse",

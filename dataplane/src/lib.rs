@@ -14,6 +14,7 @@ mod certificates;
 pub mod cli;
 pub(crate) mod clock;
 pub mod config;
+mod cores;
 pub mod database;
 pub(crate) mod durable;
 pub mod entry;

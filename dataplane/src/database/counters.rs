@@ -101,7 +101,7 @@ impl Default for Counters {
             given_up: AtomicU64::new(0),
             small: AtomicU64::new(0),
             pauses_micros: AtomicU64::new(0),
-            crowd: Crowd::new(std::thread::available_parallelism().map_or(1, usize::from)),
+            crowd: Crowd::new(crate::cores::count()),
             // 50 µs to 26 s.
             commit_seconds: Histogram::new(exponential_buckets(0.000_05, 2.0, 20)),
             entry_requests: Histogram::new(exponential_buckets(1.0, 2.0, 10)),

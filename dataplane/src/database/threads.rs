@@ -187,7 +187,7 @@ impl Lane {
 impl SqlThreads {
     /// Starts `count` threads.
     pub(crate) fn start(count: usize) -> std::io::Result<Arc<SqlThreads>> {
-        let cores = std::thread::available_parallelism().map_or(2, usize::from);
+        let cores = crate::cores::count();
         let shared = Arc::new(Shared {
             state: Mutex::default(),
             relief: Condvar::new(),

@@ -1,5 +1,6 @@
 //! Threads of a node beside those that serve clients and run SQLite.
 
+use crate::cores;
 use std::io;
 use tokio::runtime::{Builder, Handle, Runtime};
 
@@ -18,14 +19,14 @@ impl Threads {
     /// Raft's, so that a heartbeat never waits behind queries. Few: an entry goes through a dozen tasks, and each that
     /// runs on another thread than the one before costs more than what it does.
     pub(super) fn of_raft() -> io::Result<Threads> {
-        let mut builder = builder("orion-raft", (cores() / 4).clamp(1, 4));
+        let mut builder = builder("orion-raft", (cores::count() / 4).clamp(1, 4));
         builder.event_interval(RAFT_TASKS_BETWEEN_EVENTS);
         Ok(Threads(Some(builder.build()?)))
     }
 
     /// Those that bring pages and the log into the object store, with what SlateDB does there.
     pub(super) fn of_upkeep() -> io::Result<Threads> {
-        let mut builder = builder("orion-upkeep", cores().clamp(1, 4));
+        let mut builder = builder("orion-upkeep", cores::count().clamp(1, 4));
         builder.on_thread_start(|| {
             if let Err(error) = rustix::process::setpriority_process(None, UPKEEP) {
                 tracing::warn!(%error, "the priority of a thread that materializes cannot be lowered");
@@ -48,10 +49,6 @@ impl Drop for Threads {
             runtime.shutdown_background();
         }
     }
-}
-
-fn cores() -> usize {
-    std::thread::available_parallelism().map_or(1, usize::from)
 }
 
 fn builder(name: &str, workers: usize) -> Builder {

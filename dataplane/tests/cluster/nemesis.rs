@@ -81,8 +81,8 @@ async fn begin(cluster: &mut Cluster, rng: &mut SmallRng, lasts: Duration) {
     let node = &mut cluster.nodes[victim];
     match fault {
         Fault::Kill => {
-            // Else the kill would hide that it had ended by itself.
-            node.revive();
+            // The kill would hide it.
+            node.has_not_ended_by_itself();
             node.kill();
         }
         Fault::Freeze => node.freeze(),

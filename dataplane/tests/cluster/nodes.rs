@@ -260,12 +260,20 @@ impl Node {
 
     /// Wakes its process, or starts one in place of one that the test has ended. None may have ended by itself.
     pub fn revive(&mut self) {
-        let Some(child) = &mut self.child else {
-            return self.start();
-        };
-        let ended = child.try_wait().expect("its state");
+        self.has_not_ended_by_itself();
+        match self.child {
+            Some(_) => self.wake(),
+            None => self.start(),
+        }
+    }
+
+    /// Panics if its process is gone and no test ended it.
+    pub fn has_not_ended_by_itself(&mut self) {
+        let ended = self
+            .child
+            .as_mut()
+            .and_then(|child| child.try_wait().expect("its state"));
         assert_eq!(ended, None, "node {} ended by itself", self.number);
-        self.wake();
     }
 
     /// `orion recover` with its configuration.

@@ -1,7 +1,6 @@
 //! A server process of the suite: started with fresh data, stopped by its own process id, its data removed.
 
 use std::fs::File;
-use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
@@ -13,6 +12,7 @@ use crate::bench::connection::Connection;
 use crate::bench::runtime;
 use crate::bench::session::Session;
 use crate::bench::target::Target;
+use crate::port::free_address;
 
 /// Longer than any server takes to start.
 const START_TIMEOUT: Duration = Duration::from_secs(30);
@@ -54,7 +54,7 @@ impl Child {
             .prefix("orion-bench-")
             .tempdir_in(parent)
             .with_context(|| format!("cannot make a directory in {parent:?}"))?;
-        let address = free_address();
+        let address = free_address().to_string();
         let target = Target::new(&format!("http://{address}"), None)?;
         std::fs::write(directory.path().join(CONFIG), config)?;
         let start = Instant::now();
@@ -259,12 +259,6 @@ fn sum_of(text: &str, name: &str) -> Option<f64> {
             .flatten()
     });
     values.reduce(|sum, value| sum + value)
-}
-
-/// An address that is free, and stays so unless somebody else takes it in between.
-pub(super) fn free_address() -> String {
-    let ip = Ipv4Addr::LOCALHOST.into();
-    SocketAddr::new(ip, crate::port::free_port(ip)).to_string()
 }
 
 #[cfg(test)]

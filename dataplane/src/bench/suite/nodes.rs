@@ -10,9 +10,10 @@ use orion_api::{GroupName, NodeId};
 use tokio::runtime::Runtime;
 
 use super::Suite;
-use super::child::{Child, free_address};
+use super::child::Child;
 use crate::bench::runtime;
 use crate::bench::session::Session;
+use crate::port::free_address;
 
 /// How long anything may take.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -38,7 +39,7 @@ impl Nodes {
             .tempdir_in(&suite.options.dir)?;
         let mut nodes = Nodes {
             children: Vec::new(),
-            addresses: (0..3).map(|_| free_address()).collect(),
+            addresses: (0..3).map(|_| free_address().to_string()).collect(),
             config: config.to_owned(),
             runtime: runtime()?,
             objects,
@@ -52,7 +53,7 @@ impl Nodes {
 
     /// One more, with an empty disk.
     pub(super) fn add_one(&mut self, suite: &Suite) -> anyhow::Result<()> {
-        let address = free_address();
+        let address = free_address().to_string();
         self.add(suite, &address)
     }
 

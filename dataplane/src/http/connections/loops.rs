@@ -35,8 +35,7 @@ impl Drop for Guest {
 impl Loops {
     /// As many as the machine has cores.
     pub fn start() -> io::Result<Loops> {
-        let cores = std::thread::available_parallelism().map_or(1, usize::from);
-        (0..cores)
+        (0..crate::cores::count())
             .map(|_| Loop::start())
             .collect::<io::Result<_>>()
             .map(Loops)

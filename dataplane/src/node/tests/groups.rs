@@ -1,10 +1,11 @@
 //! Several groups in one process: each has a log, a leader and databases of its own; names and room are the node's.
 
-use super::several::{free_address, options_of};
+use super::several::options_of;
 use super::{materialize, options, run};
 use crate::archive;
 use crate::entry::Limits;
 use crate::node::{LifecycleError, Node, Options};
+use crate::port::free_address;
 use orion_api::{Code, GroupName, Value};
 use std::path::Path;
 use std::sync::Arc;

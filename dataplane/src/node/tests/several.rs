@@ -7,7 +7,7 @@ use crate::group::Group;
 use crate::node::{Cluster, Node, Options};
 use crate::peer::Member;
 use crate::peer::wire::{Join, ReadIndex};
-use crate::port::free_port;
+use crate::port::free_address;
 use crate::raft::{LEASE, Vote};
 use futures::FutureExt;
 use openraft::raft::VoteRequest;
@@ -18,11 +18,6 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-
-pub(super) fn free_address() -> SocketAddr {
-    let ip = [127, 0, 0, 1].into();
-    SocketAddr::new(ip, free_port(ip))
-}
 
 /// Starts a node of a group whose members listen at `addresses`.
 async fn start(dir: &Path, addresses: &[SocketAddr], number: usize) -> Arc<Node> {
