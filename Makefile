@@ -1,21 +1,26 @@
-# `make run` needs Rust and a C compiler; `make test` also Go, Node.js and Python, for Kubernetes and the real clients.
+# `make run` and `make test` need Rust and a C compiler.
 # `make check` is what CI runs and never writes; `make fix` writes.
 
 CARGO ?= cargo
 DATA ?= orion-data
+TOOLS := $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/orion/tools
+export PATH := $(TOOLS)/languages/bin:$(PATH)
 
-.PHONY: run test e2e check fix generate manifests lint deny images bench clean-data
+.PHONY: run tools test e2e check fix generate manifests lint deny images bench clean-data
 
 run: ## Build and start a server; data in $(DATA)
 	$(CARGO) run --release --bin orion -- server --data-dir $(DATA)
 
-test: ## All tests; installs what they need from the package registries
+tools: ## Go, Node.js and Python, where the machine lacks one
+	tests/tools $(TOOLS)/languages
+
+test: tools ## All tests; installs what they need from the package registries
 	e2e/build cluster
 	$(CARGO) test --workspace --features orion/failpoints
 	ORION_BIN=$${CARGO_TARGET_DIR:-$(CURDIR)/target}/debug/orion tests/clients/run
 	tests/stores/run
 
-e2e: ## Scenarios on a Kubernetes cluster of three nodes: by kind where Docker runs, else without it (root, Debian's packages)
+e2e: tools ## Scenarios on a Kubernetes cluster of three nodes: by kind where Docker runs, else without it (root, Debian's packages)
 	e2e/run
 
 check: lint deny manifests test e2e ## What CI runs
@@ -27,19 +32,19 @@ lint:
 # Built once for each version, outside the checkout; without optimization, because it runs for seconds. Advisories are
 # not among the checks: their database is no package of a registry.
 DENY_VERSION := 0.20.2
-DENY := $${XDG_CACHE_HOME:-$$HOME/.cache}/orion/tools/cargo-deny-$(DENY_VERSION)
+DENY := $(TOOLS)/cargo-deny-$(DENY_VERSION)
 
 deny: ## Licenses, sources and crates of the dependencies, as deny.toml wants them
 	[ -x $(DENY)/bin/cargo-deny ] || CARGO_PROFILE_DEV_DEBUG=0 \
 		$(CARGO) install cargo-deny --version $(DENY_VERSION) --locked --debug --root $(DENY)
 	$(DENY)/bin/cargo-deny check licenses bans sources
 
-generate: ## The definitions of the kinds from crds/src, and config/rbac and config/manager from charts/orion
+generate: tools ## The definitions of the kinds from crds/src, and config/rbac and config/manager from charts/orion
 	$(CARGO) build --workspace --features orion/failpoints --bin orion-crds
 	$${CARGO_TARGET_DIR:-target}/debug/orion-crds config/crd charts/orion/crds
 	config/generate
 
-manifests: ## The chart, and that kustomize installs what it does
+manifests: tools ## The chart, and that kustomize installs what it does
 	config/generate --check
 
 images: ## With Docker: orion:0.1.0 and orion-operator:0.1.0
@@ -50,7 +55,7 @@ fix: generate ## Format, generate, and mend what clippy can
 	$(CARGO) fmt --all
 	$(CARGO) clippy --workspace --all-targets --features orion/failpoints --fix --allow-dirty --allow-staged
 
-bench: ## The table of docs/benchmarks.md, measured anew
+bench: tools ## The table of docs/benchmarks.md, measured anew
 	dataplane/dist
 	$(CARGO) build --release --example s3-server
 	$${CARGO_TARGET_DIR:-target}/dist/orion bench suite --s3-server $${CARGO_TARGET_DIR:-target}/release/examples/s3-server
