@@ -36,6 +36,8 @@ pub(super) struct Layer {
     pub(super) images: OrdMap<u32, Image>,
     /// Fewest pages of any step in it: what is below shines through only up to here.
     limit: u32,
+    /// A step in it made the database shorter.
+    has_cut: bool,
     extent: Extent,
 }
 
@@ -203,6 +205,19 @@ impl Head {
         self.fresh.is_none() && self.flights.is_empty() && self.fresh_records.is_empty()
     }
 
+    /// True if something is fresh, and it takes little time to make an entry of it and to let go of what `published` has replaced: no layer has
+    /// more than `bytes` or cut pages off, and no overlay went to the base meanwhile.
+    ///
+    /// INVARIANT: only then is that done on Raft's thread, which sends the heartbeats. Tested by `only_little_work_is_light`.
+    pub(super) fn is_light(&self, bytes: u64, published: &Snapshot) -> bool {
+        let flying = self.flights.iter().map(|waiting| &waiting.flight.layer);
+        let is_small = |layer: &Layer| layer.bytes_max() <= bytes && !layer.has_cut;
+        self.fresh.is_some()
+            && self.fresh_bytes <= bytes
+            && self.base.checkpoint == published.checkpoint
+            && flying.chain(&self.fresh).all(is_small)
+    }
+
     /// Size and shape after the newest step.
     pub(super) fn extent(&self) -> Extent {
         let flying = self.flights.back().map(|waiting| waiting.flight.layer.extent);
@@ -250,6 +265,7 @@ impl Head {
         let layer = self.fresh.get_or_insert_with(|| Layer {
             images: OrdMap::new(),
             limit: before.page_count,
+            has_cut: false,
             extent,
         });
         if batch.page_count < layer.extent.page_count.max(before.page_count) {
@@ -257,6 +273,7 @@ impl Head {
             let cut = (layer.images.len() - kept.len()) as u64 * u64::from(batch.page_size.bytes());
             self.fresh_bytes = self.fresh_bytes.saturating_sub(cut);
             layer.images = kept;
+            layer.has_cut = true;
         }
         layer.limit = layer.limit.min(batch.page_count);
         layer.extent = extent;
@@ -415,5 +432,62 @@ impl View for HeadView {
 impl HeadView {
     fn zeros(&self) -> Image {
         zeros(self.extent.page_size.map_or(0, |size| size.len()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::base::Checkpoint;
+    use orion_api::{DatabaseId, Epoch};
+
+    const LIGHT: u64 = 16 << 10;
+
+    /// A step that writes the first pages of so many.
+    fn step(head: &mut Head, written: u32, page_count: u32) {
+        let page_size = PageSize::new(4096).expect("a size");
+        let pages = (1..=written).filter_map(PageNo::new);
+        head.step(Batch {
+            pages: pages.map(|no| (no, zeros(page_size.len()))).collect(),
+            page_count,
+            page_size,
+        });
+    }
+
+    #[test]
+    fn only_little_work_is_light() {
+        let base = Arc::new(Snapshot::empty(DatabaseId::random(), Epoch(1)));
+        let after = |steps: &[(u32, u32)]| {
+            let mut head = Head::new(Arc::clone(&base));
+            steps
+                .iter()
+                .for_each(|(written, count)| step(&mut head, *written, *count));
+            head
+        };
+        assert!(!after(&[]).is_light(LIGHT, &base), "nothing is fresh");
+        assert!(after(&[(2, 100), (3, 100)]).is_light(LIGHT, &base));
+        assert!(!after(&[(5, 100)]).is_light(LIGHT, &base), "many pages");
+        assert!(
+            !after(&[(1, 100), (1, 1), (1, 100)]).is_light(LIGHT, &base),
+            "a gap to fill"
+        );
+
+        let mut head = after(&[(100, 100)]);
+        let large = head.fresh.take().expect("a layer");
+        head.take_off(large);
+        step(&mut head, 1, 100);
+        assert!(!head.is_light(LIGHT, &base), "a large flight to let go");
+
+        let mut materialized = Snapshot::clone(&base);
+        materialized.checkpoint = Some(Arc::new(Checkpoint {
+            database: base.database,
+            epoch: base.epoch,
+            id: uuid::Uuid::nil(),
+            version: Version(1),
+        }));
+        assert!(
+            !after(&[(1, 1)]).is_light(LIGHT, &materialized),
+            "an overlay to let go"
+        );
     }
 }

@@ -59,6 +59,7 @@ impl Queue {
         };
         fail::fail_point!("queue::answer");
         answers.send(&result.map(|()| self.position(version)));
+        self.take_off_behind();
         self.wake();
     }
 

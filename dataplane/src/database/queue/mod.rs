@@ -8,7 +8,7 @@
 //! 3. Each SQLite commit is one of the `steps` on top of the head. Only the holder of the turn sees it.
 //! 4. Whenever fewer than `flights_max` entries are in the air, and no request waits or enough are merged, all steps so far
 //!    are proposed (`takeoff`) as one `entry`.
-//! 5. Raft reports the outcome (`landing`): those who waited for the entry are answered, and the queue is driven on.
+//! 5. Raft reports the outcome (`landing`): those who waited for the entry are answered, the next one takes off, and the queue is driven on.
 //!
 //! LIMIT: requests that wait; bytes of an entry, beyond which it goes in parts; entries in the air.
 

@@ -1,6 +1,6 @@
 //! When the steps so far are proposed, and the proposal itself; after a large write not before a pause, if others write (`pause.rs`).
 //!
-//! INVARIANT: entries are proposed in the order of their versions: by the driver only, and none while a commit that goes in parts is on
+//! INVARIANT: entries are proposed in the order of their versions: by who set `is_driven` only, and none while a commit that goes in parts is on
 //! its way ([`Convoy`]): the parts of the next one would take the place of its own. Nor does it set out while another is in the
 //! air, which would drop its parts if it came late (`group/deferred.rs`). Tested by `a_large_transaction_waits_for_what_is_in_the_air`.
 //! INVARIANT: a request's steps are never in two entries: proposing happens between requests, and before the first step of one.
@@ -55,8 +55,10 @@ impl Queue {
             .iter()
             .filter(|waiting| !waiting.landed)
             .count();
-        let is_due = state.jobs.is_empty()
-            || state.turn_is_taken
+        // A lone disk syncs one entry after the other: a second one would only wait there, and cost as much as a fuller one. Members' disks
+        // and the ways to them work at the same time.
+        let gains_by_haste = in_the_air == 0 || self.group.has_peers();
+        let is_due = (gains_by_haste && (state.jobs.is_empty() || state.turn_is_taken))
             || state.head.fresh_requests >= self.options.merge_requests
             || state.head.fresh_bytes >= self.options.entry_bytes
             || state
@@ -100,6 +102,24 @@ impl Queue {
         };
         if let Some(takeoff) = takeoff {
             self.take_off(takeoff);
+        }
+    }
+
+    /// An entry has landed: what was merged meanwhile takes off from this thread, Raft's, if that is quick. The way to an SQL thread and
+    /// back takes longer than making a small entry.
+    pub(super) fn take_off_behind(self: &Arc<Self>) {
+        let takeoff = {
+            let state = &mut *self.state.lock();
+            if state.is_driven || !state.head.is_light(LARGE as u64, &self.database.published.load()) {
+                return;
+            }
+            let takeoff = self.prepare_takeoff(state);
+            state.is_driven = takeoff.is_some();
+            takeoff
+        };
+        if let Some(takeoff) = takeoff {
+            self.take_off(takeoff);
+            self.state.lock().is_driven = false;
         }
     }
 
