@@ -206,15 +206,16 @@ impl Head {
     }
 
     /// True if something is fresh, and it takes little time to make an entry of it and to let go of what `published` has replaced: no layer has
-    /// more than `bytes` or cut pages off, and no overlay went to the base meanwhile.
+    /// more than `bytes` or cut pages off, nothing is to be discarded, and neither an overlay nor its notes went meanwhile.
     ///
     /// INVARIANT: only then is that done on Raft's thread, which sends the heartbeats. Tested by `only_little_work_is_light`.
     pub(super) fn is_light(&self, bytes: u64, published: &Snapshot) -> bool {
         let flying = self.flights.iter().map(|waiting| &waiting.flight.layer);
         let is_small = |layer: &Layer| layer.bytes_max() <= bytes && !layer.has_cut;
         self.fresh.is_some()
+            && self.failed.is_none()
             && self.fresh_bytes <= bytes
-            && self.base.checkpoint == published.checkpoint
+            && (&self.base.checkpoint, self.base.notes) == (&published.checkpoint, published.notes)
             && flying.chain(&self.fresh).all(is_small)
     }
 
@@ -439,7 +440,7 @@ impl HeadView {
 mod tests {
     use super::*;
     use crate::base::Checkpoint;
-    use orion_api::{DatabaseId, Epoch};
+    use orion_api::{Code, DatabaseId, Epoch};
 
     const LIGHT: u64 = 16 << 10;
 
@@ -477,6 +478,16 @@ mod tests {
         head.take_off(large);
         step(&mut head, 1, 100);
         assert!(!head.is_light(LIGHT, &base), "a large flight to let go");
+
+        let mut head = after(&[(1, 1)]);
+        head.failed = Some(Error::new(Code::DatabaseNotFound, "dropped"));
+        assert!(!head.is_light(LIGHT, &base), "all to let go");
+
+        let mut noted = Snapshot::clone(&base);
+        noted.notes = 500_000;
+        let mut head = Head::new(Arc::new(noted));
+        step(&mut head, 1, 1);
+        assert!(!head.is_light(LIGHT, &base), "notes to let go");
 
         let mut materialized = Snapshot::clone(&base);
         materialized.checkpoint = Some(Arc::new(Checkpoint {

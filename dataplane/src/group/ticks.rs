@@ -1,10 +1,11 @@
 //! Raft's ticks rest on a member that hears its leader.
 //!
 //! openraft looks at its timers 50 times a second, which is two thirds of what an idle member does. A follower's only timer is the one
-//! for an election, and that is not due for a whole lease after a heartbeat.
+//! for an election, and that is not due while the leader's lease lasts.
 //!
-//! INVARIANT: ticks go on again before an election can be due, and at once when the member's part changes: a leader's send its
+//! INVARIANT: ticks go on again before the lease of the last heartbeat is over, and at once when the member's part changes: a leader's send its
 //! heartbeats. Tested by `ticks_rest_only_while_a_leader_is_heard`.
+//! LIMIT: a leader that hands over gives up its lease; if its successor is gone, the election comes up to 100 ms later than it could.
 
 use super::Group;
 use crate::raft::LEASE;

@@ -20,6 +20,8 @@ pub(in crate::database) struct Key {
 
 impl Queue {
     /// Asks the base before the request waits for the turn: with it, every other writer of the database would wait for the object store too.
+    ///
+    /// LIMIT: as long as a read of a page may take. Those who wait here are in no line: the limits of connections and bodies bound them.
     pub(in crate::database) async fn look_up(&self, key: &IdempotencyKey) -> Result<Key, Error> {
         let (record_key, asked) = (idempotency::record_key(key), key.clone());
         let checkpoint = {

@@ -7,7 +7,7 @@
 //!    transactions of its own, unless its idempotency key is known (`keys`); a stream runs on its own connection.
 //! 3. Each SQLite commit is one of the `steps` on top of the head. Only the holder of the turn sees it.
 //! 4. Whenever fewer than `flights_max` entries are in the air, and no request waits or enough are merged, all steps so far
-//!    are proposed (`takeoff`) as one `entry`.
+//!    are proposed (`takeoff`) as one `entry`. Without peers one joins another in the air only if enough are merged.
 //! 5. Raft reports the outcome (`landing`): those who waited for the entry are answered, the next one takes off, and the queue is driven on.
 //!
 //! LIMIT: requests that wait; bytes of an entry, beyond which it goes in parts; entries in the air.
@@ -259,6 +259,12 @@ impl Queue {
     #[cfg(test)]
     pub(super) fn fresh_bytes(&self) -> u64 {
         self.state.lock().head.fresh_bytes
+    }
+
+    /// Requests that are in no entry yet.
+    #[cfg(test)]
+    pub(super) fn fresh_requests(&self) -> usize {
+        self.state.lock().head.fresh_requests
     }
 
     /// Requests and streams that wait for the turn.

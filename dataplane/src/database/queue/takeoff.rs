@@ -23,6 +23,9 @@ use tokio::runtime::Handle;
 /// Bytes of a request that others notice.
 const LARGE: usize = 64 << 10;
 
+/// Bytes of pages that Raft's thread makes an entry of: some tens of microseconds' work.
+const LIGHT: u64 = 64 << 10;
+
 /// A flight whose entry is not made yet.
 ///
 /// INVARIANT: entries are made outside of the lock: one of 256 MiB takes a good part of a second, for which everybody who
@@ -88,7 +91,7 @@ impl Queue {
     /// A request goes on to run: what others finished before it is proposed as soon as it is due, unless the request has committed
     /// something itself. Called by the driver's own thread, on which alone `runs_on` is set.
     ///
-    /// LIMIT: nothing is proposed while SQLite waits for the object store, or for one call of a function.
+    /// LIMIT: nothing is proposed while SQLite waits for the object store, or for one call of a function, nor once the request has committed something.
     pub(in crate::database) fn goes_on(self: &Arc<Self>) {
         let takeoff = {
             let state = &mut *self.state.lock();
@@ -106,11 +109,11 @@ impl Queue {
     }
 
     /// An entry has landed: what was merged meanwhile takes off from this thread, Raft's, if that is quick. The way to an SQL thread and
-    /// back takes longer than making a small entry.
+    /// back takes longer than making a small entry. What else is to do is left to [`Queue::wake`], which must follow.
     pub(super) fn take_off_behind(self: &Arc<Self>) {
         let takeoff = {
             let state = &mut *self.state.lock();
-            if state.is_driven || !state.head.is_light(LARGE as u64, &self.database.published.load()) {
+            if state.is_driven || !state.head.is_light(LIGHT, &self.database.published.load()) {
                 return;
             }
             let takeoff = self.prepare_takeoff(state);
