@@ -1,4 +1,4 @@
-# `make run` and `make test` need Rust and a C compiler.
+# `make run` and `make test` need Rust and a C compiler, the tests curl too.
 # `make check` is what CI runs and never writes; `make fix` writes.
 
 CARGO ?= cargo
@@ -12,7 +12,7 @@ run: ## Build and start a server; data in $(DATA)
 	$(CARGO) run --release --bin orion -- server --data-dir $(DATA)
 
 tools: ## Go, Node.js and Python, where the machine lacks one
-	tests/tools $(TOOLS)/languages
+	tests/tools $(TOOLS)
 
 test: tools ## All tests; installs what they need from the package registries
 	e2e/build cluster
