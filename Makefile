@@ -1,4 +1,4 @@
-# `make run` and `make test` need Rust and a C compiler, the tests curl too.
+# `make run` needs Rust and a C compiler; `make test` also curl, and Go, Node.js and Python or micromamba, which installs them.
 # `make check` is what CI runs and never writes; `make fix` writes.
 
 CARGO ?= cargo
