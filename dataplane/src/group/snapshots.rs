@@ -131,15 +131,16 @@ impl Group {
         if upto <= self.metrics().purged.map_or(0, |id| id.index) {
             return;
         }
+        // Before any stream is cut: else Raft would begin the next one where that ended.
+        if let Err(error) = self.raft.trigger().purge_log(upto).await {
+            tracing::error!(group = %self.name, %error, "the log does not get shorter");
+        }
         // Raft keeps what a connected member lacks, until that one's stream is cut. Not for a little lag: members that are behind a large
         // transaction would all get a snapshot in place of its parts, and no quorum would have those.
         self.log_goes.send_replace(match self.log.is_writable() {
             true => upto.min(self.log.index_before(self.options.member_lag_bytes_max)),
             false => upto,
         });
-        if let Err(error) = self.raft.trigger().purge_log(upto).await {
-            tracing::error!(group = %self.name, %error, "the log does not get shorter");
-        }
     }
 
     /// Before a member is taken in that has nothing: what it is to be sent is a local snapshot, which has no page that is in the

@@ -14,6 +14,7 @@
 mod counters;
 mod forward;
 mod generated;
+mod lent;
 mod links;
 mod member;
 mod network;

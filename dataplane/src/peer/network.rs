@@ -1,7 +1,7 @@
 //! openraft's calls to the other members, over the connections that this node has to them.
 
 use super::wire::{Append, Appended, Ballot, Malformed, SnapshotTaken, Transfer};
-use super::{Link, Peers, counters, notices, snapshot};
+use super::{Link, Peers, counters, lent, notices, snapshot};
 use crate::clock::Boottime;
 use crate::owner::Incarnation;
 use crate::raft::{Lease, Place, SnapshotFile, Types, Vote};
@@ -204,6 +204,7 @@ impl RaftNetworkV2<Types> for Connection {
             let matched = Arc::new(AtomicU64::new(u64::MAX));
             let first = Arc::clone(&matched);
             let is_patient = Arc::new(AtomicBool::new(false));
+            let (requests, loan) = lent::lend(requests);
             let messages = notices::merged(requests, Arc::clone(&is_patient)).map(move |request| {
                 let before = request.prev_log_id.map_or(0, |id| id.index);
                 let _ = first.compare_exchange(u64::MAX, before, Ordering::Relaxed, Ordering::Relaxed);
@@ -221,6 +222,8 @@ impl RaftNetworkV2<Types> for Connection {
             let left_behind = is_left_behind(Arc::clone(&matched), self.network.log_goes.clone());
             let ended = note.clone();
             let answers = answers.into_inner().map(move |answer| {
+                // Requests are sent for as long as somebody listens.
+                let _kept = &loan;
                 let appended: Appended = answer.map_err(|status| note(refused(status)))?;
                 is_patient.store(appended.is_patient, Ordering::Relaxed);
                 let asked = under_way.lock().pop_front();
