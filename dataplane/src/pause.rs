@@ -1,7 +1,8 @@
-//! Who writes much leaves the disk to those who write little, and whose clients wait for it.
+//! Who writes much leaves the disk and the cores to those who write little, and whose clients wait for it.
 
+use std::cell::Cell;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// How long to pause after a piece of what is large.
 ///
@@ -65,9 +66,76 @@ impl Drop for Urgent {
     }
 }
 
+/// What nobody waits for works for so long, and then sleeps for [`REST`].
+const STINT: Duration = Duration::from_micros(200);
+const REST: Duration = Duration::from_micros(400);
+
+/// A small commit makes it do so for this long.
+const HEEDED_FOR: Duration = Duration::from_millis(10);
+
+/// Called between the small steps of long work that nobody waits for: beside small commits it takes a third of a core, in short stints.
+///
+/// A low priority is not enough. The kernel lets a thread finish its slice, up to 4 ms, while one that was woken waits behind it, even with another
+/// core idle; and a core that is taken for 30 ms is missing to clients for so long.
+pub(crate) fn give_way() {
+    thread_local! {
+        static OF_THREAD: Cell<Stints> = Cell::new(Stints::new(Instant::now(), small()));
+    }
+    let mut stints = OF_THREAD.get();
+    if stints.is_time_to_rest(Instant::now(), small) && !is_urgent() {
+        std::thread::sleep(REST);
+        stints.began = Instant::now();
+    }
+    OF_THREAD.set(stints);
+}
+
+/// Of one thread.
+#[derive(Clone, Copy, Debug)]
+struct Stints {
+    began: Instant,
+    /// Small commits until then.
+    small: u64,
+    heeds_until: Instant,
+}
+
+impl Stints {
+    fn new(now: Instant, small: u64) -> Stints {
+        Stints {
+            began: now,
+            small,
+            heeds_until: now,
+        }
+    }
+
+    fn is_time_to_rest(&mut self, now: Instant, small: impl FnOnce() -> u64) -> bool {
+        if now < self.began + STINT {
+            return false;
+        }
+        // Not only those of this stint, which may be what held them up.
+        let small = small();
+        if small != self.small {
+            self.heeds_until = now + HEEDED_FOR;
+        }
+        (self.began, self.small) = (now, small);
+        now < self.heeds_until
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn work_rests_after_a_stint_and_only_beside_small_commits() {
+        let began = Instant::now();
+        let mut stints = Stints::new(began, 7);
+        let mut rests = |after: Duration, small| stints.is_time_to_rest(began + after, || small);
+        assert!(!rests(STINT, 7), "nobody else");
+        assert!(!rests(STINT * 3 / 2, 8), "within a stint");
+        assert!(rests(STINT * 2, 8));
+        assert!(rests(STINT * 3, 8), "the next one may wait for this core");
+        assert!(!rests(STINT * 2 + HEEDED_FOR, 8), "they have ended");
+    }
 
     #[test]
     fn a_pause_grows_with_what_others_write_up_to_its_bounds() {

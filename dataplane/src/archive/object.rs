@@ -22,6 +22,7 @@ use super::Error;
 use crate::entry::Kind;
 use crate::log::{self, LogIdMessage};
 use crate::owner::Incarnation;
+use crate::pause;
 use crate::raft::{Entry, LogId};
 use bytes::{BufMut, Bytes, BytesMut};
 use object_store::path::Path;
@@ -43,6 +44,8 @@ const HEADER: usize = 16;
 const TRAILER: usize = 4 + 8 + 8;
 /// In front of an entry.
 const ENTRY_PREFIX: usize = 8 + 4;
+/// Enough for a block in the footer, and for the rest of it with the trailer.
+const FOOTER_PART: usize = 256;
 /// Entries carry the number of their group on a node in their checksum; here there is only one.
 const GROUP: u32 = 0;
 
@@ -161,27 +164,18 @@ struct BlockMessage {
 
 /// An object of `entries`, which are consecutive and at least one.
 pub(crate) fn encode(life: &Life, entries: &[Entry], complete_until_ms: u64) -> Bytes {
-    let mut parts: BTreeMap<Option<DatabaseId>, Part> = BTreeMap::new();
+    let mut bytes = HEADER + FOOTER_PART;
+    let mut parts: BTreeMap<Option<DatabaseId>, Part<'_>> = BTreeMap::new();
     for entry in entries {
+        pause::give_way();
         let (database, commit) = place(entry);
         parts.entry(database).or_default().add(entry, commit);
+        bytes += ENTRY_PREFIX + log::entry_size(entry);
     }
-    let bytes = parts.values().map(|part| part.bytes.len()).sum::<usize>();
-    let mut out = BytesMut::with_capacity(HEADER + bytes + 128 * parts.len() + 128);
+    let mut out = BytesMut::with_capacity(bytes + FOOTER_PART * parts.len());
     begin(&mut out);
-    let mut blocks = Vec::with_capacity(parts.len());
-    for (database, part) in parts {
-        blocks.push(BlockMessage {
-            database: database.map_or_else(Bytes::new, |id| Bytes::copy_from_slice(id.as_bytes())),
-            epoch: part.epoch,
-            first_version: part.first_version,
-            last_version: part.last_version,
-            offset: out.len() as u64,
-            length: part.bytes.len() as u64,
-            sum: xxh3_64(&part.bytes),
-        });
-        out.put_slice(&part.bytes);
-    }
+    let write = |(database, part): (_, Part<'_>)| part.write(database, &mut out);
+    let blocks = parts.into_iter().map(write).collect();
     let footer = Footer {
         group: life.group.to_string(),
         incarnation: life.incarnation.0,
@@ -287,25 +281,42 @@ fn place(entry: &Entry) -> (Option<DatabaseId>, Option<(Epoch, Version)>) {
 
 /// A block that is being made.
 #[derive(Default)]
-struct Part {
-    bytes: Vec<u8>,
+struct Part<'a> {
+    entries: Vec<&'a Entry>,
     epoch: u64,
     first_version: u64,
     last_version: u64,
 }
 
-impl Part {
-    fn add(&mut self, entry: &Entry, commit: Option<(Epoch, Version)>) {
+impl<'a> Part<'a> {
+    fn add(&mut self, entry: &'a Entry, commit: Option<(Epoch, Version)>) {
         if let Some((epoch, version)) = commit {
             if self.first_version == 0 {
                 self.first_version = version.0;
             }
             (self.epoch, self.last_version) = (epoch.0, version.0);
         }
-        let stored = log::encode_entry(GROUP, entry);
-        self.bytes.put_u64_le(entry.index());
-        self.bytes.put_u32_le(stored.len() as u32);
-        self.bytes.put_slice(&stored);
+        self.entries.push(entry);
+    }
+
+    fn write(self, database: Option<DatabaseId>, out: &mut BytesMut) -> BlockMessage {
+        let offset = out.len();
+        for entry in self.entries {
+            pause::give_way();
+            let stored = log::encode_entry(GROUP, entry);
+            out.put_u64_le(entry.index());
+            out.put_u32_le(stored.len() as u32);
+            out.put_slice(&stored);
+        }
+        BlockMessage {
+            database: database.map_or_else(Bytes::new, |id| Bytes::copy_from_slice(id.as_bytes())),
+            epoch: self.epoch,
+            first_version: self.first_version,
+            last_version: self.last_version,
+            offset: offset as u64,
+            length: (out.len() - offset) as u64,
+            sum: xxh3_64(&out[offset..]),
+        }
     }
 }
 

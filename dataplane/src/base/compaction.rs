@@ -6,7 +6,7 @@
 //! of times that grows with the logarithm of the database's size, not at each merge.
 
 use super::bases::{Bases, bounded};
-use super::writer::BLOCK_SIZE;
+use super::writer::{BLOCK_SIZE, GivesWay};
 use super::{Error, Options};
 use orion_api::{DatabaseId, Epoch};
 use slatedb::CompactorBuilder;
@@ -31,6 +31,7 @@ pub(super) async fn compact(bases: &Bases, database: DatabaseId, epoch: Epoch) -
     let compactor = CompactorBuilder::new(Bases::path(database, epoch), bases.0.objects.clone())
         .with_options(options(&bases.0.options))
         .with_sst_block_size(BLOCK_SIZE)
+        .with_block_transformer(Arc::new(GivesWay))
         .with_scheduler_supplier(Arc::new(UntilIdle(idle.clone())))
         .build();
     let run = async {

@@ -15,13 +15,15 @@ use super::no_wal::NoWal;
 use super::{Error, compaction};
 use crate::clock::now_ms;
 use crate::page::{Image, PageNo};
+use crate::pause;
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
 use orion_api::{DatabaseId, Epoch, Version};
 use slatedb::config::{
     CheckpointOptions, CheckpointScope, CloseOptions, CompressionCodec, Settings, SstBlockSize,
 };
-use slatedb::{Db, WriteBatch};
+use slatedb::{BlockTransformer, Db, WriteBatch};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// SlateDB's limit on new tables, at which it would stop without an error. Far above any count that this module lets
@@ -66,6 +68,7 @@ impl Writer {
         let open = Db::builder(Bases::path(database, epoch), inner.objects.clone())
             .with_settings(settings(&inner.options))
             .with_sst_block_size(BLOCK_SIZE)
+            .with_block_transformer(Arc::new(GivesWay))
             .with_db_cache(inner.cache.clone(), Bases::cache_scope(database, epoch))
             .with_wal_writer(Box::new(NoWal))
             .build();
@@ -107,6 +110,7 @@ impl Writer {
     ) -> Result<(), Error> {
         let mut batch = Batch::default();
         for (no, version, image) in pages {
+            pause::give_way();
             let value = format::encode_page(self.database, no, version, &image);
             batch.bytes += value.len();
             batch.writes.put_bytes(format::page_key(no.get()), value);
@@ -418,6 +422,21 @@ impl Drop for Writer {
                 tracing::debug!(ok = matches!(closed, Ok(Ok(()))), "closed a dropped writer");
             });
         }
+    }
+}
+
+/// Leaves blocks as they are: it is the one place where SlateDB calls us while it makes a table.
+pub(super) struct GivesWay;
+
+#[async_trait::async_trait]
+impl BlockTransformer for GivesWay {
+    async fn encode(&self, block: Bytes) -> Result<Bytes, slatedb::Error> {
+        pause::give_way();
+        Ok(block)
+    }
+
+    async fn decode(&self, block: Bytes) -> Result<Bytes, slatedb::Error> {
+        Ok(block)
     }
 }
 

@@ -3,16 +3,37 @@
 use super::snapshot_file::Opened;
 use super::{Error, Group};
 use crate::log;
+use crate::pause;
 use crate::raft::{Entry, LogId, SnapshotFile};
 use openraft::entry::RaftEntry;
 use std::fs::File;
 use std::sync::atomic::Ordering;
 
+/// Bytes of entries that are read at a time: appends wait while they are looked up.
+const READ_BYTES: usize = 256 << 10;
+
 impl Group {
     /// Entries from `first` to `last`, both included, as many as have `bytes_max`, but one at least. They begin later where
     /// the log does not have them any more. Reads the disk.
     pub(crate) fn entries(&self, first: u64, last: u64, bytes_max: usize) -> Result<Vec<Entry>, log::Error> {
-        self.log.some(first..last.saturating_add(1), bytes_max)
+        let (mut entries, mut bytes, mut next) = (Vec::new(), 0, first);
+        while next <= last {
+            let some = self.log.some(next..last.saturating_add(1), READ_BYTES)?;
+            if some.is_empty() {
+                break;
+            }
+            for entry in some {
+                bytes += log::entry_size(&entry);
+                // The log may have been purged between two reads.
+                if !entries.is_empty() && (bytes > bytes_max || entry.index() != next) {
+                    return Ok(entries);
+                }
+                next = entry.index() + 1;
+                entries.push(entry);
+            }
+            pause::give_way();
+        }
+        Ok(entries)
     }
 
     /// Position of the entry at `index`, if it is applied here and still in the log.

@@ -60,7 +60,7 @@ pub use disk::{Disk, Options};
 pub(crate) use group_log::{GroupLog, LocalLog};
 pub(crate) use stored::{
     LogIdMessage, VoteMessage, decode as decode_entry, encode as encode_entry, log_id, membership_from_bytes,
-    membership_to_bytes,
+    membership_to_bytes, size as entry_size,
 };
 
 /// Why a log cannot be used.

@@ -2,7 +2,7 @@
 
 use super::Error;
 use super::frame::{u32_at, u64_at};
-use crate::durable;
+use crate::{durable, pause};
 use std::collections::HashMap;
 use std::fs::{File, OpenOptions};
 use std::os::unix::fs::FileExt;
@@ -149,6 +149,7 @@ fn write_zeros(path: &Path, len: u64) -> Result<(), Error> {
         // reads them and each frame that is written past it would have to remove them.
         file.sync_data().map_err(Error::io_or_full("sync", path))?;
         durable::uncache(&file);
+        pause::give_way();
     }
     file.sync_all().map_err(Error::io("sync", path))
 }

@@ -48,7 +48,7 @@ pub(crate) fn encode(group: u32, entry: &Entry) -> Vec<u8> {
 }
 
 /// Bytes of an entry on disk; a membership counts as empty.
-pub(super) fn size(entry: &Entry) -> usize {
+pub(crate) fn size(entry: &Entry) -> usize {
     match &entry.payload {
         EntryPayload::Normal(proposal) => HEADER + proposal.len(),
         EntryPayload::Blank | EntryPayload::Membership(_) => HEADER,

@@ -12,14 +12,16 @@ use object_store::{Error, MultipartUpload, PutPayload, PutResult, Result, Upload
 use parking_lot::Mutex;
 use std::ffi::OsStr;
 use std::fs::{DirEntry, File, OpenOptions};
-use std::io::{self, ErrorKind};
-use std::os::unix::fs::FileExt;
+use std::io::{self, ErrorKind, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
 /// Bytes between two syncs.
 pub(super) const PIECE: usize = 1 << 20;
+
+/// Bytes that are written by one call, which takes about a tenth of a millisecond.
+const CALL: usize = 128 << 10;
 
 /// Nobody writes a file any more that was not written to for so long. Who was stopped all the time and goes on finds it gone, and its
 /// upload fails.
@@ -50,6 +52,42 @@ fn sync(file: &File) -> io::Result<()> {
     let others = pause::small() - small;
     std::thread::sleep(PAUSE.after(PIECE, begun.elapsed(), others));
     Ok(())
+}
+
+/// Writes a large file in pieces. The last one is left for its owner to sync.
+pub(crate) struct InPieces<'a> {
+    file: &'a File,
+    unsynced: usize,
+}
+
+impl InPieces<'_> {
+    pub(crate) fn new(file: &File) -> InPieces<'_> {
+        InPieces { file, unsynced: 0 }
+    }
+}
+
+impl Write for InPieces<'_> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        pause::give_way();
+        let written = self.file.write(&bytes[..bytes.len().min(CALL)])?;
+        self.unsynced += written;
+        if self.unsynced >= PIECE {
+            sync(self.file)?;
+            durable::uncache(self.file);
+            self.unsynced = 0;
+        }
+        Ok(written)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+impl Seek for InPieces<'_> {
+    fn seek(&mut self, to: SeekFrom) -> io::Result<u64> {
+        self.file.seek(to)
+    }
 }
 
 /// An object's file that has no name yet; gone when it is dropped without one.
@@ -88,20 +126,11 @@ impl Unnamed {
         Err(ErrorKind::AlreadyExists.into())
     }
 
-    pub(super) fn write(&self, payload: &PutPayload, mut at: u64) -> io::Result<()> {
+    pub(super) fn write(&self, payload: &PutPayload, at: u64) -> io::Result<()> {
         let _turn = self.is_renamed.lock();
-        let mut unsynced = 0;
-        for piece in payload.iter().flat_map(|bytes| bytes.chunks(PIECE)) {
-            self.file.write_all_at(piece, at)?;
-            at += piece.len() as u64;
-            unsynced += piece.len();
-            if unsynced >= PIECE {
-                sync(&self.file)?;
-                durable::uncache(&self.file);
-                unsynced = 0;
-            }
-        }
-        Ok(())
+        let mut out = InPieces::new(&self.file);
+        out.seek(SeekFrom::Start(at))?;
+        payload.iter().try_for_each(|bytes| out.write_all(bytes))
     }
 
     /// Gives the file its name, in place of what has it.
