@@ -18,7 +18,7 @@
 use super::Error;
 use super::answer::Answers;
 use crate::entry::Record;
-use crate::overlay::{Content, Pages, Patience, Prior, Snapshot};
+use crate::overlay::{Pages, Patience, Prior, Snapshot};
 use crate::page::{Chain, Extent, Image, PageNo, PageSize, zeros};
 use crate::vfs::{Batch, ReadError, View};
 use bytes::Bytes;
@@ -135,15 +135,7 @@ impl Below {
         }
         match self.base.prior(no) {
             Prior::Zeros => zeros(),
-            Prior::Slot(slot) => {
-                let depth = if matches!(slot.content, Content::Delta { .. }) {
-                    slot.depth
-                } else {
-                    0
-                };
-                Some((pages.in_memory(&self.base, no)?, depth))
-            }
-            Prior::Stored { .. } => Some((pages.in_memory(&self.base, no)?, 0)),
+            prior => Some((pages.in_memory(&self.base, no)?, prior.depth())),
         }
     }
 }
@@ -205,17 +197,16 @@ impl Head {
         self.fresh.is_none() && self.flights.is_empty() && self.fresh_records.is_empty()
     }
 
-    /// True if something is fresh, and it takes little time to make an entry of it and to let go of what `published` has replaced: no layer has
+    /// True if it takes little time to make an entry of what is fresh and to let go of what `published` has replaced: no layer has
     /// more than `bytes` or cut pages off, nothing is to be discarded, and neither an overlay nor its notes went meanwhile.
     ///
     /// INVARIANT: only then is that done on Raft's thread, which sends the heartbeats. Tested by `only_little_work_is_light`.
     pub(super) fn is_light(&self, bytes: u64, published: &Snapshot) -> bool {
         let flying = self.flights.iter().map(|waiting| &waiting.flight.layer);
         let is_small = |layer: &Layer| layer.bytes_max() <= bytes && !layer.has_cut;
-        self.fresh.is_some()
-            && self.failed.is_none()
+        self.failed.is_none()
             && self.fresh_bytes <= bytes
-            && (&self.base.checkpoint, self.base.notes) == (&published.checkpoint, published.notes)
+            && (&self.base.checkpoint, self.base.origin) == (&published.checkpoint, published.origin)
             && flying.chain(&self.fresh).all(is_small)
     }
 
@@ -465,7 +456,6 @@ mod tests {
                 .for_each(|(written, count)| step(&mut head, *written, *count));
             head
         };
-        assert!(!after(&[]).is_light(LIGHT, &base), "nothing is fresh");
         assert!(after(&[(2, 100), (3, 100)]).is_light(LIGHT, &base));
         assert!(!after(&[(5, 100)]).is_light(LIGHT, &base), "many pages");
         assert!(
@@ -483,11 +473,12 @@ mod tests {
         head.failed = Some(Error::new(Code::DatabaseNotFound, "dropped"));
         assert!(!head.is_light(LIGHT, &base), "all to let go");
 
-        let mut noted = Snapshot::clone(&base);
-        noted.notes = 500_000;
-        let mut head = Head::new(Arc::new(noted));
-        step(&mut head, 1, 1);
-        assert!(!head.is_light(LIGHT, &base), "notes to let go");
+        let mut without_notes = Snapshot::clone(&base);
+        without_notes.origin = Version(1);
+        assert!(
+            !after(&[(1, 1)]).is_light(LIGHT, &without_notes),
+            "notes to let go"
+        );
 
         let mut materialized = Snapshot::clone(&base);
         materialized.checkpoint = Some(Arc::new(Checkpoint {

@@ -336,9 +336,9 @@ impl Catalog {
     pub(super) fn publish(&self, database: &Database, next: Snapshot) {
         self.overlay_bytes
             .fetch_add(next.overlay_bytes, Ordering::Relaxed);
-        self.notes.fetch_add(next.notes, Ordering::Relaxed);
+        self.notes.fetch_add(next.notes(), Ordering::Relaxed);
         let before = database.published.swap(Arc::new(next));
-        self.notes.fetch_sub(before.notes, Ordering::Relaxed);
+        self.notes.fetch_sub(before.notes(), Ordering::Relaxed);
         self.overlay_bytes
             .fetch_sub(before.overlay_bytes, Ordering::Relaxed);
     }
@@ -352,7 +352,7 @@ impl Catalog {
     /// can tell from another's answers whether it did.
     pub(super) fn shed_notes(&self, most: u64) {
         let mut databases = self.all();
-        databases.sort_by_cached_key(|database| database.published.load().notes);
+        databases.sort_by_cached_key(|database| database.published.load().notes());
         while self.notes() > most
             && let Some(database) = databases.pop()
         {
@@ -428,7 +428,7 @@ impl Catalog {
             let snapshot = database.published.load();
             self.overlay_bytes
                 .fetch_add(snapshot.overlay_bytes, Ordering::Relaxed);
-            self.notes.fetch_add(snapshot.notes, Ordering::Relaxed);
+            self.notes.fetch_add(snapshot.notes(), Ordering::Relaxed);
             if database.is_active() && snapshot.changed_since.is_some() {
                 self.mark(database.id, true);
             }

@@ -24,7 +24,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-/// LIMIT: notes of a group's materialized pages, of about 60 bytes each. Else every page that was ever written
+/// LIMIT: notes of a group's materialized pages, of about 30 bytes each. Else every page that was ever written
 /// would cost memory. Tested by `notes_of_materialized_pages_are_bounded_over_all_databases`, for which they are few.
 const GROUP_NOTES_MAX: u64 = if cfg!(test) { 200 } else { 500_000 };
 
@@ -214,15 +214,12 @@ impl Machine {
         let is_cut = body.page_count < before.extent.page_count;
         let is_large = !parts.is_empty() || (is_cut && before.is_large());
         let publish = move || {
-            let next = before.apply(&body, &parts, chain).ok_or(Refused::Malformed)?;
-            let version = next.version;
             let images = proposal.images.upgrade();
             let images = images.as_deref().map_or(&[][..], Vec::as_slice);
-            for (no, image) in images {
-                self.pages
-                    .cache
-                    .put((database.id, next.epoch), *no, version, image.clone());
-            }
+            let next = before.apply(&body, &parts, chain, images);
+            let next = next.ok_or(Refused::Malformed)?;
+            let version = next.version;
+            self.pages.keep_new(&next, images);
             if before.changed_since.is_none() {
                 self.catalog.mark(database.id, true);
             }
@@ -296,7 +293,7 @@ impl Machine {
         fail::fail_point!("machine::materialized");
         let database = self.active(&materialized.database)?;
         database.is_stuck.store(false, Ordering::Relaxed);
-        let before = database.published.load();
+        let before = database.published.load_full();
         let (epoch, version) = (Epoch(materialized.epoch), Version(materialized.version));
         rules::materialized(&Position::of(&before), epoch, version)?;
         let id = materialized
@@ -318,11 +315,10 @@ impl Machine {
                 materialized.records_expired_ms,
             );
             self.catalog.mark(database.id, next.changed_since.is_some());
-            self.pages.keep_priors(&before, &next);
+            self.pages.keep_materialized(&before, &next);
             self.catalog.publish(&database, next);
             self.pages.forget_replaced(&before);
-            // Whoever is the last to have it frees all that is in the object store now.
-            drop(before);
+            self.pages.discard(before);
         };
         aside_if(is_large, publish);
         if self.catalog.notes() > GROUP_NOTES_MAX {

@@ -7,6 +7,7 @@ use crate::entry::{self, Kind};
 use crate::group::{self, Group};
 use crate::overlay::{Pages, Snapshot};
 use crate::page::{Image, PageNo};
+use crate::pause;
 use bytes::Bytes;
 use orion_api::Version;
 use std::sync::Arc;
@@ -137,7 +138,7 @@ pub(crate) async fn store(
 /// What changed, and what is gone.
 async fn write_pages(pages: &Arc<Pages>, snapshot: &Arc<Snapshot>, writer: &mut Writer) -> Result<(), Error> {
     fail::fail_point!("materialize::before_pages");
-    let changed: Vec<(PageNo, Version)> = snapshot.changed().map(|(no, slot)| (no, slot.version)).collect();
+    let changed: Vec<(PageNo, Version)> = snapshot.slots().map(|(no, slot)| (no, slot.version)).collect();
     for part in changed.chunks(PAGES_AT_ONCE) {
         let images = resolve(pages, snapshot, part.to_vec()).await?;
         writer.put_pages(images).await?;
@@ -159,7 +160,10 @@ async fn resolve(
 ) -> Result<Vec<(PageNo, Version, Image)>, Error> {
     let (pages, snapshot) = (Arc::clone(pages), Arc::clone(snapshot));
     let resolved = tokio::task::spawn_blocking(move || {
-        let image = |(no, version)| Ok((no, version, pages.page(&snapshot, no)?));
+        let image = |(no, version)| {
+            pause::give_way();
+            Ok((no, version, pages.page(&snapshot, no)?))
+        };
         part.into_iter().map(image).collect::<Result<Vec<_>, Error>>()
     });
     resolved.await.map_err(|_| Error::Stopped)?

@@ -8,16 +8,15 @@
 //!
 //! # How a page is found
 //! 1. A page above the version's page count does not exist.
-//! 2. The snapshot has a [`Slot`] for the page if it changed since the database was loaded: an image, a
-//!    difference, or the note that the page as of that version is in the base.
+//! 2. The snapshot has a [`Slot`] for the page if it changed since the checkpoint: an image or a difference.
 //! 3. Without a slot: above `base_limit` (the fewest pages that any version since the checkpoint had) it is
 //!    zeros, because what the base holds there was cut off; else the base as of the checkpoint has it.
 //!
 //! Images are cached for the node under (database, epoch, page, version that wrote it). That key names
 //! exactly one content for ever, so nothing in the cache is ever invalid.
 //!
-//! INVARIANT: applying a commit never reads the base and never waits for the object store: differences are
-//! kept as they came, and resolved at a read or at materialization.
+//! INVARIANT: applying a commit never reads the base and never waits for the object store: differences against
+//! it are kept as they came, and resolved at a read or at materialization.
 //! INVARIANT: an image is handed out only if its checksum is the one that was logged with it.
 
 mod cache;

@@ -6,15 +6,21 @@ use super::slot::{Content, Prior, Slot};
 use super::snapshot::Snapshot;
 use super::waits::Waits;
 use crate::base::{self, Bases, Checkpoint, StoredPage};
-use crate::causes;
 use crate::page::{self, Delta, Extent, Image, PageNo, checksum};
 use crate::vfs::{ReadError, View};
+use crate::{causes, durable, pause};
 use bytes::{Bytes, BytesMut};
 use orion_api::Version;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio_util::context::TokioContext;
+
+/// Bytes of an overlay that take a tenth of a millisecond to free.
+const DISCARD_FROM: u64 = 128 << 10;
+
+/// By then writers, brief readers and the materializer have let go of the version.
+const DISCARD_AFTER: Duration = Duration::from_millis(20);
 
 /// What reading a page needs besides the snapshot; one for the node.
 pub(crate) struct Pages {
@@ -58,8 +64,10 @@ impl Pages {
     ) -> Result<Image, ReadError> {
         match snapshot.slot(no) {
             Some(slot) => self.slot_image(snapshot, no, slot, patience),
-            None if no.get() > snapshot.base_limit => Ok(zeros(snapshot)),
-            None => self.stored(snapshot, no, snapshot.origin, patience),
+            None => match snapshot.stored_version(no) {
+                Some(version) => self.stored(snapshot, no, version, patience),
+                None => Ok(zeros(snapshot)),
+            },
         }
     }
 
@@ -68,34 +76,43 @@ impl Pages {
         self.read(snapshot, no, Patience::None).ok()
     }
 
+    /// Keeps the `images` that the proposer of a commit has, where the overlay of `after` has only differences.
+    pub(crate) fn keep_new(&self, after: &Snapshot, images: &[(PageNo, Image)]) {
+        for (no, image) in images
+            .iter()
+            .filter(|(no, _)| delta_version(after, *no).is_some())
+        {
+            self.cache
+                .put((after.database, after.epoch), *no, after.version, image.clone());
+        }
+    }
+
     /// Lets go of what a page was in `before`, because a commit changed it: nobody who begins now reads that, and whoever still
     /// does has it made anew.
     ///
     /// INVARIANT: what only the object store has besides the cache stays while reads, or differences against it, need it: the
     /// object store may be away. Tested by `a_troubled_object_store_stops_only_writes_and_only_at_the_limit`.
     pub(crate) fn forget(&self, before: &Snapshot, no: PageNo) {
-        let Some(slot) = before.slot(no) else { return };
-        if !matches!(slot.content, Content::Stored) {
-            self.cache
-                .remove((before.database, before.epoch), no, slot.version);
+        if let Some(version) = delta_version(before, no) {
+            self.cache.remove((before.database, before.epoch), no, version);
         }
     }
 
-    /// `after` has a newer checkpoint than `before`: keeps the images of pages that went there and changed meanwhile, of which it has
-    /// only the differences since. What they differ from left the cache when they changed, see `forget`.
-    pub(crate) fn keep_priors(&self, before: &Snapshot, after: &Snapshot) {
+    /// `after` has a newer checkpoint than `before`: keeps the images that left the overlay by that. And those of pages that went there and
+    /// changed meanwhile, of which it has only the differences since: what they differ from left the cache when they changed, see `forget`.
+    pub(crate) fn keep_materialized(&self, before: &Snapshot, after: &Snapshot) {
         let of = (before.database, before.epoch);
-        let changed = after
-            .slots()
-            .filter(|(_, slot)| !matches!(slot.content, Content::Stored));
-        for (no, slot) in changed {
+        for (no, slot) in before.slots().filter(|(no, _)| after.slot(*no).is_none()) {
+            if let Content::Image(image) = &slot.content {
+                self.cache.put(of, no, slot.version, image.clone());
+            }
+        }
+        for (no, slot) in after.slots() {
             let Some(version) = slot.stored_version() else {
                 continue;
             };
-            let Some(prior) = before.slot(no).and_then(|slot| slot.of_version(version)) else {
-                continue;
-            };
-            if !matches!(prior.content, Content::Stored)
+            let mut changes = before.slot(no).into_iter().flat_map(|slot| slot.chain());
+            if let Some(prior) = changes.find(|change| change.version == version)
                 && let Ok(image) = self.slot_image(before, no, prior, Patience::None)
             {
                 self.cache.put(of, no, version, image);
@@ -111,6 +128,25 @@ impl Pages {
         }
     }
 
+    /// Frees an overlay that is in the object store now, aside: 8 MiB of small changes take 5 ms, which whoever is the last to have it would
+    /// make a client wait for.
+    pub(crate) fn discard(&self, before: Arc<Snapshot>) {
+        if before.overlay_bytes < DISCARD_FROM {
+            return;
+        }
+        self.runtime.spawn(async move {
+            tokio::time::sleep(DISCARD_AFTER).await;
+            let freed = durable::aside(move || {
+                let slots: Vec<Arc<Slot>> = before.slots().map(|(_, slot)| Arc::clone(slot)).collect();
+                drop(before);
+                slots.into_iter().for_each(|_| pause::give_way());
+            });
+            // The runtime ends, and frees it too.
+            let _ = freed.await;
+        });
+    }
+
+    /// Goes down the differences to an image that is at hand, and up again in one copy of it.
     fn slot_image(
         &self,
         snapshot: &Snapshot,
@@ -119,23 +155,29 @@ impl Pages {
         patience: Patience,
     ) -> Result<Image, ReadError> {
         let of = (snapshot.database, snapshot.epoch);
-        let (delta, prior) = match &slot.content {
-            Content::Image(image) => return Ok(image.clone()),
-            Content::Stored => return self.stored(snapshot, no, slot.version, patience),
-            Content::Delta { delta, prior } => (delta, prior),
+        let (mut at, mut deltas) = (slot, Vec::new());
+        let before = loop {
+            let (delta, prior) = match &at.content {
+                Content::Image(image) => break image.clone(),
+                Content::Delta { delta, prior } => (delta, prior),
+            };
+            if let Some(image) = self.cache.get(of, no, at.version) {
+                break image;
+            }
+            deltas.push(Delta(delta));
+            match prior {
+                Prior::Zeros => break zeros(snapshot),
+                Prior::Stored { version } => break self.stored(snapshot, no, *version, patience)?,
+                Prior::Slot(below) => at = below,
+            }
         };
-        if let Some(image) = self.cache.get(of, no, slot.version) {
-            return Ok(image);
+        if deltas.is_empty() {
+            return Ok(before);
         }
-        let before = match prior {
-            Prior::Zeros => zeros(snapshot),
-            Prior::Stored { version } => self.stored(snapshot, no, *version, patience)?,
-            Prior::Slot(below) => self.slot_image(snapshot, no, below, patience)?,
-        };
         let mut image = BytesMut::from(&before[..]);
-        let applied = Delta(delta).apply(&mut image);
+        let applied = deltas.iter().rev().try_for_each(|delta| delta.apply(&mut image));
         let sum = checksum(snapshot.database, no, &image);
-        if applied.is_err() || slot.checksum.is_some_and(|expected| expected != sum) {
+        if applied.is_err() || sum != slot.checksum {
             return Err(corrupt(
                 no,
                 format!(
@@ -211,7 +253,7 @@ impl Pages {
         for (no, page) in pages {
             let version = match snapshot.slot(*no) {
                 Some(slot) => slot.stored_version(),
-                None => (no.get() <= snapshot.base_limit).then_some(snapshot.origin),
+                None => snapshot.stored_version(*no),
             };
             if let Some(version) = version.filter(|_| page.image.len() == zeros_len(snapshot)) {
                 self.cache.put(
@@ -254,6 +296,12 @@ impl Pages {
     ) -> Result<T, ReadError> {
         of_base(page, self.runtime.block_on(self.waits.bounded(read)))
     }
+}
+
+/// The version that changed a page last, if the overlay has a difference of that.
+fn delta_version(snapshot: &Snapshot, no: PageNo) -> Option<Version> {
+    let slot = snapshot.slot(no)?;
+    slot.prior().map(|_| slot.version)
 }
 
 /// What a read of the base came to, or after how long it was given up.

@@ -1,22 +1,27 @@
 //! One page at the version that last changed it.
 
 use crate::entry::{PageChange, PageContent};
-use crate::page::{Checksum, Image};
+use crate::page::{Checksum, Delta, DeltaError, Image, PageSize, checksum};
 use bytes::Bytes;
-use orion_api::Version;
+use orion_api::{DatabaseId, Version};
 use std::sync::Arc;
 
-/// What is known of a page since it last changed.
+/// What a slot takes besides its content, with the two counts of its `Arc`: more than the difference of a small row.
+const SLOT_BYTES: u64 = (size_of::<Slot>() + 2 * size_of::<usize>()) as u64;
+
+/// A change of a page that is not in the base yet.
 #[derive(Debug)]
 pub(crate) struct Slot {
     /// The version that changed it.
     pub(crate) version: Version,
-    /// Checksum of its image at that version. `None` only where the image is in the base, which has it.
-    pub(crate) checksum: Option<Checksum>,
+    /// Checksum of its image at that version.
+    pub(crate) checksum: Checksum,
     /// The image, or how to get it.
     pub(crate) content: Content,
-    /// Differences in a row down to an image.
+    /// Differences in a row that the log has since an image.
     pub(crate) depth: u8,
+    /// Its image is made from what the base has.
+    needs_base: bool,
 }
 
 /// How a slot gives the image.
@@ -25,136 +30,177 @@ pub(crate) enum Content {
     /// All of it.
     Image(Image),
     /// A difference against what the page was before.
-    Delta { delta: Bytes, prior: Prior },
-    /// In the base, as of the snapshot's checkpoint.
-    Stored,
+    Delta { delta: Box<[u8]>, prior: Prior },
 }
 
-/// What a page was before a difference.
+/// What a page is before a change.
 #[derive(Clone, Debug)]
 pub(crate) enum Prior {
-    /// It did not exist.
+    /// It does not exist, or was never written.
     Zeros,
     /// What the base has, unchanged since `version`.
     Stored { version: Version },
-    /// An older change that is in the overlay too.
+    /// A change that is in the overlay.
     Slot(Arc<Slot>),
 }
 
 impl Slot {
     /// The slot after `change`, which became version `version`.
     pub(crate) fn changed(change: &PageChange, version: Version, prior: Prior) -> Option<Slot> {
-        let (content, depth) = match change.content.as_ref()? {
-            // Copied, so that a page of 4 KiB does not hold an entry of a megabyte.
-            PageContent::Image(bytes) => (Content::Image(Bytes::copy_from_slice(bytes)), 0),
-            PageContent::Delta(bytes) => {
-                let depth = prior.depth().saturating_add(1);
-                (
-                    Content::Delta {
-                        delta: Bytes::copy_from_slice(bytes),
-                        prior,
-                    },
-                    depth,
-                )
+        // Copied, so that a page of 4 KiB does not hold an entry of a megabyte.
+        Some(match change.content.as_ref()? {
+            PageContent::Image(image) => {
+                Slot::image(version, change.checksum(), Bytes::copy_from_slice(image), 0)
             }
-        };
-        Some(Slot {
-            version,
-            checksum: Some(change.checksum()),
-            content,
-            depth,
+            PageContent::Delta(delta) => {
+                Slot::delta(version, change.checksum(), Box::from(&delta[..]), prior)
+            }
         })
+    }
+
+    /// The same, but differences that need no base become an image once they take a quarter of one: those of a page that fills up row by
+    /// row would take twice its size, and its image as much again in the cache. Who proposed the change has the image `at_hand`.
+    ///
+    /// INVARIANT: that depends on the log alone, not on what a member has at hand: the leader's limits bound the overlays of all. Tested by
+    /// `a_page_that_is_changed_again_and_again_takes_one_image_on_every_member`.
+    pub(super) fn condensed(
+        change: &PageChange,
+        version: Version,
+        prior: Prior,
+        (database, size): (DatabaseId, PageSize),
+        at_hand: Option<&Image>,
+    ) -> Option<Slot> {
+        let depth = match (change.content.as_ref()?, &prior) {
+            (PageContent::Image(_), _) => Some(0),
+            (PageContent::Delta(_), Prior::Slot(below)) if below.is_worth_an_image(size) => {
+                Some(below.depth.saturating_add(1))
+            }
+            (PageContent::Delta(_), _) => None,
+        };
+        let Some(depth) = depth else {
+            return Slot::changed(change, version, prior);
+        };
+        let sum = change.checksum();
+        if let Some(image) = at_hand {
+            return Some(Slot::image(version, sum, image.clone(), depth));
+        }
+        let slot = Slot::changed(change, version, prior)?;
+        // One that does not lead to its checksum stays as it came: who reads it is told.
+        let (no, image) = (change.number()?, slot.resolved(size));
+        let image = image.filter(|image| checksum(database, no, image) == sum);
+        Some(image.map_or(slot, |image| Slot::image(version, sum, image, depth)))
+    }
+
+    fn image(version: Version, checksum: Checksum, image: Image, depth: u8) -> Slot {
+        Slot {
+            version,
+            checksum,
+            content: Content::Image(image),
+            depth,
+            needs_base: false,
+        }
+    }
+
+    fn delta(version: Version, checksum: Checksum, delta: Box<[u8]>, prior: Prior) -> Slot {
+        Slot {
+            version,
+            checksum,
+            depth: prior.depth().saturating_add(1),
+            needs_base: match &prior {
+                Prior::Zeros => false,
+                Prior::Stored { .. } => true,
+                Prior::Slot(below) => below.needs_base,
+            },
+            content: Content::Delta { delta, prior },
+        }
+    }
+
+    fn is_worth_an_image(&self, size: PageSize) -> bool {
+        !self.needs_base && self.chain_bytes() >= u64::from(size.bytes() / 4)
+    }
+
+    /// The image of a difference that needs no base, not checked yet.
+    fn resolved(&self, size: PageSize) -> Option<Image> {
+        self.prior()?;
+        let mut image = Vec::with_capacity(size.len());
+        self.write_over(&mut image, size).ok()?;
+        Some(image.into())
+    }
+
+    fn write_over(&self, image: &mut Vec<u8>, size: PageSize) -> Result<(), DeltaError> {
+        match &self.content {
+            Content::Image(whole) => image.extend_from_slice(whole),
+            Content::Delta { delta, prior } => {
+                match prior {
+                    Prior::Slot(below) => below.write_over(image, size)?,
+                    Prior::Zeros | Prior::Stored { .. } => image.resize(size.len(), 0),
+                }
+                Delta(delta).apply(image)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// This change and those that it needs, the newest first.
+    pub(crate) fn chain(&self) -> impl Iterator<Item = &Slot> {
+        std::iter::successors(Some(self), |slot| match slot.prior()? {
+            Prior::Slot(below) => Some(below),
+            Prior::Zeros | Prior::Stored { .. } => None,
+        })
+    }
+
+    /// What it is a difference against, if it is one.
+    pub(crate) fn prior(&self) -> Option<&Prior> {
+        match &self.content {
+            Content::Image(_) => None,
+            Content::Delta { prior, .. } => Some(prior),
+        }
     }
 
     /// As of which version the page is in the base, where its image is made from that.
     pub(crate) fn stored_version(&self) -> Option<Version> {
-        match &self.content {
-            Content::Stored => Some(self.version),
-            Content::Delta { prior, .. } => match prior {
-                Prior::Stored { version } => Some(*version),
-                Prior::Slot(below) => below.stored_version(),
-                Prior::Zeros => None,
-            },
-            Content::Image(_) => None,
+        match self.chain().last()?.prior()? {
+            Prior::Stored { version } => Some(*version),
+            Prior::Zeros | Prior::Slot(_) => None,
         }
     }
 
-    /// This change or the one of those below it that became `version`.
-    pub(crate) fn of_version(&self, version: Version) -> Option<&Slot> {
-        match &self.content {
-            _ if self.version == version => Some(self),
-            Content::Delta {
-                prior: Prior::Slot(below),
-                ..
-            } => below.of_version(version),
-            _ => None,
-        }
-    }
-
-    /// Bytes of this change alone.
+    /// Bytes of memory of this change alone.
     pub(crate) fn bytes(&self) -> u64 {
-        match &self.content {
-            Content::Image(image) => image.len() as u64,
-            Content::Delta { delta, .. } => delta.len() as u64,
-            Content::Stored => 0,
-        }
+        let content = match &self.content {
+            Content::Image(image) => image.len(),
+            Content::Delta { delta, .. } => delta.len(),
+        };
+        SLOT_BYTES + content as u64
     }
 
     /// Bytes of this change and of those that it needs.
     pub(crate) fn chain_bytes(&self) -> u64 {
-        let below = match &self.content {
-            Content::Delta {
-                prior: Prior::Slot(slot),
-                ..
-            } => slot.chain_bytes(),
-            _ => 0,
-        };
-        self.bytes() + below
+        self.chain().map(Slot::bytes).sum()
     }
 
     /// The same page when everything up to `version` is in the base.
-    pub(crate) fn rebased(self: &Arc<Slot>, version: Version) -> Arc<Slot> {
+    pub(crate) fn rebased(self: &Arc<Slot>, version: Version) -> Prior {
         if self.version <= version {
-            if matches!(self.content, Content::Stored) {
-                return Arc::clone(self);
-            }
-            return Arc::new(Slot {
+            return Prior::Stored {
                 version: self.version,
-                checksum: self.checksum,
-                content: Content::Stored,
-                depth: 0,
-            });
+            };
         }
         let Content::Delta {
             delta,
             prior: Prior::Slot(below),
         } = &self.content
         else {
-            return Arc::clone(self);
+            return Prior::Slot(Arc::clone(self));
         };
-        let below = below.rebased(version);
-        let prior = match below.content {
-            Content::Stored => Prior::Stored {
-                version: below.version,
-            },
-            _ => Prior::Slot(below),
-        };
-        let depth = prior.depth() + 1;
-        let content = Content::Delta {
-            delta: delta.clone(),
-            prior,
-        };
-        Arc::new(Slot {
-            version: self.version,
-            checksum: self.checksum,
-            content,
-            depth,
-        })
+        let rebased = Slot::delta(self.version, self.checksum, delta.clone(), below.rebased(version));
+        Prior::Slot(Arc::new(rebased))
     }
 }
 
 impl Prior {
-    fn depth(&self) -> u8 {
+    /// Differences in a row that the log has of it.
+    pub(crate) fn depth(&self) -> u8 {
         match self {
             Prior::Slot(slot) => slot.depth,
             Prior::Zeros | Prior::Stored { .. } => 0,

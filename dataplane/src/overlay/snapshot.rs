@@ -4,11 +4,10 @@ use super::Expiries;
 use super::slot::{Content, Prior, Slot};
 use crate::base::{Checkpoint, Header};
 use crate::entry::CommitBody;
-use crate::page::{Chain, Extent, PageNo, PageSize};
+use crate::page::{Chain, Extent, Image, PageNo, PageSize};
 use bytes::Bytes;
 use imbl::OrdMap;
 use orion_api::{DatabaseId, Epoch, Version};
-use std::ops::Bound;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -36,7 +35,7 @@ pub(crate) struct Snapshot {
     pub(crate) extent: Extent,
     /// The newest checkpoint of the base; `None` while nothing was materialized.
     pub(crate) checkpoint: Option<Arc<Checkpoint>>,
-    /// Pages without a slot are as of this version: the checkpoint's when the database was loaded.
+    /// Pages without a slot or a note are as of this version: the checkpoint's when the database was loaded.
     pub(crate) origin: Version,
     /// Pages above this, without a slot, are zeros.
     pub(crate) base_limit: u32,
@@ -46,15 +45,17 @@ pub(crate) struct Snapshot {
     shrinks: Arc<[(Version, u32)]>,
     /// Pages with the versions that the checkpoint before had: readers of earlier snapshots may still want them.
     pub(super) replaced: Arc<[(PageNo, Version)]>,
-    /// Pages that became whole images since the checkpoint, with the versions that it has of them.
-    outgoing: OrdMap<u32, Version>,
-    slots: OrdMap<u32, Arc<Slot>>,
-    /// Slots that only said, at the last materialization, as of which version a page is in the base.
-    pub(crate) notes: u64,
+    /// Pages that changed since the checkpoint.
+    slots: OrdMap<PageNo, Arc<Slot>>,
+    /// Pages that went into the base since the database was loaded, with the version that wrote each: its key in the page cache.
+    ///
+    /// INVARIANT: a materialization touches the notes of its own pages only, because entries wait while it is applied. Tested by
+    /// `a_materialization_leaves_the_notes_of_other_pages_alone`.
+    pub(super) notes: OrdMap<PageNo, Version>,
     records: OrdMap<Bytes, StoredRecord>,
     /// Of all its records, in the overlay and in the base.
     pub(crate) expiries: Expiries,
-    /// Bytes of changes and records that are not in the base.
+    /// Bytes of memory of the changes and records that are not in the base.
     pub(crate) overlay_bytes: u64,
     /// When the oldest of them was applied here.
     pub(crate) changed_since: Option<Instant>,
@@ -78,9 +79,8 @@ impl Snapshot {
             base_page_count: 0,
             shrinks: Arc::new([]),
             replaced: Arc::new([]),
-            outgoing: OrdMap::new(),
             slots: OrdMap::new(),
-            notes: 0,
+            notes: OrdMap::new(),
             records: OrdMap::new(),
             expiries: Expiries::default(),
             overlay_bytes: 0,
@@ -107,44 +107,41 @@ impl Snapshot {
         }
     }
 
-    /// The slot of a page, if it changed since the database was loaded.
+    /// The slot of a page, if it changed since the checkpoint.
     pub(crate) fn slot(&self, no: PageNo) -> Option<&Arc<Slot>> {
-        self.slots.get(&no.get())
+        self.slots.get(&no)
     }
 
-    /// It has so many slots, notes of materialized pages among them, that changing all of them takes many milliseconds.
+    /// As of which version the base has a page that has no slot. None: it is zeros.
+    pub(super) fn stored_version(&self, no: PageNo) -> Option<Version> {
+        (no.get() <= self.base_limit).then(|| self.notes.get(&no).map_or(self.origin, |noted| *noted))
+    }
+
+    /// It has so many slots and notes that going through all of them takes a millisecond or more.
     pub(crate) fn is_large(&self) -> bool {
-        self.slots.len() >= LARGE_SLOTS
+        self.slots.len() + self.notes.len() >= LARGE_SLOTS
+    }
+
+    /// How many notes it has.
+    pub(crate) fn notes(&self) -> u64 {
+        self.notes.len() as u64
     }
 
     /// The same version without its notes. What the page cache has of its base is not found any more.
     pub(crate) fn without_notes(&self) -> Snapshot {
-        let changed = self.slots.iter().filter(|(_, slot)| !is_note(slot));
         Snapshot {
             origin: self
                 .checkpoint
                 .as_ref()
                 .map_or(self.origin, |stored| stored.version),
-            slots: changed.map(|(no, slot)| (*no, Arc::clone(slot))).collect(),
-            notes: 0,
+            notes: OrdMap::new(),
             ..self.clone()
         }
     }
 
-    fn count_notes(&mut self) {
-        self.notes = self.slots.values().filter(|slot| is_note(slot)).count() as u64;
-    }
-
-    /// All slots, by page number.
-    pub(crate) fn slots(&self) -> impl Iterator<Item = (PageNo, &Arc<Slot>)> {
-        self.slots
-            .iter()
-            .filter_map(|(no, slot)| Some((PageNo::new(*no)?, slot)))
-    }
-
-    /// Those that are not in the base.
-    pub(crate) fn changed(&self) -> impl Iterator<Item = (PageNo, &Arc<Slot>)> {
-        self.slots().filter(|(_, slot)| !is_note(slot))
+    /// Pages that are not in the base, by number.
+    pub(crate) fn slots(&self) -> impl ExactSizeIterator<Item = (PageNo, &Arc<Slot>)> {
+        self.slots.iter().map(|(no, slot)| (*no, slot))
     }
 
     /// Records that are not in the base, by key.
@@ -162,22 +159,22 @@ impl Snapshot {
         if no.get() > self.extent.page_count {
             return Prior::Zeros;
         }
-        match self.slots.get(&no.get()) {
-            Some(slot) if matches!(slot.content, Content::Stored) => Prior::Stored {
-                version: slot.version,
-            },
+        match self.slot(no) {
             Some(slot) => Prior::Slot(Arc::clone(slot)),
-            None if no.get() > self.base_limit => Prior::Zeros,
-            None => Prior::Stored { version: self.origin },
+            None => self
+                .stored_version(no)
+                .map_or(Prior::Zeros, |version| Prior::Stored { version }),
         }
     }
 
-    /// The next version. `None` if the commit makes no sense for this database, which its checks rule out.
+    /// The next version. `None` if the commit makes no sense for this database, which its checks rule out. Who proposed it
+    /// has the `images` of its pages, in the order of their numbers.
     pub(crate) fn apply(
         &self,
         body: &CommitBody,
         parts: &[crate::entry::PageChange],
         chain: Chain,
+        images: &[(PageNo, Image)],
     ) -> Option<Snapshot> {
         let version = self.version.next();
         let page_size = PageSize::new(body.page_size);
@@ -197,18 +194,16 @@ impl Snapshot {
                 return None;
             }
             // The prior is that of the version before, whatever this commit does to the size.
-            let slot = Slot::changed(change, version, self.prior(no))?;
+            let (prior, of) = (self.prior(no), (self.database, next.extent.page_size?));
+            let at_hand = images.binary_search_by_key(&no, |(no, _)| *no).ok();
+            let slot = Slot::condensed(change, version, prior, of, at_hand.map(|at| &images[at].1))?;
             next.overlay_bytes += slot.bytes();
             if matches!(slot.content, Content::Image(_)) {
                 // An image ends the chain of what was before.
-                let before = self.slots.get(&no.get());
-                let gone = before.map_or(0, |before| before.chain_bytes());
+                let gone = self.slot(no).map_or(0, |before| before.chain_bytes());
                 next.overlay_bytes = next.overlay_bytes.saturating_sub(gone);
-                if let Some(stored) = before.and_then(|before| before.stored_version()) {
-                    next.outgoing.insert(no.get(), stored);
-                }
             }
-            next.slots.insert(no.get(), Arc::new(slot));
+            next.slots.insert(no, Arc::new(slot));
         }
         if body.page_count < self.extent.page_count {
             next.cut(body.page_count);
@@ -233,11 +228,9 @@ impl Snapshot {
     /// The database becomes `page_count` pages long. What was above is gone for good: if such a page exists
     /// again without having been written, it is zeros.
     fn cut(&mut self, page_count: u32) {
-        // Not by the map's own split, which goes through all of it: a database that vacuums itself is cut by each commit.
-        let above = (Bound::Excluded(page_count), Bound::Unbounded);
-        let above: Vec<u32> = self.slots.range(above).map(|(no, _)| *no).collect();
-        let removed = above.iter().filter_map(|no| self.slots.remove(no));
-        let gone: u64 = removed.map(|slot| slot.chain_bytes()).sum();
+        let removed = remove_above(&mut self.slots, page_count);
+        let gone: u64 = removed.iter().map(|slot| slot.chain_bytes()).sum();
+        remove_above(&mut self.notes, page_count);
         self.overlay_bytes = self.overlay_bytes.saturating_sub(gone);
         self.base_limit = self.base_limit.min(page_count);
         self.shrinks = self
@@ -278,25 +271,24 @@ impl Snapshot {
             // that they had before are in the page cache under the old origin.
             next.origin = upto;
         }
-        let rebased = self.slots.iter().map(|(no, slot)| (*no, slot.rebased(upto)));
-        // LIMIT: a note about a page that is in the base costs about 60 bytes. With more than `NOTES_MAX` they go, and with them what the
-        // page cache has of this database's base.
-        next.slots = match self.slots.len() > NOTES_MAX {
-            true => {
-                next.origin = upto;
-                rebased.filter(|(_, slot)| !is_note(slot)).collect()
-            }
-            false => rebased.collect(),
-        };
-        next.count_notes();
-        let stored_now = |no| next.slot(no).and_then(|slot| slot.stored_version());
-        let stored = |(no, slot): (PageNo, &Arc<Slot>)| Some((no, slot.stored_version()?));
-        let replaced = self.slots().filter_map(stored);
-        let replaced = replaced.filter(|(no, version)| stored_now(*no) != Some(*version));
-        let outgoing = self.outgoing.iter();
-        let outgoing = outgoing.filter_map(|(no, version)| Some((PageNo::new(*no)?, *version)));
-        next.replaced = replaced.chain(outgoing).collect();
-        next.outgoing = OrdMap::new();
+        next.slots = OrdMap::new();
+        let mut replaced = Vec::new();
+        for (no, slot) in self.slots() {
+            let stored = match slot.rebased(upto) {
+                Prior::Stored { version } => Some(version),
+                Prior::Zeros => None,
+                Prior::Slot(slot) => next.slots.entry(no).or_insert(slot).stored_version(),
+            };
+            let before = self.stored_version(no).filter(|before| Some(*before) != stored);
+            replaced.extend(before.map(|version| (no, version)));
+            // Without one it is an image or made from zeros: nobody asks for its note until the next materialization has written one.
+            next.notes.extend(stored.map(|version| (no, version)));
+        }
+        next.replaced = replaced.into();
+        // LIMIT: a note costs about 30 bytes. With more than `NOTES_MAX` they go, and with them what the page cache has of this database's base.
+        if next.notes.len() > NOTES_MAX {
+            (next.origin, next.notes) = (upto, OrdMap::new());
+        }
         next.records = self
             .records
             .iter()
@@ -304,12 +296,7 @@ impl Snapshot {
             .map(|(k, r)| (k.clone(), r.clone()))
             .collect();
         next.checkpoint = Some(checkpoint);
-        next.overlay_bytes = next.slots.values().map(|slot| slot.chain_bytes()).sum::<u64>()
-            + next
-                .records
-                .iter()
-                .map(|(key, record)| (key.len() + record.value.len()) as u64)
-                .sum::<u64>();
+        next.count_bytes();
         next.changed_since = (next.version > upto).then_some(Instant::now());
         next
     }
@@ -318,21 +305,15 @@ impl Snapshot {
     pub(crate) fn restore(
         mut self,
         shrinks: Vec<(Version, u32)>,
-        slots: impl Iterator<Item = (u32, Arc<Slot>)>,
+        slots: impl Iterator<Item = (PageNo, Arc<Slot>)>,
         records: impl Iterator<Item = (Bytes, StoredRecord)>,
         expiries: impl Iterator<Item = (u64, u64)>,
     ) -> Snapshot {
         expiries.for_each(|(time, many)| self.expiries.add(time, many));
         self.shrinks = shrinks.into();
         self.slots = slots.collect();
-        self.count_notes();
         self.records = records.collect();
-        self.overlay_bytes = self.slots.values().map(|slot| slot.chain_bytes()).sum::<u64>()
-            + self
-                .records
-                .iter()
-                .map(|(key, record)| (key.len() + record.value.len()) as u64)
-                .sum::<u64>();
+        self.count_bytes();
         // Not by the bytes: a version that changed nothing must reach the base too.
         let stored = self
             .checkpoint
@@ -342,14 +323,24 @@ impl Snapshot {
         self
     }
 
+    fn count_bytes(&mut self) {
+        let slots = self.slots.values().map(|slot| slot.chain_bytes());
+        let records = self.records.iter();
+        let records = records.map(|(key, record)| (key.len() + record.value.len()) as u64);
+        self.overlay_bytes = slots.chain(records).sum();
+    }
+
     /// Versions since the checkpoint that cut pages off.
     pub(crate) fn shrinks(&self) -> &[(Version, u32)] {
         &self.shrinks
     }
 }
 
-fn is_note(slot: &Slot) -> bool {
-    matches!(slot.content, Content::Stored)
+/// Not by the map's own split, which goes through all of it: a database that vacuums itself is cut by each commit.
+fn remove_above<T: Clone>(pages: &mut OrdMap<PageNo, T>, page_count: u32) -> Vec<T> {
+    let above = pages.keys().rev().take_while(|no| no.get() > page_count);
+    let above: Vec<PageNo> = above.copied().collect();
+    above.iter().filter_map(|no| pages.remove(no)).collect()
 }
 
 /// Few in tests, so that they go there too.

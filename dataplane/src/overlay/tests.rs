@@ -5,6 +5,7 @@ use crate::base::{Bases, Checkpoint, Options, Writer};
 use crate::entry::{Commit, CommitBody, PageChange, PageContent, Record};
 use crate::page::{Delta, PageNo, checksum};
 use crate::store::Store;
+use crate::vfs::ReadError;
 use bytes::Bytes;
 use orion_api::{DatabaseId, Epoch};
 use rand::rngs::StdRng;
@@ -113,23 +114,29 @@ impl<'a> Run<'a> {
             ..CommitBody::default()
         };
         let (_, chain) = Commit::link(self.current.chain, &body);
-        let applied = self.current.apply(&body, &[], chain).expect("it applies");
+        // As on the node that proposed it, or on another.
+        let images = match self.random.random_bool(0.5) {
+            true => self.images(&body),
+            false => Vec::new(),
+        };
+        let applied = self
+            .current
+            .apply(&body, &[], chain, &images)
+            .expect("it applies");
         let deeper = |cuts: &[(orion_api::Version, u32)]| cuts[0].1 < cuts[1].1;
         assert!(applied.shrinks().windows(2).all(deeper), "no more than pages");
-        if self.random.random_bool(0.5) {
-            // As on the node that proposed it.
-            for change in &body.pages {
-                let no = change.number().expect("a number");
-                let image = Bytes::from(self.model.pages[no.get() as usize - 1].clone());
-                self.pages
-                    .cache
-                    .put((self.database, EPOCH), no, applied.version, image);
-            }
-        }
+        self.pages.keep_new(&applied, &images);
         let before = std::mem::replace(&mut self.current, Arc::new(applied));
         for no in body.pages.iter().filter_map(PageChange::number) {
             self.pages.forget(&before, no);
         }
+    }
+
+    /// What the proposer of a commit has at hand.
+    fn images(&self, body: &CommitBody) -> Vec<(PageNo, Bytes)> {
+        let numbers = body.pages.iter().filter_map(PageChange::number);
+        let image = |no: PageNo| (no, Bytes::from(self.model.pages[no.get() as usize - 1].clone()));
+        numbers.map(image).collect()
     }
 
     /// A new image for a page, sometimes much like the one before.
@@ -147,10 +154,7 @@ impl<'a> Run<'a> {
         let no = PageNo::new(at as u32 + 1).expect("from 1");
         let zeros = vec![0; PAGE];
         let prior = before.pages.get(at).unwrap_or(&zeros);
-        let depth = match self.current.prior(no) {
-            super::Prior::Slot(slot) => slot.depth,
-            super::Prior::Zeros | super::Prior::Stored { .. } => 0,
-        };
+        let depth = self.current.prior(no).depth();
         let delta = (depth < CHAIN_MAX && self.random.random_bool(0.8))
             .then(|| Delta::between(prior, image, PAGE / 2))
             .flatten();
@@ -224,7 +228,7 @@ impl<'a> Run<'a> {
     fn materialized(&mut self) {
         if let Some((checkpoint, page_count, now)) = self.stored.take() {
             let next = self.current.materialized(Arc::new(checkpoint), page_count, now);
-            self.pages.keep_priors(&self.current, &next);
+            self.pages.keep_materialized(&self.current, &next);
             self.pages.forget_replaced(&self.current);
             self.current = Arc::new(next);
         }
@@ -400,6 +404,10 @@ fn a_page_that_changed_while_it_was_materialized_is_in_memory_still() {
     let no = PageNo::FIRST;
     let mut lost = 0;
     for round in 1..=20 {
+        // What follows are differences against the base.
+        rewrite(&mut run, [round, 0]);
+        run.store();
+        run.materialized();
         for change in 1..=2 {
             rewrite(&mut run, [round, change]);
             // Only the first is in it.
@@ -410,12 +418,82 @@ fn a_page_that_changed_while_it_was_materialized_is_in_memory_still() {
         // As the next change does.
         run.pages.forget(&run.current, no);
         lost += usize::from(run.pages.in_memory(&next, no).is_none());
-        run.pages.keep_priors(&run.current, &next);
+        run.pages.keep_materialized(&run.current, &next);
         run.pages.forget_replaced(&run.current);
         assert!(run.pages.in_memory(&next, no).is_some(), "round {round}");
         run.current = Arc::new(next);
     }
     assert!(lost > 0, "no round was the case in question");
+}
+
+#[test]
+fn a_page_that_is_changed_again_and_again_takes_one_image_on_every_member() {
+    let runtime = Runtime::new().expect("a runtime");
+    let run = with_cache(&runtime, 4);
+    let (mut leader, mut follower) = (Snapshot::clone(&run.current), Snapshot::clone(&run.current));
+    let (no, mut image) = (PageNo::FIRST, vec![0; PAGE]);
+    for at in 0..usize::from(CHAIN_MAX) {
+        let before = image.clone();
+        image[at] = 1;
+        let body = differs(run.database, &before, &image);
+        let at_hand = [(no, Bytes::from(image.clone()))];
+        leader = leader
+            .apply(&body, &[], leader.chain, &at_hand)
+            .expect("it applies");
+        follower = follower
+            .apply(&body, &[], follower.chain, &[])
+            .expect("it applies");
+        assert_eq!(leader.overlay_bytes, follower.overlay_bytes, "change {at}");
+        let most = if at == 0 { PAGE / 4 } else { PAGE + PAGE / 4 };
+        assert!(
+            leader.overlay_bytes <= most as u64,
+            "change {at}: {}",
+            leader.overlay_bytes
+        );
+        assert_eq!(usize::from(follower.prior(no).depth()), at + 1);
+        assert_eq!(run.pages.page(&follower, no).expect("it reads"), image);
+    }
+
+    let wrong = differs(run.database, &[7; PAGE], &[&[8][..], &[7; PAGE - 1]].concat());
+    let damaged = follower
+        .apply(&wrong, &[], follower.chain, &[])
+        .expect("it applies");
+    let read = run.pages.page(&damaged, no);
+    assert!(matches!(read, Err(ReadError::Corrupt { .. })), "{read:?}");
+}
+
+/// A commit of the first page as a difference.
+fn differs(database: DatabaseId, before: &[u8], image: &[u8]) -> CommitBody {
+    let delta = Delta::between(before, image, PAGE).expect("short");
+    CommitBody {
+        page_count: 1,
+        page_size: PAGE as u32,
+        pages: vec![PageChange {
+            number: 1,
+            checksum: checksum(database, PageNo::FIRST, image).0,
+            content: Some(PageContent::Delta(delta.into())),
+        }],
+        ..CommitBody::default()
+    }
+}
+
+#[test]
+fn a_materialization_leaves_the_notes_of_other_pages_alone() {
+    let runtime = Runtime::new().expect("a runtime");
+    let mut run = with_cache(&runtime, 3);
+    let all: Vec<_> = (1..=20).map(|no| (no, vec![7; PAGE])).collect();
+    commit(&mut run, 20, &all);
+    run.store();
+    run.materialized();
+    let before = Arc::clone(&run.current);
+    assert_eq!((before.slots().len(), before.notes()), (0, 20));
+
+    // A version that changes no page.
+    commit(&mut run, 20, &[]);
+    run.store();
+    run.materialized();
+    assert_ne!(run.current.checkpoint, before.checkpoint);
+    assert!(run.current.notes.ptr_eq(&before.notes), "they were copied");
 }
 
 /// A run whose page cache has room for all that it reads.
@@ -433,9 +511,7 @@ fn rewrite(run: &mut Run<'_>, begins: [u8; 2]) {
     let mut image = vec![7; PAGE];
     image[..2].copy_from_slice(&begins);
     commit(run, 1, &[(1, image.clone())]);
-    let of = (run.database, EPOCH);
-    let cache = &run.pages.cache;
-    cache.put(of, PageNo::FIRST, run.current.version, image.into());
+    run.pages.keep_new(&run.current, &[(PageNo::FIRST, image.into())]);
     run.pages.forget(&before, PageNo::FIRST);
 }
 
@@ -455,7 +531,7 @@ fn commit(run: &mut Run<'_>, page_count: u32, written: &[(u32, Vec<u8>)]) {
         ..CommitBody::default()
     };
     let (_, chain) = Commit::link(run.current.chain, &body);
-    run.current = Arc::new(run.current.apply(&body, &[], chain).expect("it applies"));
+    run.current = Arc::new(run.current.apply(&body, &[], chain, &[]).expect("it applies"));
 }
 
 /// A history that is written out: a page whose image is cached, cut off, there again without having been

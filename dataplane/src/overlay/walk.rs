@@ -4,7 +4,6 @@
 //! too. The base is read in ranges, beside the page cache: going through a whole database must not empty it for everybody.
 
 use super::pages::zeros;
-use super::slot::Content;
 use super::{Pages, Snapshot};
 use crate::base;
 use crate::page::{Image, PageNo};
@@ -117,10 +116,7 @@ fn image(
     stored: &HashMap<PageNo, Image>,
     no: PageNo,
 ) -> Result<Image, ReadError> {
-    let is_in_base = match snapshot.slot(no) {
-        Some(slot) => matches!(slot.content, Content::Stored),
-        None => no.get() <= snapshot.base_limit,
-    };
+    let is_in_base = snapshot.slot(no).is_none() && snapshot.stored_version(no).is_some();
     match stored.get(&no) {
         Some(image) if is_in_base => Ok(image.clone()),
         // Never stored: zeros, which `page` finds without asking anybody where nothing is in the base.

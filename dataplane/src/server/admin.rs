@@ -461,7 +461,7 @@ impl Admin for NodeAdmin {
             open_databases: node.databases.open_count() as u64,
             overlay_pages: snapshots
                 .iter()
-                .map(|snapshot| snapshot.slots().count() as u64)
+                .map(|snapshot| snapshot.slots().len() as u64)
                 .sum(),
             overlay_bytes: snapshots.iter().map(|snapshot| snapshot.overlay_bytes).sum(),
             unmaterialized_age_ms: oldest.map_or(0, |since| since.elapsed().as_millis() as u64),

@@ -11,7 +11,7 @@ pub(super) fn rows(node: &Node) -> Vec<Vec<Value>> {
     let (mut pages, mut bytes, mut oldest) = (0, 0, None);
     for database in node.groups.dirty() {
         let snapshot = database.published.load();
-        pages += snapshot.changed().count() as u64;
+        pages += snapshot.slots().len() as u64;
         bytes += snapshot.overlay_bytes;
         oldest = oldest.into_iter().chain(snapshot.changed_since).min();
     }

@@ -9,7 +9,7 @@ use crate::group::catalog::{Database, Origin, Parts, State};
 use crate::group::objects::{Object, ObjectKey};
 use crate::log::membership_from_bytes;
 use crate::overlay::{Prior, Slot, Snapshot, StoredRecord};
-use crate::page::{Chain, Extent, PageSize};
+use crate::page::{Chain, Extent, PageNo, PageSize};
 use crate::raft::{LogId, SnapshotFile, StoredMembership, Types};
 use arc_swap::ArcSwap;
 use bytes::Bytes;
@@ -237,7 +237,7 @@ fn restore(message: DatabaseMessage) -> Option<Database> {
         .collect();
     let mut slots = Vec::with_capacity(message.slots.len());
     for slot in message.slots {
-        slots.push((slot.page, restore_slot(slot, origin)?));
+        slots.push((PageNo::new(slot.page)?, restore_slot(slot, origin)?));
     }
     let mut records = Vec::with_capacity(message.records.len());
     for RecordMessage { version, record } in message.records {

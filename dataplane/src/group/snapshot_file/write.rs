@@ -11,8 +11,10 @@ use crate::group::Error;
 use crate::group::catalog::{Database, State};
 use crate::log::membership_to_bytes;
 use crate::overlay::{Content, Prior, Slot, StoredRecord};
-use crate::page::PageSize;
+use crate::page::{PageNo, PageSize};
+use crate::pause;
 use crate::raft::SnapshotFile;
+use crate::store::InPieces;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use prost::Message;
@@ -22,7 +24,7 @@ use std::sync::Arc;
 use xxhash_rust::xxh3::{Xxh3, xxh3_64};
 
 /// Changed pages that are encoded at a time.
-const SLOTS_AT_ONCE: usize = if cfg!(test) { 4 } else { 256 };
+const SLOTS_AT_ONCE: usize = if cfg!(test) { 4 } else { 32 };
 
 /// Held while one is written.
 static WRITING: Mutex<()> = Mutex::new(());
@@ -63,13 +65,10 @@ impl Captured {
             }
         };
         let file = File::create(&temporary).map_err(io("create the local snapshot"))?;
-        let mut out = BufWriter::with_capacity(1 << 20, file);
+        let mut out = BufWriter::with_capacity(64 << 10, InPieces::new(&file));
         self.write_to(&mut out).map_err(io("write the local snapshot"))?;
-        let file = out
-            .into_inner()
-            .map_err(|error| io("write the local snapshot")(error.into_error()))?;
+        out.flush().map_err(io("write the local snapshot"))?;
         file.sync_all().map_err(io("sync the local snapshot"))?;
-        durable::uncache(&file);
         fail::fail_point!("snapshot::before_rename");
         let named = SnapshotFile {
             path: self.path.clone(),
@@ -112,7 +111,7 @@ impl Captured {
         write_frame(out, &head)?;
         self.databases
             .iter()
-            .try_for_each(|database| write_database(out, database.message()))?;
+            .try_for_each(|database| write_database(out, database))?;
         self.objects.iter().try_for_each(|object| {
             let message = ObjectMessage {
                 kind: object.key.kind.clone(),
@@ -139,20 +138,26 @@ fn write_header(out: &mut impl Write, len: usize, checksum: u64) -> std::io::Res
 
 /// One frame too, but a large one is written in pieces and its header last: else there would be a second copy of the overlay in memory.
 /// Protobuf reads messages that follow each other as one, with their lists joined.
-fn write_database(out: &mut (impl Write + Seek), mut message: DatabaseMessage) -> std::io::Result<()> {
-    if message.parts.is_empty() && message.slots.len() <= SLOTS_AT_ONCE {
+fn write_database(out: &mut (impl Write + Seek), database: &CapturedDatabase) -> std::io::Result<()> {
+    let mut slots = database.snapshot.slots().map(slot_message);
+    let mut next_slots = || {
+        pause::give_way();
+        slots.by_ref().take(SLOTS_AT_ONCE).collect::<Vec<_>>()
+    };
+    let message = DatabaseMessage {
+        slots: next_slots(),
+        ..database.message()
+    };
+    if database.parts.is_empty() && message.slots.len() < SLOTS_AT_ONCE {
         return write_frame(out, &message);
     }
-    let (slots, parts) = (
-        std::mem::take(&mut message.slots),
-        std::mem::take(&mut message.parts),
-    );
-    let slots = slots.chunks(SLOTS_AT_ONCE).map(|slots| DatabaseMessage {
-        slots: slots.to_vec(),
+    let slots = std::iter::repeat_with(next_slots).take_while(|slots| !slots.is_empty());
+    let slots = slots.map(|slots| DatabaseMessage {
+        slots,
         ..DatabaseMessage::default()
     });
-    let parts = parts.into_iter().map(|part| DatabaseMessage {
-        parts: vec![part],
+    let parts = database.parts.iter().map(|part| DatabaseMessage {
+        parts: vec![part.clone()],
         ..DatabaseMessage::default()
     });
     let header = out.stream_position()?;
@@ -170,6 +175,7 @@ fn write_database(out: &mut (impl Write + Seek), mut message: DatabaseMessage) -
 }
 
 impl CapturedDatabase {
+    /// Without its slots and parts.
     fn message(&self) -> DatabaseMessage {
         let (database, snapshot) = (&self.database, &self.snapshot);
         let (dropped_at_ms, purged_at_ms) = match self.state {
@@ -214,17 +220,14 @@ impl CapturedDatabase {
                     page_count: *page_count,
                 })
                 .collect(),
-            slots: snapshot
-                .slots()
-                .filter_map(|(no, slot)| slot_message(no.get(), slot))
-                .collect(),
+            slots: Vec::new(),
             records: snapshot.records().map(record).collect(),
             expiries: snapshot
                 .expiries
                 .iter()
                 .map(|(at_ms, many)| ExpiryMessage { at_ms, many })
                 .collect(),
-            parts: self.parts.clone(),
+            parts: Vec::new(),
             origins: database
                 .origins
                 .iter()
@@ -239,39 +242,23 @@ impl CapturedDatabase {
     }
 }
 
-/// `None` for a page that is as the base has it.
-fn slot_message(page: u32, newest: &Arc<Slot>) -> Option<SlotMessage> {
-    let mut message = SlotMessage {
-        page,
-        from_zeros: false,
-        changes: Vec::new(),
+fn slot_message((page, newest): (PageNo, &Arc<Slot>)) -> SlotMessage {
+    let change = |slot: &Slot| ChangeMessage {
+        version: slot.version.0,
+        change: Some(entry::PageChange {
+            number: page.get(),
+            checksum: slot.checksum.0,
+            content: Some(match &slot.content {
+                Content::Image(image) => entry::PageContent::Image(image.clone()),
+                Content::Delta { delta, .. } => entry::PageContent::Delta(Bytes::copy_from_slice(delta)),
+            }),
+        }),
     };
-    let mut slot = newest;
-    loop {
-        let (content, below) = match &slot.content {
-            Content::Stored => break,
-            Content::Image(image) => (entry::PageContent::Image(image.clone()), None),
-            Content::Delta { delta, prior } => (entry::PageContent::Delta(delta.clone()), Some(prior)),
-        };
-        let checksum = slot.checksum.map_or(0, |sum| sum.0);
-        let change = entry::PageChange {
-            number: page,
-            checksum,
-            content: Some(content),
-        };
-        message.changes.push(ChangeMessage {
-            version: slot.version.0,
-            change: Some(change),
-        });
-        match below {
-            Some(Prior::Slot(below)) => slot = below,
-            Some(Prior::Zeros) => {
-                message.from_zeros = true;
-                break;
-            }
-            Some(Prior::Stored { .. }) | None => break,
-        }
+    let mut changes: Vec<ChangeMessage> = newest.chain().map(change).collect();
+    changes.reverse();
+    SlotMessage {
+        page: page.get(),
+        from_zeros: matches!(newest.chain().last().and_then(Slot::prior), Some(Prior::Zeros)),
+        changes,
     }
-    message.changes.reverse();
-    (!message.changes.is_empty()).then_some(message)
 }

@@ -520,7 +520,7 @@ async fn notes_of_materialized_pages_are_bounded_over_all_databases() {
     let notes = catalog
         .all()
         .into_iter()
-        .map(|database| database.published.load().notes);
+        .map(|database| database.published.load().notes());
     assert_eq!(notes.sum::<u64>(), catalog.notes());
     assert!((100..=200).contains(&catalog.notes()), "{}", catalog.notes());
     for name in &names {
