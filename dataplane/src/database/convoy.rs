@@ -66,6 +66,8 @@ struct State {
     parts: std::vec::IntoIter<Part>,
     /// Parts that may be proposed.
     permits: usize,
+    /// When the last pause ends.
+    paused_until: Instant,
     /// Somebody proposes parts, and goes on with whatever comes to be permitted.
     is_proposing: bool,
     /// From then on nothing more is proposed.
@@ -92,6 +94,7 @@ impl Convoy {
             state: Mutex::new(State {
                 parts: parts.into_iter(),
                 permits: IN_THE_AIR,
+                paused_until: Instant::now(),
                 is_proposing: false,
                 failed: None,
                 end: Some(Box::new(end)),
@@ -161,9 +164,11 @@ impl Convoy {
                     && let Ok(runtime) = Handle::try_current()
                 {
                     self.counters.count_pause(pause);
+                    let until = end_of_pause(Instant::now(), pause, state.paused_until);
+                    state.paused_until = until;
                     let convoy = Arc::clone(self);
                     runtime.spawn(async move {
-                        tokio::time::sleep(pause).await;
+                        tokio::time::sleep_until(until.into()).await;
                         convoy.permit(convoy.state.lock());
                     });
                     return;
@@ -181,6 +186,11 @@ impl Convoy {
     }
 }
 
+/// Parts that arrive together would pause and go on together, and hold others up twice as long each time: they are spread over the pause.
+fn end_of_pause(now: Instant, pause: Duration, end_of_last: Instant) -> Instant {
+    (now + pause).max(end_of_last + pause / IN_THE_AIR as u32)
+}
+
 /// A first part of a transaction that has no other: whoever applies it drops the parts of the one before.
 fn abandoned(part: &Part) -> Part {
     Part {
@@ -189,5 +199,20 @@ fn abandoned(part: &Part) -> Part {
         transaction: part.transaction,
         part: 0,
         pages: Vec::new(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn parts_that_arrive_together_go_on_apart_and_no_slower() {
+        let (began, pause) = (Instant::now(), Duration::from_millis(500));
+        let first = end_of_pause(began, pause, began);
+        let second = end_of_pause(began, pause, first);
+        let third = end_of_pause(first, pause, second);
+        let ends = [first, second, third].map(|end| (end - began).as_millis());
+        assert_eq!(ends, [500, 750, 1000]);
     }
 }
