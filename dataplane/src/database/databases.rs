@@ -13,7 +13,7 @@ use crate::vfs::Table;
 use orion_api::{Code, DatabaseId};
 use parking_lot::Mutex;
 use std::collections::HashMap;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
@@ -32,8 +32,8 @@ pub struct Databases {
     views: OnceLock<Arc<Database>>,
 }
 
-/// Time without a request after which a database's readers are closed, while the node has nearly as many as it keeps.
-const IDLE_READERS_AFTER: Duration = Duration::from_secs(5);
+/// Time without a request after which a database's readers, or its writer, are closed, while the node has nearly as many as it keeps.
+const IDLE_WHERE_SCARCE: Duration = Duration::from_secs(5);
 
 /// Checkpoints that are open for reading take several requests to open again: they stay so many times as long as connections.
 const IDLE_BASES_TIMES: u32 = 10;
@@ -124,18 +124,30 @@ impl Databases {
         self.open.lock().len()
     }
 
+    /// Lets go of old versions, and where connections are scarce of those that nobody used for `time`.
+    fn make_room(&self, time: Duration) {
+        let are_scarce = |count: &AtomicUsize, most: usize| count.load(Ordering::Relaxed) > most / 4 * 3;
+        let readers = are_scarce(&self.counters.readers, self.options.readers_node_max);
+        let writers = are_scarce(&self.counters.writers, self.options.writers_node_max);
+        let open: Vec<Arc<Database>> = self.open.lock().values().map(Arc::clone).collect();
+        for database in open {
+            database.queue.catch_up();
+            if readers && database.is_unused(time) {
+                database.close_readers();
+            }
+            if writers && database.is_unused(time) {
+                database.queue.close_writer();
+            }
+        }
+    }
+
     /// Lets go of what is idle, until `stop`.
     pub(crate) async fn close_idle(self: Arc<Databases>, stop: CancellationToken) {
         let idle_after = self.options.idle_after;
-        let mut ticks = tokio::time::interval(IDLE_READERS_AFTER.min(idle_after));
+        let short = IDLE_WHERE_SCARCE.min(idle_after);
+        let mut ticks = tokio::time::interval(short);
         while stop.run_until_cancelled(ticks.tick()).await.is_some() {
-            let readers = self.counters.readers.load(Ordering::Relaxed);
-            if readers > self.options.readers_node_max / 4 * 3 {
-                let open: Vec<Arc<Database>> = self.open.lock().values().map(Arc::clone).collect();
-                for database in open {
-                    database.close_idle_readers(IDLE_READERS_AFTER);
-                }
-            }
+            self.make_room(short);
             let idle: Vec<Arc<Database>> = {
                 let mut open = self.open.lock();
                 // One reference is the table's: nobody else has the database at hand, and nobody can get it

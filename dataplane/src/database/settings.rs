@@ -44,6 +44,8 @@ pub struct Options {
     pub idle_readers_max: usize,
     /// Reader connections of the node, beyond which none is kept after its use.
     pub readers_node_max: usize,
+    /// The same of writers.
+    pub writers_node_max: usize,
     /// How long the reply of a request with an idempotency key is kept.
     pub keys_kept_for: Duration,
     /// Idempotency keys of one database that are kept at once.
@@ -96,8 +98,9 @@ impl Options {
             streams_max: 1024,
             idle_after: Duration::from_secs(60),
             idle_readers_max: 8,
-            // About 50 KiB each.
+            // About 40 KiB each.
             readers_node_max: 1000,
+            writers_node_max: 4000,
             keys_kept_for: Duration::from_secs(24 * 3600),
             keys_max: 100_000,
             sql: sql::Limits::default(),

@@ -11,7 +11,6 @@ use super::Group;
 use crate::raft::LEASE;
 use openraft::ServerState;
 use openraft::async_runtime::watch::WatchReceiver;
-use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Notify;
@@ -49,14 +48,14 @@ impl Group {
 
 /// Turns ticks off for as long as `heard` is told again and again, and leaves them on when `end` comes.
 async fn rest_until<T>(end: impl Future<Output = T>, heard: &Notify, tick: impl Fn(bool)) -> T {
-    let rests = pin!(async {
+    let rests = async {
         loop {
             heard.notified().await;
             tick(false);
             while timeout(REST, heard.notified()).await.is_ok() {}
             tick(true);
         }
-    });
+    };
     let ended = tokio::select! {
         biased;
         ended = end => ended,
@@ -71,6 +70,7 @@ mod tests {
     use super::*;
     use futures::poll;
     use std::cell::Cell;
+    use std::pin::pin;
     use tokio::sync::oneshot;
     use tokio::time::advance;
 

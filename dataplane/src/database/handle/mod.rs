@@ -240,23 +240,23 @@ impl Database {
 
     /// True if nothing happened for `time` and nothing is under way.
     pub(super) fn is_idle(&self, time: Duration) -> bool {
-        self.used.lock().elapsed() >= time
-            && self.streams.load(Ordering::Acquire) == 0
-            && self.queue.is_idle()
+        self.is_unused(time) && self.streams.load(Ordering::Acquire) == 0 && self.queue.is_idle()
     }
 
-    /// Closes the idle readers and sessions, if nobody asked for anything for `time`.
-    pub(super) fn close_idle_readers(&self, time: Duration) {
-        if self.used.lock().elapsed() >= time {
-            self.readers.close_idle();
-            self.sessions.close();
-        }
+    /// True if nobody asked for anything for `time`.
+    pub(super) fn is_unused(&self, time: Duration) -> bool {
+        self.used.lock().elapsed() >= time
+    }
+
+    /// Closes the idle readers and sessions.
+    pub(super) fn close_readers(&self) {
+        self.readers.close_idle();
+        self.sessions.close();
     }
 
     /// Closes the connections of an idle database.
     pub(crate) fn close_connections(&self) {
-        self.readers.close_idle();
-        self.sessions.close();
+        self.close_readers();
         self.queue.close_writer();
     }
 }

@@ -20,7 +20,7 @@ const TURN: Duration = Duration::from_millis(5);
 pub(super) enum Begun {
     Request {
         request: Box<dyn Erased>,
-        key: Option<Key>,
+        key: Option<Box<Key>>,
         generation: u64,
     },
     Turn(oneshot::Sender<Turn>),

@@ -7,13 +7,17 @@ use crate::clock::now_ms;
 use crate::database::idempotency;
 use crate::database::request::Erased;
 use crate::database::{Error, IdempotencyKey, Recorded};
+use crate::overlay::Snapshot;
 use bytes::Bytes;
 use orion_api::Code;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 /// The key of a request that joins the line.
 pub(in crate::database) struct Key {
     asked: IdempotencyKey,
+    /// What its record is kept under.
+    record: Bytes,
     /// What the base had under it, and at which checkpoint.
     stored: Option<(Checkpoint, Option<Bytes>)>,
 }
@@ -22,20 +26,30 @@ impl Queue {
     /// Asks the base before the request waits for the turn: with it, every other writer of the database would wait for the object store too.
     ///
     /// LIMIT: as long as a read of a page may take. Those who wait here are in no line: the limits of connections and bodies bound them.
-    pub(in crate::database) async fn look_up(&self, key: &IdempotencyKey) -> Result<Key, Error> {
-        let (record_key, asked) = (idempotency::record_key(key), key.clone());
-        let checkpoint = {
-            let state = self.state.lock();
-            let snapshot = self.database.published.load();
-            let is_here = state.head.record(&record_key).is_some() || snapshot.record(&record_key).is_some();
-            snapshot.checkpoint.as_deref().copied().filter(|_| !is_here)
-        };
-        let Some(checkpoint) = checkpoint else {
-            return Ok(Key { asked, stored: None });
-        };
-        let value = self.group.pages.stored_record(&checkpoint, &record_key).await;
-        let stored = Some((checkpoint, value.map_err(|error| Error::read(&error))?));
-        Ok(Key { asked, stored })
+    pub(in crate::database) async fn look_up(&self, key: &IdempotencyKey) -> Result<Box<Key>, Error> {
+        let (record, asked) = (idempotency::record_key(key), key.clone());
+        let (in_memory, snapshot) = self.in_memory(&record);
+        let checkpoint = snapshot.checkpoint.as_deref().copied();
+        // It is not held while the object store is asked.
+        drop(snapshot);
+        let mut stored = None;
+        if let (None, Some(checkpoint)) = (in_memory, checkpoint) {
+            let value = self.group.pages.stored_record(&checkpoint, &record).await;
+            stored = Some((checkpoint, value.map_err(|error| Error::read(&error))?));
+        }
+        Ok(Box::new(Key {
+            asked,
+            record,
+            stored,
+        }))
+    }
+
+    /// A record that is on its way or in the overlay, empty if it was deleted; and the version whose base has it otherwise.
+    fn in_memory(&self, record: &[u8]) -> (Option<Bytes>, Arc<Snapshot>) {
+        let state = self.state.lock();
+        let snapshot = self.database.published.load_full();
+        let in_overlay = || snapshot.record(record).map(|record| record.value.clone());
+        (state.head.record(record).or_else(in_overlay), snapshot)
     }
 
     /// What an earlier request with this key left; None for a new key that there is room for.
@@ -58,22 +72,12 @@ impl Queue {
     /// INVARIANT: what the base said counts only as long as its checkpoint is the newest: a record may have gone from the overlay into the
     /// next. Tested by `a_key_that_reaches_the_base_while_its_twin_waits_is_found`.
     fn recorded(&self, key: &Key) -> Result<Option<Recorded>, Error> {
-        let record_key = idempotency::record_key(&key.asked);
-        let (on_its_way, snapshot) = {
-            let state = self.state.lock();
-            (
-                state.head.record(&record_key),
-                self.database.published.load_full(),
-            )
-        };
-        let is_newest = |at| snapshot.checkpoint.as_deref() == Some(at);
-        let stored = match (on_its_way, &key.stored) {
-            (Some(value), _) => Some(value),
-            (None, Some((at, value))) if is_newest(at) && snapshot.record(&record_key).is_none() => {
-                value.clone()
-            }
+        let (in_memory, snapshot) = self.in_memory(&key.record);
+        let stored = match (in_memory, &key.stored) {
+            (Some(value), _) => Some(value).filter(|value| !value.is_empty()),
+            (None, Some((at, value))) if snapshot.checkpoint.as_deref() == Some(at) => value.clone(),
             (None, _) => {
-                let read = self.group.pages.record(&snapshot, &record_key);
+                let read = self.group.pages.record(&snapshot, &key.record);
                 read.map_err(|error| Error::read(&error))?
             }
         };

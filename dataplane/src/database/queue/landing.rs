@@ -60,7 +60,6 @@ impl Queue {
         fail::fail_point!("queue::answer");
         answers.send(&result.map(|()| self.position(version)));
         self.take_off_behind();
-        self.wake();
     }
 
     fn position(&self, version: Version) -> Position {

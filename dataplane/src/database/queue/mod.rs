@@ -94,7 +94,7 @@ struct Commits {
 enum Job {
     Request {
         request: Box<dyn Erased>,
-        key: Option<Key>,
+        key: Option<Box<Key>>,
     },
     Turn(oneshot::Sender<Turn>),
 }
@@ -171,7 +171,11 @@ impl Queue {
     }
 
     /// Queues a request that writes. Answers its place in the line.
-    pub(super) fn push(self: &Arc<Self>, request: Box<dyn Erased>, key: Option<Key>) -> Result<u64, Error> {
+    pub(super) fn push(
+        self: &Arc<Self>,
+        request: Box<dyn Erased>,
+        key: Option<Box<Key>>,
+    ) -> Result<u64, Error> {
         let place = self.enqueue(Job::Request { request, key })?;
         self.wake();
         Ok(place)

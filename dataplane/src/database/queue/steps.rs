@@ -26,13 +26,24 @@ impl Queue {
         )
     }
 
-    /// Takes over what is published.
+    /// Takes over what is published. Not the nothing of a dropped database: what still runs is to hear of the drop at its commit, and not that
+    /// its tables are missing.
     pub(super) fn rebase(&self, head: &mut Head) {
-        let is_overtaken = head.rebase(self.database.published.load_full());
+        let published = self.database.published.load_full();
+        if published.version < head.base.version {
+            return;
+        }
+        let is_overtaken = head.rebase(published);
         if is_overtaken && head.fresh.is_some() {
             head.fresh_answers.send(&Err(not_applied(&self.group)));
             head.failed.get_or_insert_with(|| not_applied(&self.group));
         }
+    }
+
+    /// Lets go of what has landed and of a version that is replaced. Else a database that nobody writes to any more would keep its last
+    /// transaction, and an overlay that is in the object store, in memory that no limit counts. Tested by `a_resting_database_lets_go_of_its_overlay`.
+    pub(in crate::database) fn catch_up(&self) {
+        self.rebase(&mut self.state.lock().head);
     }
 
     /// Whether what began at `began` may write: nothing came after it.

@@ -108,15 +108,16 @@ impl Queue {
         }
     }
 
-    /// An entry has landed: what was merged meanwhile takes off from this thread, Raft's, if that is quick. The way to an SQL thread and
-    /// back takes longer than making a small entry. What else is to do is left to [`Queue::wake`], which must follow.
+    /// An entry has landed: it is let go, and what was merged meanwhile takes off from this thread, Raft's, if that is quick. The way to an SQL
+    /// thread and back takes longer than making a small entry. What else is to do is left to a driver.
     pub(super) fn take_off_behind(self: &Arc<Self>) {
         let takeoff = {
             let state = &mut *self.state.lock();
-            if state.is_driven || !state.head.is_light(LIGHT, &self.database.published.load()) {
+            if state.is_driven {
                 return;
             }
-            let takeoff = self.prepare_takeoff(state);
+            let is_light = state.head.is_light(LIGHT, &self.database.published.load());
+            let takeoff = is_light.then(|| self.prepare_takeoff(state)).flatten();
             state.is_driven = takeoff.is_some();
             takeoff
         };
@@ -124,6 +125,7 @@ impl Queue {
             self.take_off(takeoff);
             self.state.lock().is_driven = false;
         }
+        self.wake();
     }
 
     pub(super) fn take_off(self: &Arc<Self>, takeoff: Takeoff) {

@@ -56,7 +56,7 @@ impl Queue {
     pub(super) fn run(
         self: &Arc<Self>,
         request: Box<dyn Erased>,
-        key: Option<Key>,
+        key: Option<Box<Key>>,
         generation: u64,
         pace: Pace,
     ) -> Option<Begun> {
@@ -90,7 +90,7 @@ impl Queue {
         let ran = self.run_on(writer, request, key, pace);
         writer.backend.set_turn(false);
         let is_shareable = writer.connection.is_shareable();
-        if !is_shareable || matches!(ran, Ran::Undone(_)) {
+        if !is_shareable || matches!(ran, Ran::Undone(_)) || self.is_writer_spare() {
             *slot = None;
         } else if self.counters.has_many_connections() {
             writer.connection.release_cached_pages();
@@ -104,6 +104,13 @@ impl Queue {
                 generation,
             }),
         }
+    }
+
+    /// LIMIT: the node keeps `writers_node_max` writers that nobody waits for. Those that it has stay, and not the newest: written in turn,
+    /// each database would else find its own closed. Tested by `writers_beyond_the_nodes_limit_are_not_kept`.
+    fn is_writer_spare(&self) -> bool {
+        self.counters.writers.load(Ordering::Relaxed) > self.options.writers_node_max
+            && self.state.lock().jobs.is_empty()
     }
 
     /// The shared writer's connection, opened if need be, with nothing in its cache that was discarded.
@@ -149,7 +156,7 @@ impl Queue {
         self: &Arc<Self>,
         writer: &mut Writer,
         mut request: Box<dyn Erased>,
-        key: Option<Key>,
+        key: Option<Box<Key>>,
         pace: Pace,
     ) -> Ran {
         let looked_at = self.generation();

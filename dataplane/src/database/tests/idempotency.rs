@@ -61,18 +61,12 @@ async fn equal_keys_at_once_execute_once_and_all_get_the_reply() {
     // All of them are queued before the first one runs.
     let stream = setup.stream();
     super::on(&stream, &["BEGIN IMMEDIATE"]).await.expect("it runs");
-    let clients: Vec<_> = (0..16)
-        .map(|_| {
-            let database = Arc::clone(&setup.database);
-            tokio::spawn(async move { keyed(&database, "k", 1, INSERT).await })
-        })
-        .collect();
+    let clients: Vec<_> = (0..16).map(|_| send(&setup)).collect();
     setup.until_waiting(16).await;
     stream.close();
     let mut stored = 0;
     for client in clients {
-        let finished = client.await.expect("no panic").expect("it runs");
-        match finished.idempotency {
+        match recorded(client).await {
             Some(Recorded::Stored) => stored += 1,
             Some(Recorded::Replayed(reply)) => assert_eq!(reply, "[Some(1)]"),
             other => panic!("{other:?}"),

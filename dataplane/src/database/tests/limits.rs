@@ -399,3 +399,41 @@ async fn an_idle_database_keeps_nothing_open_and_is_served_again() {
     assert_eq!(setup.number(COUNT).await, 101);
     node.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn writers_beyond_the_nodes_limit_are_not_kept() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let setup = Setup::start(dir.path(), |options| options.database.writers_node_max = 2).await;
+    let writers = &setup.node.databases.counters().writers;
+    for name in ["a", "b", "c", "d"] {
+        let created = setup.node.create(None, name, Limits::default(), None).await;
+        created.expect("created");
+        let database = setup.node.databases.find(name).expect("there");
+        for sql in ["CREATE TABLE t (v)", "INSERT INTO t VALUES (1)"] {
+            let mut results = super::run(&database, &[sql]).await.expect("it runs");
+            results.remove(0).expect(sql);
+        }
+        super::until("its driver has ended", || database.queue.is_idle()).await;
+        assert!(writers.load(Ordering::Relaxed) <= 2, "after {name}");
+    }
+    setup.node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_resting_database_lets_go_of_its_overlay() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let setup = Setup::start(dir.path(), |options| {
+        options.database.idle_after = Duration::from_millis(100);
+    })
+    .await;
+    setup.run(&[&many(300, 1_000)]).await.remove(0).expect("inserted");
+    let slots: Vec<_> = {
+        let snapshot = setup.database.entry.published.load();
+        snapshot.slots().map(|(_, slot)| Arc::downgrade(slot)).collect()
+    };
+    setup.materialize().await;
+    // The database stays open, because this has it at hand.
+    let are_freed = || slots.iter().all(|slot| slot.strong_count() == 0);
+    super::until("its changes are freed", are_freed).await;
+    setup.node.stop().await;
+}

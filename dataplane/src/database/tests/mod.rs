@@ -14,6 +14,7 @@ mod migrations;
 mod reads;
 mod sharing;
 mod streams;
+mod takeoff;
 mod turns;
 
 use super::{Database, Error, RequestOptions, Stream};
