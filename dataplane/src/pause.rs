@@ -31,7 +31,7 @@ impl Pause {
 /// Small commits of this process's databases, so far.
 static SMALL: AtomicU64 = AtomicU64::new(0);
 
-/// Writers that wait until what is in memory is in the object store.
+/// Those who wait for what else would pause.
 static URGENT: AtomicUsize = AtomicUsize::new(0);
 
 /// A small commit was made.
@@ -44,12 +44,12 @@ pub(crate) fn small() -> u64 {
     SMALL.load(Ordering::Relaxed)
 }
 
-/// True while writers wait for what else would pause.
+/// True while somebody waits for what else would pause.
 pub(crate) fn is_urgent() -> bool {
     URGENT.load(Ordering::Relaxed) > 0
 }
 
-/// Kept by a writer that waits until something is in the object store.
+/// Kept by who waits until something is in the object store, or in a local snapshot: a writer, a new member.
 #[derive(Debug)]
 pub(crate) struct Urgent(());
 

@@ -8,6 +8,7 @@ use super::handle::Database;
 use super::hints::Hints;
 use super::threads::SqlThreads;
 use super::{Error, Options};
+use crate::durable;
 use crate::group::{self, Group, Groups};
 use crate::vfs::Table;
 use orion_api::{Code, DatabaseId};
@@ -135,8 +136,8 @@ impl Databases {
             if readers && database.is_unused(time) {
                 database.close_readers();
             }
-            if writers && database.is_unused(time) {
-                database.queue.close_writer();
+            if writers {
+                database.queue.close_writer(time);
             }
         }
     }
@@ -147,7 +148,10 @@ impl Databases {
         let short = IDLE_WHERE_SCARCE.min(idle_after);
         let mut ticks = tokio::time::interval(short);
         while stop.run_until_cancelled(ticks.tick()).await.is_some() {
-            self.make_room(short);
+            let databases = Arc::clone(&self);
+            if durable::aside(move || databases.make_room(short)).await.is_err() {
+                tracing::warn!("idle connections and old versions were not let go this time");
+            }
             let idle: Vec<Arc<Database>> = {
                 let mut open = self.open.lock();
                 // One reference is the table's: nobody else has the database at hand, and nobody can get it

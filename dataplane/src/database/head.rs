@@ -198,7 +198,7 @@ impl Head {
     }
 
     /// True if it takes little time to make an entry of what is fresh and to let go of what `published` has replaced: no layer has
-    /// more than `bytes` or cut pages off, nothing is to be discarded, and neither an overlay nor its notes went meanwhile.
+    /// more than `bytes` or cut pages off, nothing is to be discarded, and no overlay went meanwhile.
     ///
     /// INVARIANT: only then is that done on Raft's thread, which sends the heartbeats. Tested by `only_little_work_is_light`.
     pub(super) fn is_light(&self, bytes: u64, published: &Snapshot) -> bool {
@@ -206,7 +206,7 @@ impl Head {
         let is_small = |layer: &Layer| layer.bytes_max() <= bytes && !layer.has_cut;
         self.failed.is_none()
             && self.fresh_bytes <= bytes
-            && (&self.base.checkpoint, self.base.origin) == (&published.checkpoint, published.origin)
+            && self.base.checkpoint == published.checkpoint
             && flying.chain(&self.fresh).all(is_small)
     }
 
@@ -352,7 +352,7 @@ impl Head {
         (flight, below)
     }
 
-    fn in_the_air(&self) -> Vec<Arc<Flight>> {
+    pub(super) fn in_the_air(&self) -> Vec<Arc<Flight>> {
         let flights = self.flights.iter();
         flights.map(|waiting| Arc::clone(&waiting.flight)).collect()
     }
@@ -472,13 +472,6 @@ mod tests {
         let mut head = after(&[(1, 1)]);
         head.failed = Some(Error::new(Code::DatabaseNotFound, "dropped"));
         assert!(!head.is_light(LIGHT, &base), "all to let go");
-
-        let mut without_notes = Snapshot::clone(&base);
-        without_notes.origin = Version(1);
-        assert!(
-            !after(&[(1, 1)]).is_light(LIGHT, &without_notes),
-            "notes to let go"
-        );
 
         let mut materialized = Snapshot::clone(&base);
         materialized.checkpoint = Some(Arc::new(Checkpoint {

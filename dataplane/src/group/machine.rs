@@ -12,6 +12,7 @@ use crate::durable;
 use crate::entry::{self, Commit, Kind, Proposal};
 use crate::overlay::{Pages, Snapshot};
 use crate::page::Chain;
+use crate::pause::Urgent;
 use crate::raft::{Applied, Entry, LogId, Refused, SnapshotFile, StoredMembership, Types, end_help};
 use futures::{Stream, TryStreamExt};
 use openraft::entry::RaftEntry;
@@ -27,6 +28,9 @@ use std::sync::atomic::Ordering;
 /// LIMIT: notes of a group's materialized pages, of about 30 bytes each. Else every page that was ever written
 /// would cost memory. Tested by `notes_of_materialized_pages_are_bounded_over_all_databases`, for which they are few.
 const GROUP_NOTES_MAX: u64 = if cfg!(test) { 200 } else { 500_000 };
+
+/// Bytes of pages that take a millisecond or two to copy and sum.
+const LARGE_BYTES: u64 = 4 << 20;
 
 /// openraft's side of the catalog.
 pub(crate) struct Machine {
@@ -212,7 +216,9 @@ impl Machine {
             .take(body.transaction, body.parts, &body.parts_hash);
         let parts = parts.ok_or(Refused::Malformed)?;
         let is_cut = body.page_count < before.extent.page_count;
-        let is_large = !parts.is_empty() || (is_cut && before.is_large());
+        // However short the differences are: each may have to be made an image of.
+        let page_bytes = body.pages.len() as u64 * u64::from(body.page_size);
+        let is_large = !parts.is_empty() || page_bytes >= LARGE_BYTES || (is_cut && before.is_large());
         let publish = move || {
             let images = proposal.images.upgrade();
             let images = images.as_deref().map_or(&[][..], Vec::as_slice);
@@ -419,6 +425,8 @@ impl RaftStateMachine<Types> for Machine {
                 return Err(io::Error::other(error));
             }
             tracing::error!(%error, "the local snapshot is damaged, and is written anew");
+            // Nothing is applied meanwhile.
+            let _urgent = Urgent::new();
             return self.get_snapshot_builder().await.build_snapshot().await.map(Some);
         }
         let meta = file.meta().map_err(io::Error::other)?;

@@ -1,6 +1,7 @@
 //! Local snapshots, and the log that they make superfluous.
 
 use super::{Error, Group};
+use crate::pause::Urgent;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -151,6 +152,7 @@ impl Group {
         if self.log.bytes() + stored <= NEWCOMER_BYTES {
             return Ok(());
         }
+        let _urgent = Urgent::new();
         // Without the object store it is sent the overlays.
         let _ = tokio::time::timeout(NEWCOMER_FLUSH, self.flush_overlays(NEWCOMER_BYTES)).await;
         self.snapshot().await?;

@@ -19,7 +19,7 @@ use tokio_util::context::TokioContext;
 /// Bytes of an overlay that take a tenth of a millisecond to free.
 const DISCARD_FROM: u64 = 128 << 10;
 
-/// By then writers, brief readers and the materializer have let go of the version.
+/// By then brief readers, the materializer and the writer of a busy database have let go of the version.
 const DISCARD_AFTER: Duration = Duration::from_millis(20);
 
 /// What reading a page needs besides the snapshot; one for the node.

@@ -61,7 +61,7 @@ impl Slot {
     /// The same, but differences that need no base become an image once they take a quarter of one: those of a page that fills up row by
     /// row would take twice its size, and its image as much again in the cache. Who proposed the change has the image `at_hand`.
     ///
-    /// INVARIANT: that depends on the log alone, not on what a member has at hand: the leader's limits bound the overlays of all. Tested by
+    /// INVARIANT: that depends on the log alone, not on what a member has at hand: the leader's limits bound the overlays of all that do so. Tested by
     /// `a_page_that_is_changed_again_and_again_takes_one_image_on_every_member`.
     pub(super) fn condensed(
         change: &PageChange,

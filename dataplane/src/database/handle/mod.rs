@@ -257,7 +257,7 @@ impl Database {
     /// Closes the connections of an idle database.
     pub(crate) fn close_connections(&self) {
         self.close_readers();
-        self.queue.close_writer();
+        self.queue.close_writer(Duration::ZERO);
     }
 }
 

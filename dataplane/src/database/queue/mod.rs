@@ -81,6 +81,17 @@ struct State {
     pauses: usize,
 }
 
+impl State {
+    fn is_idle(&self) -> bool {
+        let in_the_air = self.head.flights.iter().any(|waiting| !waiting.landed);
+        !self.is_driven
+            && !self.turn_is_taken
+            && self.jobs.is_empty()
+            && self.head.fresh.is_none()
+            && !in_the_air
+    }
+}
+
 /// What the present unit has committed.
 #[derive(Clone, Copy)]
 struct Commits {
@@ -250,13 +261,7 @@ impl Queue {
 
     /// True while nothing is queued, in the air or held.
     pub(super) fn is_idle(&self) -> bool {
-        let state = self.state.lock();
-        let in_the_air = state.head.flights.iter().any(|waiting| !waiting.landed);
-        !state.is_driven
-            && !state.turn_is_taken
-            && state.jobs.is_empty()
-            && state.head.fresh.is_none()
-            && !in_the_air
+        self.state.lock().is_idle()
     }
 
     /// Bytes of pages that are in no entry yet.

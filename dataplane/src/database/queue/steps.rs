@@ -9,6 +9,7 @@ use crate::database::backend::Began;
 use crate::database::head::{Head, HeadView, Mark};
 use crate::overlay::Patience;
 use crate::vfs::{Batch, Refusal};
+use std::sync::Arc;
 use std::time::Instant;
 
 impl Queue {
@@ -43,7 +44,15 @@ impl Queue {
     /// Lets go of what has landed and of a version that is replaced. Else a database that nobody writes to any more would keep its last
     /// transaction, and an overlay that is in the object store, in memory that no limit counts. Tested by `a_resting_database_lets_go_of_its_overlay`.
     pub(in crate::database) fn catch_up(&self) {
-        self.rebase(&mut self.state.lock().head);
+        let mut state = self.state.lock();
+        let before = (Arc::clone(&state.head.base), state.head.in_the_air());
+        match self.database.is_active() || !state.is_idle() {
+            true => self.rebase(&mut state.head),
+            false => state.head.discard(self.database.published.load_full()),
+        }
+        // Not under the lock: it may be hundreds of megabytes.
+        drop(state);
+        drop(before);
     }
 
     /// Whether what began at `began` may write: nothing came after it.

@@ -14,6 +14,7 @@ use crate::sql::{Connection, Role};
 use orion_api::Code;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
 
 pub(super) struct Writer {
     connection: Connection,
@@ -21,6 +22,7 @@ pub(super) struct Writer {
     generation: u64,
     /// Those that it was opened with.
     limits: Limits,
+    used: Instant,
     _counted: Counted,
 }
 
@@ -89,6 +91,7 @@ impl Queue {
         writer.backend.set_turn(true);
         let ran = self.run_on(writer, request, key, pace);
         writer.backend.set_turn(false);
+        writer.used = Instant::now();
         let is_shareable = writer.connection.is_shareable();
         if !is_shareable || matches!(ran, Ran::Undone(_)) || self.is_writer_spare() {
             *slot = None;
@@ -141,6 +144,7 @@ impl Queue {
                 backend,
                 generation,
                 limits,
+                used: Instant::now(),
                 _counted: Counted::new(&self.counters.writers),
             });
         }
@@ -224,10 +228,10 @@ impl Queue {
         Ran::Done
     }
 
-    /// Closes the shared writer's connection of an idle database.
-    pub(in crate::database) fn close_writer(&self) {
+    /// Closes the shared writer's connection if no request ran on it for `time`.
+    pub(in crate::database) fn close_writer(&self, time: Duration) {
         if let Some(mut writer) = self.writer.try_lock() {
-            *writer = None;
+            writer.take_if(|writer| writer.used.elapsed() >= time);
         }
     }
 }
