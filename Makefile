@@ -1,4 +1,4 @@
-# `make run` needs Rust and a C compiler; `make test` also curl, and Go, Node.js and Python or micromamba, which installs them.
+# `make run` and `make test` need Rust and a C compiler.
 # `make check` is what CI runs and never writes; `make fix` writes.
 
 CARGO ?= cargo
@@ -11,7 +11,7 @@ export PATH := $(TOOLS)/languages/bin:$(PATH)
 run: ## Build and start a server; data in $(DATA)
 	$(CARGO) run --release --bin orion -- server --data-dir $(DATA)
 
-tools: ## Go, Node.js and Python, where the machine lacks one
+tools: ## Go, Node.js, Python and curl, where the machine lacks one
 	tests/tools $(TOOLS)
 
 test: tools ## All tests; installs what they need from the package registries
