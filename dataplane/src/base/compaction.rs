@@ -65,6 +65,8 @@ fn options(options: &Options) -> CompactorOptions {
             compactions_poll_interval: options.compaction_poll,
             max_concurrent_compactions: AT_ONCE,
             max_subcompactions: 1,
+            // Of 2 MiB, for each of up to 64 tables and all at the beginning: one is merged while the next comes.
+            max_fetch_tasks: 2,
             compression_codec: Some(CompressionCodec::Lz4),
             object_store_max_retries: Some(options.retries),
             ..CompactionWorkerOptions::default()

@@ -425,7 +425,7 @@ impl Drop for Writer {
     }
 }
 
-/// Leaves blocks as they are: it is the one place where SlateDB calls us while it makes a table.
+/// Leaves blocks as they are: it is the one place where SlateDB calls us while it makes a table, or reads those that it merges.
 pub(super) struct GivesWay;
 
 #[async_trait::async_trait]
@@ -436,6 +436,7 @@ impl BlockTransformer for GivesWay {
     }
 
     async fn decode(&self, block: Bytes) -> Result<Bytes, slatedb::Error> {
+        pause::give_way();
         Ok(block)
     }
 }
