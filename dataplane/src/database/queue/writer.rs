@@ -23,6 +23,8 @@ pub(super) struct Writer {
     /// Those that it was opened with.
     limits: Limits,
     used: Instant,
+    /// It is one of those that the node keeps.
+    is_kept: bool,
     _counted: Counted,
 }
 
@@ -93,7 +95,7 @@ impl Queue {
         writer.backend.set_turn(false);
         writer.used = Instant::now();
         let is_shareable = writer.connection.is_shareable();
-        if !is_shareable || matches!(ran, Ran::Undone(_)) || self.is_writer_spare() {
+        if !is_shareable || matches!(ran, Ran::Undone(_)) || self.is_spare(writer) {
             *slot = None;
         } else if self.counters.has_many_connections() {
             writer.connection.release_cached_pages();
@@ -111,9 +113,9 @@ impl Queue {
 
     /// LIMIT: the node keeps `writers_node_max` writers that nobody waits for. Those that it has stay, and not the newest: written in turn,
     /// each database would else find its own closed. Tested by `writers_beyond_the_nodes_limit_are_not_kept`.
-    fn is_writer_spare(&self) -> bool {
-        self.counters.writers.load(Ordering::Relaxed) > self.options.writers_node_max
-            && self.state.lock().jobs.is_empty()
+    fn is_spare(&self, writer: &mut Writer) -> bool {
+        writer.is_kept |= self.counters.writers.load(Ordering::Relaxed) <= self.options.writers_node_max;
+        !writer.is_kept && self.state.lock().jobs.is_empty()
     }
 
     /// The shared writer's connection, opened if need be, with nothing in its cache that was discarded.
@@ -145,6 +147,7 @@ impl Queue {
                 generation,
                 limits,
                 used: Instant::now(),
+                is_kept: false,
                 _counted: Counted::new(&self.counters.writers),
             });
         }

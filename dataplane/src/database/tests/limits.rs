@@ -1,6 +1,7 @@
 //! Limits: typed errors, and nothing half done.
 
 use super::{Setup, on, run};
+use crate::database::counters::Counted;
 use crate::entry::Limits;
 use crate::sql::Kind;
 use futures::future::{join_all, maybe_done};
@@ -416,6 +417,11 @@ async fn writers_beyond_the_nodes_limit_are_not_kept() {
         super::until("its driver has ended", || database.queue.is_idle()).await;
         assert!(writers.load(Ordering::Relaxed) <= 2, "after {name}");
     }
+    // One that is kept does not pay for another's that is open for a moment.
+    let _passing = Counted::new(writers);
+    setup.run(&[&many(1, 10)]).await.remove(0).expect("inserted");
+    super::until("its driver has ended", || setup.database.queue.is_idle()).await;
+    assert_eq!(writers.load(Ordering::Relaxed), 3);
     setup.node.stop().await;
 }
 
