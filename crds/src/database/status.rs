@@ -164,6 +164,8 @@ pub mod reason {
     pub const REFUSED: &str = "Refused";
     /// The script in `source` did not run yet: it is not there, or has an error.
     pub const SOURCE_NOT_LOADED: &str = "SourceNotLoaded";
+    /// The database is there, and its Secret is made next.
+    pub const SECRET_PENDING: &str = "SecretPending";
     /// The spec asks for what this version cannot do.
     pub const NOT_SUPPORTED: &str = "NotSupported";
     /// It is in another group than the spec names.

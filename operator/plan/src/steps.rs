@@ -184,15 +184,15 @@ impl<'a> Planner<'a> {
         }
         let status = self.observed.database.status.as_ref();
         let had_tokens = status.is_some_and(|status| status.token_key_id.is_some());
-        if objects.must_wait && !objects.are_right && !had_tokens {
-            // It was adopted with keys of its own, which nobody has: others are made first.
-            let message = "other keys for its tokens are being made";
-            self.stop(
-                Phase::Creating,
-                condition::SECRET_READY,
-                reason::ROTATING_KEYS,
-                message,
-            );
+        // INVARIANT: a database is not Ready before its Secret is there: whoever waits for the one reads the other next. Tested by
+        // `a_script_runs_once_and_before_the_secret_is_there` and `whatever_happens_to_a_database_it_converges`.
+        if !objects.are_right && !had_tokens {
+            let (reason, message) = match objects.must_wait {
+                // It was adopted with keys of its own, which nobody has: others are made first.
+                true => (reason::ROTATING_KEYS, "other keys for its tokens are being made"),
+                false => (reason::SECRET_PENDING, "its Secret is being made"),
+            };
+            self.stop(Phase::Creating, condition::SECRET_READY, reason, message);
             return;
         }
         self.say(

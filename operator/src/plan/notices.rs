@@ -304,11 +304,16 @@ pub fn database_notices(before: &DatabaseStatus, now: &DatabaseStatus) -> Vec<No
             .cloned()
     };
     let is_ready = find(&now.conditions, condition::READY).is_some_and(|ready| ready.status == Status::True);
+    // A script that was mended runs first, and the database serves a look later.
+    let was_pending = find(&before.conditions, condition::READY)
+        .is_some_and(|ready| ready.reason == of_database::SECRET_PENDING);
     match (troubled(&before.conditions), troubled(&now.conditions)) {
         (before, Some(now)) if before.as_ref().is_none_or(|before| before.reason != now.reason) => {
             notices.push(warning(now.reason, "Observe", now.message));
         }
-        (Some(_), None) if is_ready => notices.push(normal("Ready", "Observe", format!("{name} serves"))),
+        (before, None) if is_ready && (before.is_some() || was_pending) => {
+            notices.push(normal("Ready", "Observe", format!("{name} serves")));
+        }
         _ => {}
     }
     // How far a wish is that is carried out, its steps tell.

@@ -742,6 +742,15 @@ fn a_script_runs_once_and_before_the_secret_is_there() {
     seen.source = SourceSeen::Loaded;
     let loaded = plan(&seen);
     assert_eq!(loaded.actions, [DatabaseAction::ApplyObjects]);
+    // This is written down before the Secret is made.
+    assert_eq!(loaded.status.phase, Some(Phase::Creating));
+    assert_eq!(ready_reason(&loaded), reason::SECRET_PENDING);
+    let mut applied = seen.clone();
+    applied.objects.get_or_insert_default().are_right = true;
+    let serves = plan(&applied).status;
+    assert_eq!(serves.phase, Some(Phase::Ready));
+    let told = database_notices(&loaded.status, &serves);
+    assert!(matches!(&told[..], [only] if only.reason == "Ready"), "{told:?}");
     // From the status alone, whatever was seen since.
     seen.source = SourceSeen::Untried;
     seen.database.status = Some(loaded.status);

@@ -130,6 +130,8 @@ impl World {
         }
         if !dies {
             let status = plan_database(&self.observed(&object, refused), "2026-01-01T00:00:00Z").status;
+            let is_ready = status.phase == Some(Phase::Ready);
+            assert!(!is_ready || self.objects_are_right, "Ready without its Secret");
             object.status = Some(status);
             self.object = Some(object);
         }
