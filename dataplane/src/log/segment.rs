@@ -17,7 +17,9 @@ pub(super) const HEADER: usize = 40;
 pub(super) const FORMAT: u32 = 1;
 
 const MAGIC: &[u8; 8] = b"ORIONLOG";
-const ZEROS: usize = 1 << 20;
+
+/// Bytes of a blank file that are written, or freed, at a time.
+const PIECE: usize = 1 << 20;
 
 /// A segment that frames can be written to and read from.
 #[derive(Debug)]
@@ -138,10 +140,10 @@ fn write_zeros(path: &Path, len: u64) -> Result<(), Error> {
         .truncate(true)
         .open(path)
         .map_err(Error::io("create", path))?;
-    let zeros = vec![0; ZEROS];
+    let zeros = vec![0; PIECE];
     let mut at = 0;
     while at < len {
-        let part = ZEROS.min((len - at) as usize);
+        let part = PIECE.min((len - at) as usize);
         file.write_all_at(&zeros[..part], at)
             .map_err(Error::io_or_full("write", path))?;
         at += part as u64;
@@ -152,6 +154,21 @@ fn write_zeros(path: &Path, len: u64) -> Result<(), Error> {
         pause::give_way();
     }
     file.sync_all().map_err(Error::io("sync", path))
+}
+
+/// Frees the blocks of a blank file, piece by piece.
+pub(super) fn empty(blank: &Path) -> Result<(), Error> {
+    // CRASH: it may have been a segment. Without its new name it would come back as that one, cut short.
+    sync_parent(blank)?;
+    let opened = OpenOptions::new().write(true).open(blank);
+    let file = opened.map_err(Error::io("open", blank))?;
+    let mut len = file.metadata().map_err(Error::io("stat", blank))?.len();
+    while len > 0 {
+        len = len.saturating_sub(PIECE as u64);
+        file.set_len(len).map_err(Error::io("truncate", blank))?;
+        pause::give_way();
+    }
+    Ok(())
 }
 
 /// Makes a file's name durable.

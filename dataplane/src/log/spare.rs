@@ -3,11 +3,15 @@
 //! Where the disk has no room for a whole segment it makes a smaller one: writing goes on earlier, and what is purged
 //! meanwhile makes room for whole ones. When even that does not fit it says so and tries again once a second, so that
 //! writing goes on by itself when there is room again.
+//!
+//! INVARIANT: segments that are too many are deleted on that thread too, piece by piece, and under no lock. A file system that discards what
+//! is freed takes 5 ms for each, in which the disk does nothing else; a purge frees several, and commits waited for all of them. Tested by
+//! `who_gives_segments_back_deletes_none`.
 
 use super::disk::SMALL_SEGMENT_BYTES;
 use super::{Error, segment};
 use crate::causes;
-use parking_lot::{Condvar, Mutex};
+use parking_lot::{Condvar, Mutex, MutexGuard};
 use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -34,11 +38,23 @@ pub(super) struct Spare {
 struct State {
     /// The next first.
     ready: VecDeque<Blank>,
+    /// Too small, or of another size than the others: to be deleted.
+    unfit: Vec<Blank>,
     failed: bool,
     stopped: bool,
     /// Somebody needs one now, of at least so many bytes.
     wanted: Option<u64>,
     made: u64,
+}
+
+impl State {
+    /// The next one to delete.
+    fn take_surplus(&mut self) -> Option<Blank> {
+        let is_one_too_many = self.ready.len() > KEPT;
+        self.unfit
+            .pop()
+            .or_else(|| self.ready.pop_back_if(|_| is_one_too_many))
+    }
 }
 
 /// A segment without a name.
@@ -48,14 +64,33 @@ struct Blank {
     len: u64,
 }
 
+impl Blank {
+    fn delete(self) {
+        if let Err(error) = segment::empty(&self.path) {
+            tracing::debug!(error = %causes::text(&error), "a log segment is deleted at once");
+        }
+        remove(&self.path);
+    }
+}
+
+fn remove(path: &Path) {
+    if let Err(error) = std::fs::remove_file(path) {
+        tracing::warn!(path = %path.display(), %error, "a log segment that is not needed any more stays");
+    }
+}
+
 impl Spare {
-    pub(super) fn start(dir: &Path, len: u64) -> Result<(Arc<Spare>, std::thread::JoinHandle<()>), Error> {
-        let spare = Arc::new(Spare {
+    fn new(dir: &Path, len: u64) -> Spare {
+        Spare {
             dir: dir.to_owned(),
             len,
             state: Mutex::new(State::default()),
             changed: Condvar::new(),
-        });
+        }
+    }
+
+    pub(super) fn start(dir: &Path, len: u64) -> Result<(Arc<Spare>, std::thread::JoinHandle<()>), Error> {
+        let spare = Arc::new(Spare::new(dir, len));
         let maker = Arc::clone(&spare);
         let thread = std::thread::Builder::new()
             .name("orion-log-spare".to_owned())
@@ -77,7 +112,7 @@ impl Spare {
         self.changed.notify_all();
         loop {
             while let Some(small) = state.ready.pop_front_if(|ready| ready.len < bytes) {
-                self.remove(&small.path);
+                state.unfit.push(small);
                 self.changed.notify_all();
             }
             if !state.ready.is_empty() || state.failed || state.stopped {
@@ -111,26 +146,25 @@ impl Spare {
         self.changed.notify_all();
     }
 
-    /// A segment that is not needed any more; becomes a spare if there are few, else it is removed.
+    /// A segment that is not needed any more: it is a spare until it is taken, or deleted as one too many.
     pub(super) fn give_back(&self, path: &Path, len: u64) {
         let mut state = self.state.lock();
-        if state.ready.len() < KEPT && len == self.len {
-            state.made += 1;
-            let blank = self.blank(state.made);
-            if std::fs::rename(path, &blank).is_ok() {
-                state.ready.push_back(Blank { path: blank, len });
-                state.failed = false;
-                self.changed.notify_all();
-                return;
-            }
+        state.made += 1;
+        let blank = Blank {
+            path: self.blank(state.made),
+            len,
+        };
+        if std::fs::rename(path, &blank.path).is_err() {
+            // A full disk may have no room for a name.
+            return remove(path);
         }
-        self.remove(path);
-    }
-
-    fn remove(&self, path: &Path) {
-        if let Err(error) = std::fs::remove_file(path) {
-            tracing::warn!(path = %path.display(), %error, "a log segment that is not needed any more stays");
+        if len == self.len {
+            state.ready.push_back(blank);
+            state.failed = false;
+        } else {
+            state.unfit.push(blank);
         }
+        self.changed.notify_all();
     }
 
     pub(super) fn stop(&self) {
@@ -164,6 +198,11 @@ impl Spare {
             }
         }
         while !state.stopped {
+            // First, because it may be the room for the next one.
+            if let Some(surplus) = state.take_surplus() {
+                MutexGuard::unlocked(&mut state, || surplus.delete());
+                continue;
+            }
             if !state.ready.is_empty() {
                 self.changed.wait(&mut state);
                 continue;
@@ -171,7 +210,7 @@ impl Spare {
             state.made += 1;
             let path = self.blank(state.made);
             let wanted = state.wanted.unwrap_or(0);
-            let made = parking_lot::MutexGuard::unlocked(&mut state, || {
+            let made = MutexGuard::unlocked(&mut state, || {
                 fail::fail_point!("log::spare", crate::failpoints::strikes(&path), |_| Err(
                     Error::Poisoned
                 ));
@@ -188,7 +227,7 @@ impl Spare {
                     state.ready.push_back(blank);
                     state.failed = false;
                 }
-                Ok(blank) => self.remove(&blank.path),
+                Ok(blank) => state.unfit.push(blank),
                 Err(error) => {
                     if !state.failed {
                         tracing::error!(error = %causes::text(&error), "the next log segment cannot be made: writes are refused until it can");
@@ -197,9 +236,45 @@ impl Spare {
                 }
             }
             self.changed.notify_all();
-            if state.failed && !state.stopped {
+            if state.failed && !state.stopped && state.unfit.is_empty() {
                 self.changed.wait_for(&mut state, RETRY);
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn who_gives_segments_back_deletes_none() {
+        const LEN: u64 = 3 << 20;
+        let dir = tempfile::tempdir().expect("a folder");
+        let sizes = || -> Vec<u64> {
+            let files = std::fs::read_dir(dir.path()).expect("a folder").flatten();
+            files
+                .filter_map(|file| Some(file.metadata().ok()?.len()))
+                .collect()
+        };
+        let spare = Spare::new(dir.path(), LEN);
+        let given = [LEN; KEPT + 3].into_iter().chain([LEN / 2]);
+        for (number, len) in given.enumerate() {
+            let path = dir.path().join(format!("{number}.seg"));
+            segment::make_blank(&path, len).expect("room");
+            spare.give_back(&path, len);
+        }
+        assert_eq!(sizes().len(), KEPT + 4);
+        let taken = spare.take(LEN).expect("one of them");
+        std::fs::remove_file(taken).expect("it is there");
+        std::thread::scope(|scope| {
+            scope.spawn(|| spare.run());
+            let deadline = Instant::now() + Duration::from_secs(30);
+            while sizes().len() > KEPT && Instant::now() < deadline {
+                std::thread::yield_now();
+            }
+            spare.stop();
+        });
+        assert_eq!(sizes(), [LEN; KEPT]);
     }
 }
