@@ -6,10 +6,10 @@ use super::slot::{Content, Prior, Slot};
 use super::snapshot::Snapshot;
 use super::waits::Waits;
 use crate::base::{self, Bases, Checkpoint, StoredPage};
-use crate::page::{self, Delta, Extent, Image, PageNo, checksum};
+use crate::page::{self, Delta, Extent, Image, PageNo};
 use crate::vfs::{ReadError, View};
 use crate::{causes, durable, pause};
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use orion_api::Version;
 use std::sync::Arc;
 use std::time::Duration;
@@ -174,19 +174,11 @@ impl Pages {
         if deltas.is_empty() {
             return Ok(before);
         }
-        let mut image = BytesMut::from(&before[..]);
-        let applied = deltas.iter().rev().try_for_each(|delta| delta.apply(&mut image));
-        let sum = checksum(snapshot.database, no, &image);
-        if applied.is_err() || sum != slot.checksum {
-            return Err(corrupt(
-                no,
-                format!(
-                    "the change of version {} does not lead to its checksum",
-                    slot.version
-                ),
-            ));
-        }
-        let image = image.freeze();
+        let Some(image) = slot.image_after((snapshot.database, no), &before, &deltas) else {
+            let version = slot.version;
+            let detail = format!("the change of version {version} does not lead to its checksum");
+            return Err(corrupt(no, detail));
+        };
         self.cache.put(of, no, slot.version, image.clone());
         Ok(image)
     }

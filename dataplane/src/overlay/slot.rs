@@ -1,7 +1,7 @@
 //! One page at the version that last changed it.
 
 use crate::entry::{PageChange, PageContent};
-use crate::page::{Checksum, Delta, DeltaError, Image, PageSize, checksum};
+use crate::page::{Checksum, Delta, Image, PageNo, PageSize, checksum, zeros};
 use bytes::Bytes;
 use orion_api::{DatabaseId, Version};
 use std::sync::Arc;
@@ -86,8 +86,7 @@ impl Slot {
         }
         let slot = Slot::changed(change, version, prior)?;
         // One that does not lead to its checksum stays as it came: who reads it is told.
-        let (no, image) = (change.number()?, slot.resolved(size));
-        let image = image.filter(|image| checksum(database, no, image) == sum);
+        let image = slot.resolved((database, change.number()?), size);
         Some(image.map_or(slot, |image| Slot::image(version, sum, image, depth)))
     }
 
@@ -119,26 +118,33 @@ impl Slot {
         !self.needs_base && self.chain_bytes() >= u64::from(size.bytes() / 4)
     }
 
-    /// The image of a difference that needs no base, not checked yet.
-    fn resolved(&self, size: PageSize) -> Option<Image> {
+    /// The image of a difference that needs no base.
+    fn resolved(&self, page: (DatabaseId, PageNo), size: PageSize) -> Option<Image> {
         self.prior()?;
-        let mut image = Vec::with_capacity(size.len());
-        self.write_over(&mut image, size).ok()?;
-        Some(image.into())
-    }
-
-    fn write_over(&self, image: &mut Vec<u8>, size: PageSize) -> Result<(), DeltaError> {
-        match &self.content {
-            Content::Image(whole) => image.extend_from_slice(whole),
-            Content::Delta { delta, prior } => {
-                match prior {
-                    Prior::Slot(below) => below.write_over(image, size)?,
-                    Prior::Zeros | Prior::Stored { .. } => image.resize(size.len(), 0),
-                }
-                Delta(delta).apply(image)?;
+        let (mut first, mut deltas) = (None, Vec::new());
+        for slot in self.chain() {
+            match &slot.content {
+                Content::Image(image) => first = Some(image.clone()),
+                Content::Delta { delta, .. } => deltas.push(Delta(delta)),
             }
         }
-        Ok(())
+        self.image_after(page, &first.unwrap_or_else(|| zeros(size.len())), &deltas)
+    }
+
+    /// Its image: `before`, changed by the `deltas` of its chain since, the newest first. None if they do not lead to its checksum.
+    pub(super) fn image_after(
+        &self,
+        (database, no): (DatabaseId, PageNo),
+        before: &[u8],
+        deltas: &[Delta<'_>],
+    ) -> Option<Image> {
+        let mut image = before.to_vec();
+        deltas
+            .iter()
+            .rev()
+            .try_for_each(|delta| delta.apply(&mut image))
+            .ok()?;
+        (checksum(database, no, &image) == self.checksum).then(|| image.into())
     }
 
     /// This change and those that it needs, the newest first.
@@ -159,6 +165,9 @@ impl Slot {
 
     /// As of which version the page is in the base, where its image is made from that.
     pub(crate) fn stored_version(&self) -> Option<Version> {
+        if !self.needs_base {
+            return None;
+        }
         match self.chain().last()?.prior()? {
             Prior::Stored { version } => Some(*version),
             Prior::Zeros | Prior::Slot(_) => None,

@@ -198,12 +198,11 @@ impl Snapshot {
             let at_hand = images.binary_search_by_key(&no, |(no, _)| *no).ok();
             let slot = Slot::condensed(change, version, prior, of, at_hand.map(|at| &images[at].1))?;
             next.overlay_bytes += slot.bytes();
-            if matches!(slot.content, Content::Image(_)) {
-                // An image ends the chain of what was before.
-                let gone = self.slot(no).map_or(0, |before| before.chain_bytes());
-                next.overlay_bytes = next.overlay_bytes.saturating_sub(gone);
-            }
-            next.slots.insert(no, Arc::new(slot));
+            // An image ends the chain of what was before.
+            let is_image = matches!(slot.content, Content::Image(_));
+            let ended = next.slots.insert(no, Arc::new(slot)).filter(|_| is_image);
+            let gone = ended.map_or(0, |before| before.chain_bytes());
+            next.overlay_bytes = next.overlay_bytes.saturating_sub(gone);
         }
         if body.page_count < self.extent.page_count {
             next.cut(body.page_count);
