@@ -15,6 +15,7 @@ mod payload;
 mod reply;
 mod report;
 mod session;
+mod steal;
 mod suite;
 mod tally;
 mod target;
@@ -68,8 +69,10 @@ fn measure(load: &Load, disk: Option<disk::Disk>) -> anyhow::Result<Report> {
     } else {
         None
     };
+    let began = steal::Ticks::now();
     let tally = load.run()?;
     let mut report = Report::new(load.workload.name(), load.connections, load.duration, &tally);
+    report.stolen_percent = began.and_then(|began| Some(steal::Ticks::now()?.stolen_since(began)));
     if let Some(before) = before {
         report.rows = Some(RowCheck::new(&tally, before, count()?));
     }

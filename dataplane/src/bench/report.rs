@@ -33,6 +33,9 @@ pub(crate) struct Report {
     pub(crate) rows: Option<RowCheck>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) disk: Option<Disk>,
+    /// Of the client's cores, by their host, during the run and its warm-up.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) stolen_percent: Option<f64>,
 }
 
 /// Latencies in milliseconds.
@@ -97,6 +100,7 @@ impl Report {
             errors: tally.errors.clone(),
             rows: None,
             disk: None,
+            stolen_percent: None,
         }
     }
 
@@ -151,6 +155,12 @@ impl Report {
                 out,
                 "  rows    {} found, {} acknowledged, {} unknown: {verdict}",
                 rows.found, rows.acknowledged, rows.unknown
+            )?;
+        }
+        if let Some(stolen) = self.stolen_percent.filter(|stolen| *stolen >= 1.0) {
+            writeln!(
+                out,
+                "  steal   {stolen:.1} % of this machine's CPU time went to its host"
             )?;
         }
         if let Some(disk) = self.disk {

@@ -128,6 +128,9 @@ pub(super) fn summary(report: &Report) -> String {
     if let Some(disk) = report.disk {
         text += &format!(" (disk p50 {:.3} ms)", disk.p50_ms);
     }
+    if let Some(stolen) = report.stolen_percent.filter(|stolen| *stolen >= 0.05) {
+        text += &format!(", steal {stolen:.1} %");
+    }
     for (code, count) in &report.errors {
         text += &format!(", {count} × {code}");
     }

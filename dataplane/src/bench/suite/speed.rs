@@ -12,6 +12,7 @@ use crate::bench::workload::Workload;
 
 const LOG_BYTES: &str = "orion_log_written_bytes_total";
 const ARCHIVE_OBJECTS: &str = "orion_archive_objects_total";
+const OPEN_LOOP_P99_MS: f64 = 5.0;
 
 /// Everything of a single database.
 pub(super) fn one_database(suite: &Suite) -> anyhow::Result<Vec<Line>> {
@@ -165,8 +166,8 @@ fn open_loop(suite: &Suite, server: &Child, rate: f64) -> anyhow::Result<Vec<Lin
         Line::new(
             &format!("open loop at {rate:.0}/s, insert p99"),
             summary(&alone),
-            "p99 ≤ 5 ms",
-            p99(&alone) <= 5.0,
+            &format!("p99 ≤ {OPEN_LOOP_P99_MS} ms"),
+            p99(&alone) <= OPEN_LOOP_P99_MS,
         ),
         Line::new(
             "the same beside a hostile tenant",
@@ -175,8 +176,9 @@ fn open_loop(suite: &Suite, server: &Child, rate: f64) -> anyhow::Result<Vec<Lin
                 p50(&beside) / p50(&alone),
                 summary(&beside)
             ),
-            "p99 ≤ 2 ×",
-            ratio <= 2.0,
+            &format!("p99 ≤ 2 × and ≤ {} ms", 2.0 * OPEN_LOOP_P99_MS),
+            // A run that missed its own target is no measure.
+            p99(&beside) <= 2.0 * p99(&alone).min(OPEN_LOOP_P99_MS),
         ),
     ])
 }
