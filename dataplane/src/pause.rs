@@ -66,6 +66,20 @@ impl Drop for Urgent {
     }
 }
 
+thread_local! {
+    static IS_UPKEEP: Cell<bool> = const { Cell::new(false) };
+}
+
+/// No client waits for what this thread does, from now on.
+pub(crate) fn begin_upkeep() {
+    IS_UPKEEP.set(true);
+}
+
+/// For code that works for clients and for upkeep alike.
+pub(crate) fn is_upkeep() -> bool {
+    IS_UPKEEP.get()
+}
+
 /// What nobody waits for works for so long, and then sleeps for [`REST`].
 const STINT: Duration = Duration::from_micros(200);
 const REST: Duration = Duration::from_micros(400);

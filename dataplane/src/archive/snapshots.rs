@@ -11,12 +11,13 @@
 
 use super::Error;
 use super::object::Life;
-use crate::store::Store;
+use crate::store::{Store, read_in_pieces};
 use bytes::{BufMut, Bytes, BytesMut};
 use object_store::path::Path;
 use prost::Message;
 use std::fs::File;
-use std::io::{Read, Write};
+use std::io::Write;
+use std::ops::Range;
 use std::sync::Arc;
 use uuid::Uuid;
 use xxhash_rust::xxh3::{Xxh3, xxh3_64};
@@ -76,16 +77,17 @@ pub(crate) async fn upload(
 ) -> Result<Stored, Error> {
     let operation = Uuid::new_v4().simple();
     let folder = root(life).join(format!("{index:020}-{taken_at_ms:020}-{operation}"));
-    let file = Arc::new(parking_lot::Mutex::new(file));
+    let len = file
+        .metadata()
+        .map_err(Error::io("read the local snapshot"))?
+        .len();
+    let file = Arc::new(file);
     let (mut parts, mut bytes, mut sum) = (0, 0, Xxh3::new());
-    loop {
-        let part = next_part(&file)
-            .await
-            .map_err(Error::io("read the local snapshot"))?;
-        if part.is_empty() {
-            break;
-        }
-        sum.update(&part);
+    while bytes < len {
+        let range = bytes..len.min(bytes + PART_BYTES as u64);
+        let read = next_part(Arc::clone(&file), range, sum).await;
+        let (part, further) = read.map_err(Error::io("read the local snapshot"))?;
+        sum = further;
         bytes += part.len() as u64;
         let path = folder.clone().join(format!("{parts:020}"));
         store.put_if_absent(&path, part).await?;
@@ -109,15 +111,12 @@ pub(crate) async fn upload(
     })
 }
 
-async fn next_part(file: &Arc<parking_lot::Mutex<File>>) -> std::io::Result<Bytes> {
-    let file = Arc::clone(file);
+/// With `sum` continued over it.
+async fn next_part(file: Arc<File>, range: Range<u64>, mut sum: Xxh3) -> std::io::Result<(Bytes, Xxh3)> {
     let read = tokio::task::spawn_blocking(move || {
-        let mut part = Vec::new();
-        let mut file = file.lock();
-        Read::by_ref(&mut *file)
-            .take(PART_BYTES as u64)
-            .read_to_end(&mut part)?;
-        Ok(Bytes::from(part))
+        let part = read_in_pieces(&file, range)?;
+        sum.update(&part);
+        Ok((part, sum))
     });
     read.await.map_err(std::io::Error::other)?
 }

@@ -1,6 +1,6 @@
 //! Threads of a node beside those that serve clients and run SQLite.
 
-use crate::cores;
+use crate::{cores, pause};
 use std::io;
 use tokio::runtime::{Builder, Handle, Runtime};
 
@@ -28,6 +28,7 @@ impl Threads {
     pub(super) fn of_upkeep() -> io::Result<Threads> {
         let mut builder = builder("orion-upkeep", cores::count().clamp(1, 4));
         builder.on_thread_start(|| {
+            pause::begin_upkeep();
             if let Err(error) = rustix::process::setpriority_process(None, UPKEEP) {
                 tracing::warn!(%error, "the priority of a thread that materializes cannot be lowered");
             }

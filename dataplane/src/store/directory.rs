@@ -6,17 +6,19 @@
 //!
 //! Put-if-match here: an exclusive `flock` on the directory, compare the tag, replace, unlock. The lock holds
 //! between processes too, and ends with the process. All other requests go without the lock, fsynced:
-//! an object that is replaced under a condition is never replaced otherwise. Large objects are written in [`pieces`].
+//! an object that is replaced under a condition is never replaced otherwise. Large objects are written in [`pieces`], and so they are read by upkeep.
 
-use super::pieces::{self, PIECE, Unnamed, Upload};
+use super::pieces::{self, CALL, PIECE, Unnamed, Upload};
+use crate::pause;
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::stream::BoxStream;
 use object_store::local::LocalFileSystem;
 use object_store::path::Path;
 use object_store::{
-    CopyOptions, GetOptions, GetResult, ListResult, MultipartUpload, ObjectMeta, ObjectStore, ObjectStoreExt,
-    PutMode, PutMultipartOptions, PutOptions, PutPayload, PutResult, RenameOptions, Result, UpdateVersion,
+    CopyOptions, GetOptions, GetResult, GetResultPayload, ListResult, MultipartUpload, ObjectMeta,
+    ObjectStore, ObjectStoreExt, PutMode, PutMultipartOptions, PutOptions, PutPayload, PutResult,
+    RenameOptions, Result, UpdateVersion,
 };
 use std::fmt;
 use std::fs::File;
@@ -28,6 +30,8 @@ use std::path::PathBuf;
 pub(super) struct Directory {
     inner: LocalFileSystem,
     root: PathBuf,
+    /// Held by upkeep while it reads much: one part at a time.
+    reads: tokio::sync::Mutex<()>,
 }
 
 impl Directory {
@@ -35,7 +39,11 @@ impl Directory {
     pub(super) fn new(root: PathBuf) -> Result<Directory> {
         let inner = LocalFileSystem::new_with_prefix(&root)?.with_fsync(true);
         tidy(root.clone());
-        Ok(Directory { inner, root })
+        Ok(Directory {
+            inner,
+            root,
+            reads: Default::default(),
+        })
     }
 
     async fn replace(&self, path: &Path, payload: PutPayload, expected: UpdateVersion) -> Result<PutResult> {
@@ -142,7 +150,19 @@ impl ObjectStore for Directory {
     }
 
     async fn get_opts(&self, path: &Path, options: GetOptions) -> Result<GetResult> {
-        self.inner.get_opts(path, options).await
+        // A whole object may be larger than memory.
+        let is_paced = pause::is_upkeep() && options.range.is_some() && !options.head;
+        let mut found = self.inner.get_opts(path, options).await?;
+        let range = found.range.clone();
+        found.payload = match found.payload {
+            GetResultPayload::File(file, _) if is_paced && range.end - range.start > CALL as u64 => {
+                let _turn = self.reads.lock().await;
+                let bytes = pieces::aside(move || pieces::read_in_pieces(&file, range)).await?;
+                GetResultPayload::Stream(Box::pin(futures::stream::iter([Ok(bytes)])))
+            }
+            payload => payload,
+        };
+        Ok(found)
     }
 
     async fn get_ranges(&self, path: &Path, ranges: &[Range<u64>]) -> Result<Vec<Bytes>> {

@@ -33,7 +33,7 @@ pub use error::{Corruption, Error, Kind};
 pub(crate) use garbled::Garbled;
 pub(crate) use health::SILENCE;
 pub use metrics::{Area, Count, Metrics, Operation};
-pub(crate) use pieces::InPieces;
+pub(crate) use pieces::{InPieces, read_in_pieces};
 pub use put_if_absent::PutOutcome;
 
 use metered::Metered;

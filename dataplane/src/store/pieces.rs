@@ -8,11 +8,16 @@
 
 use crate::durable;
 use crate::pause::{self, Pause};
+use bytes::Bytes;
 use object_store::{Error, MultipartUpload, PutPayload, PutResult, Result, UploadPart};
 use parking_lot::Mutex;
+use rustix::fs::{Advice, fadvise};
 use std::ffi::OsStr;
 use std::fs::{DirEntry, File, OpenOptions};
 use std::io::{self, ErrorKind, Seek, SeekFrom, Write};
+use std::num::NonZeroU64;
+use std::ops::Range;
+use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
@@ -20,8 +25,8 @@ use std::time::{Duration, Instant, SystemTime};
 /// Bytes between two syncs.
 pub(super) const PIECE: usize = 1 << 20;
 
-/// Bytes that are written by one call, which takes about a tenth of a millisecond.
-const CALL: usize = 128 << 10;
+/// Bytes that are written or read by one call, which takes about a tenth of a millisecond.
+pub(super) const CALL: usize = 128 << 10;
 
 /// Nobody writes a file any more that was not written to for so long. Who was stopped all the time and goes on finds it gone, and its
 /// upload fails.
@@ -88,6 +93,23 @@ impl Seek for InPieces<'_> {
     fn seek(&mut self, to: SeekFrom) -> io::Result<u64> {
         self.file.seek(to)
     }
+}
+
+/// Reads a part of a file that nobody waits for, as merges and the archive do. All at once and with the system's read-ahead, kept the disk
+/// from the log for 5 ms and took both cores.
+pub(crate) fn read_in_pieces(file: &File, range: Range<u64>) -> io::Result<Bytes> {
+    // Advice only: no more than is asked for, and afterwards out of the page cache (`durable::uncache`).
+    let _ = fadvise(file, 0, None, Advice::Random);
+    let len = range.end.saturating_sub(range.start);
+    let mut bytes = Vec::with_capacity(usize::try_from(len).map_err(io::Error::other)?);
+    for at in range.clone().step_by(CALL) {
+        pause::give_way();
+        let done = bytes.len();
+        bytes.resize(done + (range.end - at).min(CALL as u64) as usize, 0);
+        file.read_exact_at(&mut bytes[done..], at)?;
+    }
+    let _ = fadvise(file, range.start, NonZeroU64::new(len), Advice::DontNeed);
+    Ok(bytes.into())
 }
 
 /// An object's file that has no name yet; gone when it is dropped without one.
