@@ -41,10 +41,7 @@ fn serve(
     #[cfg(feature = "failpoints")]
     crate::failpoints::arm()?;
     small_pages();
-    let runtime = tokio::runtime::Builder::new_multi_thread()
-        .enable_all()
-        .thread_name("orion-io")
-        .build()?;
+    let runtime = crate::cores::runtime("orion-io").build()?;
     let result = runtime.block_on(crate::server::run(config, load));
     // Whatever still waits for an object store must not hold up the end.
     runtime.shutdown_timeout(Duration::from_secs(5));

@@ -28,6 +28,7 @@ impl Threads {
     pub(super) fn of_upkeep() -> io::Result<Threads> {
         let mut builder = builder("orion-upkeep", cores::count().clamp(1, 4));
         builder.on_thread_start(|| {
+            cores::unbind();
             pause::begin_upkeep();
             if let Err(error) = rustix::process::setpriority_process(None, UPKEEP) {
                 tracing::warn!(%error, "the priority of a thread that materializes cannot be lowered");
@@ -53,7 +54,7 @@ impl Drop for Threads {
 }
 
 fn builder(name: &str, workers: usize) -> Builder {
-    let mut builder = Builder::new_multi_thread();
-    builder.worker_threads(workers).thread_name(name).enable_all();
+    let mut builder = cores::runtime(name);
+    builder.worker_threads(workers);
     builder
 }

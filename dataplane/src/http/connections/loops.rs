@@ -4,13 +4,27 @@
 //! begins on one core and ends on another, because each event wakes a thread that looks for work, and a core that sleeps takes longer to
 //! wake than a short request lasts. What is not brief leaves these threads anyway (`database`), so none of them holds up the connections
 //! beside it, and there is nothing to take over.
+//!
+//! A busy loop with many connections stays on a core of its own. On a machine that is nearly full Linux stops looking for an idle core when
+//! it wakes a thread (SIS_UTIL), and all loops and their clients came to share one, for tenths of a second, while the other ran upkeep or
+//! nothing. With few connections a loop is quicker where the kernel puts it, near the disk's interrupt.
 
+use crate::cores;
+use rustix::time::{ClockId, clock_gettime};
+use std::cell::Cell;
 use std::future::Future;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
-use tokio::runtime::{Builder, Runtime};
+use std::time::{Duration, Instant};
+use tokio::runtime::Runtime;
 use tokio_util::task::TaskTracker;
+
+/// How much a loop works is measured over so long.
+const WINDOW: Duration = Duration::from_millis(100);
+
+/// Share of a core, and connections, from which a loop is bound. It stays so down to half of each.
+const BOUND_FROM: (f64, usize) = (0.2, 16);
 
 /// The loops. They end when this is dropped, with what runs on them.
 #[derive(Debug)]
@@ -35,8 +49,8 @@ impl Drop for Guest {
 impl Loops {
     /// As many as the machine has cores.
     pub fn start() -> io::Result<Loops> {
-        (0..crate::cores::count())
-            .map(|_| Loop::start())
+        (0..cores::count())
+            .map(Loop::start)
             .collect::<io::Result<_>>()
             .map(Loops)
     }
@@ -65,12 +79,16 @@ impl Loops {
 }
 
 impl Loop {
-    fn start() -> io::Result<Loop> {
-        let mut builder = Builder::new_multi_thread();
-        builder.worker_threads(1).thread_name("orion-http").enable_all();
+    fn start(number: usize) -> io::Result<Loop> {
+        let connections = Arc::new(AtomicUsize::new(0));
+        let guests = Arc::clone(&connections);
+        let mut builder = cores::runtime("orion-http");
+        builder
+            .worker_threads(1)
+            .on_thread_park(move || settle(number, &guests));
         Ok(Loop {
             runtime: Some(builder.build()?),
-            connections: Arc::default(),
+            connections,
         })
     }
 }
@@ -81,5 +99,53 @@ impl Drop for Loop {
         if let Some(runtime) = self.runtime.take() {
             runtime.shutdown_background();
         }
+    }
+}
+
+/// Binds this thread to the core of loop `number`, or lets it go, by what it did lately.
+fn settle(number: usize, connections: &AtomicUsize) {
+    thread_local! {
+        /// When it was last looked at, and its CPU time until then.
+        static LOOKED: Cell<(Instant, Duration)> = Cell::new((Instant::now(), thread_time()));
+    }
+    let (then, before) = LOOKED.get();
+    let now = Instant::now();
+    if now < then + WINDOW {
+        return;
+    }
+    let used = thread_time();
+    LOOKED.set((now, used));
+    let share = used.saturating_sub(before).div_duration_f64(now - then);
+    let is_bound = cores::is_bound();
+    match (is_bound, wants_core(share, connections.load(Relaxed), is_bound)) {
+        (false, true) => cores::bind(number),
+        (true, false) => cores::unbind(),
+        _ => {}
+    }
+}
+
+fn wants_core(share: f64, connections: usize, is_bound: bool) -> bool {
+    let (least_share, least_connections) = BOUND_FROM;
+    match is_bound {
+        true => share >= least_share / 2.0 && connections >= least_connections / 2,
+        false => share >= least_share && connections >= least_connections,
+    }
+}
+
+fn thread_time() -> Duration {
+    Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_busy_loop_with_many_connections_is_bound() {
+        assert!(wants_core(0.3, 32, false));
+        assert!(!wants_core(0.9, 1, false), "a lone client");
+        assert!(!wants_core(0.01, 1000, false), "idle ones");
+        assert!(!wants_core(0.15, 32, false) && wants_core(0.15, 32, true));
+        assert!(!wants_core(0.05, 32, true) && !wants_core(0.9, 1, true));
     }
 }
