@@ -192,8 +192,9 @@ impl Spare {
     fn run(&self) {
         let mut state = self.state.lock();
         // What the process writes and syncs while it starts must not queue behind megabytes of zeros.
+        let deadline = Instant::now() + START_DELAY;
         while state.wanted.is_none() && !state.stopped {
-            if self.changed.wait_for(&mut state, START_DELAY).timed_out() {
+            if self.changed.wait_until(&mut state, deadline).timed_out() {
                 break;
             }
         }

@@ -151,7 +151,7 @@ impl ObjectStore for Directory {
 
     async fn get_opts(&self, path: &Path, options: GetOptions) -> Result<GetResult> {
         // A whole object may be larger than memory.
-        let is_paced = pause::is_upkeep() && options.range.is_some() && !options.head;
+        let is_paced = pause::is_upkeep() && !pause::is_urgent() && options.range.is_some() && !options.head;
         let mut found = self.inner.get_opts(path, options).await?;
         let range = found.range.clone();
         found.payload = match found.payload {

@@ -226,7 +226,9 @@ async fn a_disk_without_room_for_a_whole_segment_gets_smaller_ones() {
     // Whole ones are kept for the next use, smaller ones give their room back.
     log.purge(log_id(1, 1, 29)).await.expect("purged");
     until("small segments are removed", || {
-        super::segments(dir.path()).len() == 1
+        let files = std::fs::read_dir(dir.path()).expect("a folder").flatten();
+        let mut sizes = files.filter_map(|file| Some(file.metadata().ok()?.len()));
+        super::segments(dir.path()).len() == 1 && sizes.all(|size| size == 0 || size == 16 * MIB)
     })
     .await;
     assert_eq!(lengths(), [16]);
