@@ -79,6 +79,8 @@ pub struct ObjectsSeen {
     pub is_service_at_fault: bool,
     /// Whether they are as they are to be, and none is left that the spec names no more.
     pub are_right: bool,
+    /// Whether a Secret that the spec names is not there at all.
+    pub is_secret_missing: bool,
     /// Whether they may not be written now: others are before it, or nobody can sign.
     pub must_wait: bool,
     /// The key that signs the tokens in them, as status names it; None where nobody needs any.

@@ -185,14 +185,19 @@ impl<'a> Planner<'a> {
         let status = self.observed.database.status.as_ref();
         let had_tokens = status.is_some_and(|status| status.token_key_id.is_some());
         // INVARIANT: a database is not Ready before its Secret is there: whoever waits for the one reads the other next. Tested by
-        // `a_script_runs_once_and_before_the_secret_is_there` and `whatever_happens_to_a_database_it_converges`.
-        if !objects.are_right && !had_tokens {
+        // `a_script_runs_once_and_before_the_secret_is_there` and `a_secret_that_cannot_be_made_yet_is_not_said_to_be_there`.
+        if !objects.are_right && (!had_tokens || objects.is_secret_missing) {
             let (reason, message) = match objects.must_wait {
-                // It was adopted with keys of its own, which nobody has: others are made first.
+                // It has keys of its own, which were lost or which it was adopted without: others are made first.
                 true => (reason::ROTATING_KEYS, "other keys for its tokens are being made"),
                 false => (reason::SECRET_PENDING, "its Secret is being made"),
             };
-            self.stop(Phase::Creating, condition::SECRET_READY, reason, message);
+            let phase = if had_tokens {
+                Phase::Degraded
+            } else {
+                Phase::Creating
+            };
+            self.stop(phase, condition::SECRET_READY, reason, message);
             return;
         }
         self.say(

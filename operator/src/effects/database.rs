@@ -7,7 +7,7 @@ use super::home::{namespace_of, node_of, see_group};
 use super::keys::Key;
 use super::objects::{Ensured, Objects, title};
 use super::{Error, Shared, now, secrets, source, status, unix_now};
-use crate::cache::ObjectKey;
+use crate::cache::{ObjectKey, Owned};
 use crate::metrics;
 use crate::plan::{
     DatabaseAction, DatabaseObserved, DatabasePlan, GroupSeen, ObjectsSeen, Rotation, Seen, SourceSeen,
@@ -191,12 +191,17 @@ impl<'a> Look<'a> {
         // Nobody can sign until another key takes the place of the lost one.
         let is_lost = keys.is_some_and(|keys| keys.ring.is_lost());
         let are_right = look.objects_are_right();
-        look.waits = (!are_right && !is_lost).then(|| look.turn()).flatten();
+        // Who has no Secret has no token that is still good, and waits for nobody.
+        let is_secret_missing = !are_right && look.is_secret_missing();
+        look.waits = (!are_right && !is_lost && !is_secret_missing)
+            .then(|| look.turn())
+            .flatten();
         look.observed.objects = Some(ObjectsSeen {
             foreign: Vec::new(),
             refused: None,
             is_service_at_fault: false,
             are_right,
+            is_secret_missing,
             must_wait: is_lost || look.waits.is_some(),
             token_key: look.signer().map(Key::public),
         });
@@ -239,6 +244,21 @@ impl<'a> Look<'a> {
         let uid = self.database.metadata.uid.as_deref()?;
         let is_other = self.signer()?.public() != before;
         is_other.then(|| self.shared.kept.signing.wait(uid, Instant::now()))?
+    }
+
+    fn is_secret_missing(&self) -> bool {
+        let namespace = self.database.namespace().unwrap_or_default();
+        self.token_secrets().any(|(name, _)| {
+            let key = ObjectKey::new(&namespace, &name);
+            matches!(self.shared.caches.look("Secret", &key), Owned::Missing)
+        })
+    }
+
+    /// The Secrets that the spec names, and what their tokens allow.
+    fn token_secrets(&self) -> impl Iterator<Item = (String, Access)> {
+        let further = self.database.spec.tokens.iter();
+        let further = further.map(|token| (token.secret_name.clone(), token.access));
+        std::iter::once((main_secret_name(self.database), Access::ReadWrite)).chain(further)
     }
 
     fn objects_are_right(&self) -> bool {
@@ -387,11 +407,8 @@ impl<'a> Look<'a> {
             return None;
         }
         let group = self.group.as_ref()?;
-        let main = main_secret_name(self.database);
-        let further = self.database.spec.tokens.iter();
-        let further = further.map(|token| (token.secret_name.clone(), token.access));
-        let tokens: Vec<(String, String)> = std::iter::once((main, Access::ReadWrite))
-            .chain(further)
+        let tokens: Vec<(String, String)> = self
+            .token_secrets()
             .map(|(secret, access)| (secret, self.token(group, made, access)))
             .collect();
         let secrets: Vec<TokenSecret<'_>> = tokens

@@ -488,6 +488,7 @@ fn the_key_in_the_status_is_the_one_that_signed_the_secrets() {
             refused: None,
             is_service_at_fault: false,
             are_right,
+            is_secret_missing: false,
             must_wait,
             token_key: key("new"),
         });
@@ -513,6 +514,20 @@ fn the_key_in_the_status_is_the_one_that_signed_the_secrets() {
         ..ObjectsSeen::default()
     });
     assert_eq!(plan(&seen).status.token_key_id, None, "nobody needs a token");
+}
+
+#[test]
+fn a_secret_that_cannot_be_made_yet_is_not_said_to_be_there() {
+    let mut seen = observed(with_id(database(json!({})), ID), Seen::Known(Some(made(ID))));
+    seen.database.status.get_or_insert_default().token_key_id = Some("lost".into());
+    seen.objects = Some(ObjectsSeen {
+        is_secret_missing: true,
+        must_wait: true,
+        ..ObjectsSeen::default()
+    });
+    let waits = plan(&seen);
+    assert_eq!(waits.status.phase, Some(Phase::Degraded));
+    assert_eq!(ready_reason(&waits), reason::ROTATING_KEYS);
 }
 
 #[test]
