@@ -95,8 +95,8 @@ impl Seek for InPieces<'_> {
     }
 }
 
-/// Reads a part of a file that nobody waits for, as merges and the archive do. All at once and with the system's read-ahead, kept the disk
-/// from the log for 5 ms and took both cores.
+/// Reads a part of a file that nobody waits for, as merges and the archive do. Read at once, and with the system's read-ahead, such parts kept the
+/// disk from the log for 5 ms and took both cores.
 pub(crate) fn read_in_pieces(file: &File, range: Range<u64>) -> io::Result<Bytes> {
     // Advice only: no more than is asked for, and afterwards out of the page cache (`durable::uncache`).
     let _ = fadvise(file, 0, None, Advice::Random);

@@ -7,6 +7,7 @@ use kube::api::PostParams;
 use kube::{Api, Client};
 use serde_json::json;
 use std::net::{Ipv4Addr, TcpListener, TcpStream};
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -17,6 +18,9 @@ const TOKEN: &str = "orion-tests";
 
 /// Generous, because other work may keep the machine busy; it is over as soon as the server answers.
 const START_TIME_MAX: Duration = Duration::from_secs(120);
+
+/// Below those that Linux gives to who asks for any (`ip_local_port_range`), and below those of Services.
+const PORTS: Range<u16> = 20_000..30_000;
 
 /// Whether the controllers run: those of StatefulSets, of garbage, of namespaces.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -69,7 +73,7 @@ impl ApiServer {
             directory: directory.keep(),
         };
         let at = place.directory.as_path();
-        let [etcd_port, peer_port, port, controllers_port] = free_ports()?;
+        let (etcd_port, peer_port, port) = (free_port()?, free_port()?, free_port()?);
         let kubeconfig = at.join("kubeconfig");
         let url = format!("https://127.0.0.1:{port}");
         std::fs::write(&kubeconfig, kubeconfig_text(&url))?;
@@ -88,7 +92,7 @@ impl ApiServer {
         if controllers == Controllers::On {
             // They wait ten seconds for a healthy server, and then end for good.
             wait_until_ready(&url)?;
-            let arguments = controllers_arguments(at, &kubeconfig, controllers_port);
+            let arguments = controllers_arguments(&kubeconfig);
             running = Some(place.start("kube-controller-manager", &arguments)?);
         }
         Ok(ApiServer {
@@ -138,6 +142,18 @@ impl ApiServer {
             .create(&PostParams::default(), &namespace)
             .await?;
         Ok(name)
+    }
+}
+
+impl Drop for ApiServer {
+    /// Their logs go with them, and a test that waited in vain for a pod does not know why.
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            for name in ["kube-apiserver", "kube-controller-manager"] {
+                let log = self.place.directory.join(format!("{name}.log"));
+                eprintln!("the last lines of {name}:\n{}", tail(&log));
+            }
+        }
     }
 }
 
@@ -217,12 +233,11 @@ fn server_arguments(at: &Path, etcd_port: u16, port: u16) -> Vec<String> {
     ]
 }
 
-fn controllers_arguments(at: &Path, kubeconfig: &Path, port: u16) -> Vec<String> {
+fn controllers_arguments(kubeconfig: &Path) -> Vec<String> {
     vec![
         format!("--kubeconfig={}", kubeconfig.display()),
-        "--bind-address=127.0.0.1".into(),
-        format!("--secure-port={port}"),
-        format!("--cert-dir={}", at.join("controllers").display()),
+        // Nobody asks them anything.
+        "--secure-port=0".into(),
         "--leader-elect=false".into(),
         "--kube-api-qps=300".into(),
         "--kube-api-burst=600".into(),
@@ -230,16 +245,17 @@ fn controllers_arguments(at: &Path, kubeconfig: &Path, port: u16) -> Vec<String>
     ]
 }
 
-/// Held all at once, so that they differ; free again when this returns.
-fn free_ports<const N: usize>() -> Result<[u16; N]> {
-    let held = (0..N)
-        .map(|_| TcpListener::bind((Ipv4Addr::LOCALHOST, 0)))
-        .collect::<Result<Vec<_>, _>>()?;
-    let mut ports = [0; N];
-    for (port, listener) in ports.iter_mut().zip(&held) {
-        *port = listener.local_addr()?.port();
-    }
-    Ok(ports)
+/// One that stays free until its process binds it, seconds later or after an interruption: the system gives it to nobody, and this process
+/// not again until all others were given.
+fn free_port() -> Result<u16> {
+    static GIVEN: AtomicU32 = AtomicU32::new(0);
+    let count = PORTS.len() as u32;
+    // Another run at the same time begins elsewhere.
+    let first = std::process::id().wrapping_mul(997) % count;
+    (0..count)
+        .map(|_| PORTS.start + ((first + GIVEN.fetch_add(1, Ordering::Relaxed)) % count) as u16)
+        .find(|port| TcpListener::bind((Ipv4Addr::LOCALHOST, *port)).is_ok())
+        .context("no port is free")
 }
 
 fn wait_for_port(port: u16) -> Result<()> {
