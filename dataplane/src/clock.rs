@@ -1,4 +1,4 @@
-//! The clocks that decide something beyond one process.
+//! The clocks that decide something beyond one process, and those of CPU time.
 //!
 //! The wall clock is for people and for expiry times that travel, never for an order of events. [`Boottime`] is for promises
 //! between nodes: a lease, the age of a copy. What only bounds how long something may take counts by `Instant`, which
@@ -18,6 +18,20 @@ pub(crate) fn now_ms() -> u64 {
     #[cfg(feature = "failpoints")]
     let now = now.saturating_add_signed(crate::failpoints::clocks::wall_ms());
     now
+}
+
+/// What this thread has had of the cores, so far.
+pub(crate) fn thread_time() -> Duration {
+    cpu_time(ClockId::ThreadCPUTime)
+}
+
+/// The same of all threads of this process.
+pub(crate) fn process_time() -> Duration {
+    cpu_time(ClockId::ProcessCPUTime)
+}
+
+fn cpu_time(clock: ClockId) -> Duration {
+    Duration::try_from(clock_gettime(clock)).unwrap_or_default()
 }
 
 /// Nanoseconds of a clock that no one sets and that goes on while the machine sleeps.

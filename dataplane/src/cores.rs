@@ -20,6 +20,11 @@ pub(crate) fn count() -> usize {
     *COUNT
 }
 
+/// Whether [`bind`] has any effect now.
+pub(crate) fn are_own() -> bool {
+    allowed().is_some_and(|allowed| choose(&allowed, count(), 0).is_some())
+}
+
 /// This thread stays on the process's core of this `number`, from 0, until [`unbind`]; unless the cores are not the process's own.
 pub(crate) fn bind(number: usize) {
     let Some(core) = allowed().and_then(|allowed| choose(&allowed, count(), number)) else {
@@ -44,13 +49,17 @@ pub(crate) fn unbind() {
     IS_BOUND.set(false);
 }
 
-/// What a node's runtimes begin with. Who sets another `on_thread_start` calls [`unbind`] there.
+/// What a node's runtimes begin with. Each of their threads, those that may block too, calls `begin` first.
 ///
 /// INVARIANT: their threads begin unbound, though each inherits the cores of whichever thread happened to start it. Tested by
 /// `a_thread_that_a_bound_one_starts_has_all_cores`.
-pub(crate) fn runtime(threads: &str) -> Builder {
+pub(crate) fn runtime(name: &str, workers: usize, begin: fn()) -> Builder {
     let mut builder = Builder::new_multi_thread();
-    builder.thread_name(threads).on_thread_start(unbind).enable_all();
+    builder.thread_name(name).worker_threads(workers).enable_all();
+    builder.on_thread_start(move || {
+        unbind();
+        begin();
+    });
     builder
 }
 
@@ -74,10 +83,10 @@ mod tests {
     fn a_thread_that_a_bound_one_starts_has_all_cores() {
         let own = || sched_getaffinity(None).expect("the system says");
         let all = allowed().expect("the system says");
-        let runtime = runtime("started").worker_threads(1).build().expect("threads");
+        let runtime = runtime("started", 1, || ()).build().expect("threads");
         let bound = std::thread::spawn(move || {
             bind(0);
-            assert_eq!(is_bound(), choose(&all, count(), 0).is_some());
+            assert_eq!(is_bound(), are_own());
             assert_eq!(own().count(), if is_bound() { 1 } else { all.count() });
             let started = runtime.block_on(runtime.spawn_blocking(own));
             assert_eq!(started.expect("it ran"), all);

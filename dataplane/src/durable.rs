@@ -2,6 +2,7 @@
 
 use std::fs::File;
 use std::io::{Error, ErrorKind, Result, Write};
+use std::num::NonZeroU64;
 use std::path::Path;
 use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::task::spawn_blocking;
@@ -27,12 +28,12 @@ pub(crate) fn sync_name(path: &Path) -> Result<()> {
     File::open(folder_of(path))?.sync_all()
 }
 
-/// Takes what is synced of a large file out of the system's page cache, as far as that follows advice.
+/// Takes what is synced of a large file out of the system's page cache, as far as that follows advice; without a `len` to its end.
 ///
 /// What is read again has a cache of ours. Left there, each byte written is a fresh page of memory, which counts against a
 /// container's limit and which a virtual machine has to get from its host: an eighth of a bulk load's CPU.
-pub(crate) fn uncache(file: &File) {
-    let _ = rustix::fs::fadvise(file, 0, None, rustix::fs::Advice::DontNeed);
+pub(crate) fn uncache(file: &File, from: u64, len: Option<NonZeroU64>) {
+    let _ = rustix::fs::fadvise(file, from, len, rustix::fs::Advice::DontNeed);
 }
 
 /// The folder that a file is in, or is to be.

@@ -1,16 +1,26 @@
 //! Where the servers of tests and benches listen.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener};
+use std::ops::Range;
+use std::sync::atomic::{AtomicU32, Ordering};
 
-/// A port that is free. Not of the range from which the system takes ports for outgoing connections: one of those may have it
-/// when it is needed, or needed again.
+/// Below those that Linux gives to who asks for any (`ip_local_port_range`), and below those of Kubernetes' Services.
+const PORTS: Range<u16> = 10_000..30_000;
+
+/// One that stays free until its server binds it, seconds later or after a restart: the system gives it to nobody, and this process
+/// not again until all others were given.
 pub fn free_port(ip: IpAddr) -> u16 {
-    let is_free = |port: &u16| TcpListener::bind(SocketAddr::new(ip, *port)).is_ok();
-    let mut ports = std::iter::repeat_with(|| rand::random_range(10_000..32_000));
-    ports.by_ref().take(1000).find(is_free).expect("a port")
+    static GIVEN: AtomicU32 = AtomicU32::new(0);
+    let count = PORTS.len() as u32;
+    // Another process at the same time begins elsewhere.
+    let first = std::process::id().wrapping_mul(997) % count;
+    (0..count)
+        .map(|_| PORTS.start + ((first + GIVEN.fetch_add(1, Ordering::Relaxed)) % count) as u16)
+        .find(|port| TcpListener::bind((ip, *port)).is_ok())
+        .expect("a free port")
 }
 
-/// The same on 127.0.0.1. It stays free unless somebody else takes it in between.
+/// The same on 127.0.0.1.
 #[allow(dead_code, reason = "tests that share this file have addresses of their own")]
 pub fn free_address() -> SocketAddr {
     let ip = Ipv4Addr::LOCALHOST.into();

@@ -11,6 +11,7 @@
 
 use super::Error;
 use super::object::Life;
+use crate::durable;
 use crate::store::{Store, read_in_pieces};
 use bytes::{BufMut, Bytes, BytesMut};
 use object_store::path::Path;
@@ -113,12 +114,12 @@ pub(crate) async fn upload(
 
 /// With `sum` continued over it.
 async fn next_part(file: Arc<File>, range: Range<u64>, mut sum: Xxh3) -> std::io::Result<(Bytes, Xxh3)> {
-    let read = tokio::task::spawn_blocking(move || {
+    let read = durable::aside(move || {
         let part = read_in_pieces(&file, range)?;
         sum.update(&part);
         Ok((part, sum))
     });
-    read.await.map_err(std::io::Error::other)?
+    read.await?
 }
 
 /// The snapshots that have a head, oldest first. One list.

@@ -4,8 +4,8 @@
 //! all threads stand still until the next period; and threads of one core share its execution units. So heavy queries (`threads.rs`)
 //! and large writes (`convoy.rs`) sleep, but only here: with cores to spare, or nobody to spare them for, they run at full speed.
 
+use crate::clock::process_time;
 use parking_lot::Mutex;
-use rustix::time::{ClockId, clock_gettime};
 use std::cell::RefCell;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
@@ -146,10 +146,6 @@ impl Crowd {
         }
         last.is_crowded
     }
-}
-
-fn process_time() -> Duration {
-    Duration::try_from(clock_gettime(ClockId::ProcessCPUTime)).unwrap_or_default()
 }
 
 #[cfg(test)]

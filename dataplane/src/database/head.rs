@@ -231,7 +231,7 @@ impl Head {
     pub(super) fn view(&self, pages: &Arc<Pages>, patience: Patience) -> HeadView {
         HeadView {
             fresh: self.fresh.clone(),
-            flights: self.layers(),
+            flights: self.shared_flights(),
             base: Arc::clone(&self.base),
             extent: self.extent(),
             pages: Arc::clone(pages),
@@ -332,7 +332,7 @@ impl Head {
     /// `layer`, which was `fresh`, becomes a flight.
     pub(super) fn take_off(&mut self, layer: Layer) -> (Arc<Flight>, Below) {
         let below = Below {
-            flights: self.layers(),
+            flights: self.shared_flights(),
             base: Arc::clone(&self.base),
         };
         let flight = Arc::new(Flight {
@@ -353,7 +353,7 @@ impl Head {
     }
 
     /// What lies between the base and `fresh`: in the air, or landed and not let go yet.
-    pub(super) fn layers(&self) -> Vec<Arc<Flight>> {
+    pub(super) fn shared_flights(&self) -> Vec<Arc<Flight>> {
         let flights = self.flights.iter();
         flights.map(|waiting| Arc::clone(&waiting.flight)).collect()
     }

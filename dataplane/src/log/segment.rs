@@ -150,7 +150,7 @@ fn write_zeros(path: &Path, len: u64) -> Result<(), Error> {
         // Piece by piece: a frame that is written meanwhile waited 10 ms behind a whole segment. And out of the page cache, where nobody
         // reads them and each frame that is written past it would have to remove them.
         file.sync_data().map_err(Error::io_or_full("sync", path))?;
-        durable::uncache(&file);
+        durable::uncache(&file, 0, None);
         pause::give_way();
     }
     file.sync_all().map_err(Error::io("sync", path))

@@ -2,7 +2,7 @@
 
 use crate::{cores, pause};
 use std::io;
-use tokio::runtime::{Builder, Handle, Runtime};
+use tokio::runtime::{Handle, Runtime};
 
 /// Share of a core that upkeep gets on a full machine, as a nice value (setpriority(2)): a tenth of what others get. It must go on,
 /// because writes wait where it does not keep up, and it must not take the cores from whoever writes little.
@@ -19,16 +19,14 @@ impl Threads {
     /// Raft's, so that a heartbeat never waits behind queries. Few: an entry goes through a dozen tasks, and each that
     /// runs on another thread than the one before costs more than what it does.
     pub(super) fn of_raft() -> io::Result<Threads> {
-        let mut builder = builder("orion-raft", (cores::count() / 4).clamp(1, 4));
+        let mut builder = cores::runtime("orion-raft", (cores::count() / 4).clamp(1, 4), || ());
         builder.event_interval(RAFT_TASKS_BETWEEN_EVENTS);
         Ok(Threads(Some(builder.build()?)))
     }
 
     /// Those that bring pages and the log into the object store, with what SlateDB does there.
     pub(super) fn of_upkeep() -> io::Result<Threads> {
-        let mut builder = builder("orion-upkeep", cores::count().clamp(1, 4));
-        builder.on_thread_start(|| {
-            cores::unbind();
+        let mut builder = cores::runtime("orion-upkeep", cores::count().clamp(1, 4), || {
             pause::begin_upkeep();
             if let Err(error) = rustix::process::setpriority_process(None, UPKEEP) {
                 tracing::warn!(%error, "the priority of a thread that materializes cannot be lowered");
@@ -51,10 +49,4 @@ impl Drop for Threads {
             runtime.shutdown_background();
         }
     }
-}
-
-fn builder(name: &str, workers: usize) -> Builder {
-    let mut builder = cores::runtime(name);
-    builder.worker_threads(workers);
-    builder
 }

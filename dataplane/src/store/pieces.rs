@@ -78,7 +78,7 @@ impl Write for InPieces<'_> {
         self.unsynced += written;
         if self.unsynced >= PIECE {
             sync(self.file)?;
-            durable::uncache(self.file);
+            durable::uncache(self.file, 0, None);
             self.unsynced = 0;
         }
         Ok(written)
@@ -98,7 +98,7 @@ impl Seek for InPieces<'_> {
 /// Reads a part of a file that nobody waits for, as merges and the archive do. Read at once, and with the system's read-ahead, such parts kept the
 /// disk from the log for 5 ms and took both cores.
 pub(crate) fn read_in_pieces(file: &File, range: Range<u64>) -> io::Result<Bytes> {
-    // Advice only: no more than is asked for, and afterwards out of the page cache (`durable::uncache`).
+    // Advice only: no more than is asked for.
     let _ = fadvise(file, 0, None, Advice::Random);
     let len = range.end.saturating_sub(range.start);
     let mut bytes = Vec::with_capacity(usize::try_from(len).map_err(io::Error::other)?);
@@ -108,7 +108,7 @@ pub(crate) fn read_in_pieces(file: &File, range: Range<u64>) -> io::Result<Bytes
         bytes.resize(done + (range.end - at).min(CALL as u64) as usize, 0);
         file.read_exact_at(&mut bytes[done..], at)?;
     }
-    let _ = fadvise(file, range.start, NonZeroU64::new(len), Advice::DontNeed);
+    durable::uncache(file, range.start, NonZeroU64::new(len));
     Ok(bytes.into())
 }
 

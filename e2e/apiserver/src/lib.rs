@@ -7,6 +7,8 @@
 //! LIMIT: etcd does not sync its disk, and the server lets the controllers ask more often than a real one would.
 
 mod guarded;
+#[path = "../../../dataplane/src/port.rs"]
+mod port;
 mod server;
 
 pub use server::{ApiServer, Controllers};

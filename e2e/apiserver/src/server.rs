@@ -1,13 +1,13 @@
 //! The server: its processes, its configuration, and clients of it.
 
 use crate::guarded::Guarded;
+use crate::port::free_address;
 use anyhow::{Context, Result};
 use k8s_openapi::api::core::v1::Namespace;
 use kube::api::PostParams;
 use kube::{Api, Client};
 use serde_json::json;
-use std::net::{Ipv4Addr, TcpListener, TcpStream};
-use std::ops::Range;
+use std::net::{Ipv4Addr, TcpStream};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -18,9 +18,6 @@ const TOKEN: &str = "orion-tests";
 
 /// Generous, because other work may keep the machine busy; it is over as soon as the server answers.
 const START_TIME_MAX: Duration = Duration::from_secs(120);
-
-/// Below those that Linux gives to who asks for any (`ip_local_port_range`), and below those of Services.
-const PORTS: Range<u16> = 20_000..30_000;
 
 /// Whether the controllers run: those of StatefulSets, of garbage, of namespaces.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -73,7 +70,7 @@ impl ApiServer {
             directory: directory.keep(),
         };
         let at = place.directory.as_path();
-        let (etcd_port, peer_port, port) = (free_port()?, free_port()?, free_port()?);
+        let [etcd_port, peer_port, port] = std::array::from_fn(|_| free_address().port());
         let kubeconfig = at.join("kubeconfig");
         let url = format!("https://127.0.0.1:{port}");
         std::fs::write(&kubeconfig, kubeconfig_text(&url))?;
@@ -243,19 +240,6 @@ fn controllers_arguments(kubeconfig: &Path) -> Vec<String> {
         "--kube-api-burst=600".into(),
         "--controllers=statefulset-controller,garbage-collector-controller,namespace-controller,persistentvolumeclaim-protection-controller,endpointslice-controller,disruption-controller".into(),
     ]
-}
-
-/// One that stays free until its process binds it, seconds later or after an interruption: the system gives it to nobody, and this process
-/// not again until all others were given.
-fn free_port() -> Result<u16> {
-    static GIVEN: AtomicU32 = AtomicU32::new(0);
-    let count = PORTS.len() as u32;
-    // Another run at the same time begins elsewhere.
-    let first = std::process::id().wrapping_mul(997) % count;
-    (0..count)
-        .map(|_| PORTS.start + ((first + GIVEN.fetch_add(1, Ordering::Relaxed)) % count) as u16)
-        .find(|port| TcpListener::bind((Ipv4Addr::LOCALHOST, *port)).is_ok())
-        .context("no port is free")
 }
 
 fn wait_for_port(port: u16) -> Result<()> {

@@ -304,7 +304,7 @@ pub fn database_notices(before: &DatabaseStatus, now: &DatabaseStatus) -> Vec<No
             .cloned()
     };
     let is_ready = find(&now.conditions, condition::READY).is_some_and(|ready| ready.status == Status::True);
-    // A script that was mended runs first, and the database serves a look later.
+    // After any script the database serves a look later, when its Secret is made.
     let was_pending = find(&before.conditions, condition::READY)
         .is_some_and(|ready| ready.reason == of_database::SECRET_PENDING);
     match (troubled(&before.conditions), troubled(&now.conditions)) {

@@ -45,7 +45,7 @@ impl Queue {
     /// transaction, and an overlay that is in the object store, in memory that no limit counts. Tested by `a_resting_database_lets_go_of_its_overlay`.
     pub(in crate::database) fn catch_up(&self) {
         let mut state = self.state.lock();
-        let before = (Arc::clone(&state.head.base), state.head.layers());
+        let before = (Arc::clone(&state.head.base), state.head.shared_flights());
         match self.database.is_active() || !state.is_idle() {
             true => self.rebase(&mut state.head),
             false => state.head.discard(self.database.published.load_full()),

@@ -19,7 +19,7 @@ use orion_api::{DatabaseId, Epoch, Version};
 use parking_lot::{Mutex, RwLock};
 use prost::Message;
 use std::fs::File;
-use std::io::{Read, Seek};
+use std::io::Read;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -32,11 +32,10 @@ impl SnapshotFile {
         self.meta_of(&head)
     }
 
-    /// The file, at its beginning, and what [`SnapshotFile::meta`] says of the very same.
+    /// The file, to be read by position, and what [`SnapshotFile::meta`] says of the very same.
     pub(in crate::group) fn open(&self) -> Result<Opened, Error> {
         let mut file = self.file()?;
         let head = self.read_head(&mut file)?;
-        file.rewind().map_err(self.io("read the local snapshot"))?;
         Ok(Opened {
             file,
             meta: self.meta_of(&head)?,

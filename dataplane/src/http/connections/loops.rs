@@ -5,12 +5,12 @@
 //! wake than a short request lasts. What is not brief leaves these threads anyway (`database`), so none of them holds up the connections
 //! beside it, and there is nothing to take over.
 //!
-//! A busy loop with many connections stays on a core of its own. On a machine that is nearly full Linux stops looking for an idle core when
-//! it wakes a thread (SIS_UTIL), and all loops and their clients came to share one, for tenths of a second, while the other ran upkeep or
-//! nothing. With few connections a loop is quicker where the kernel puts it, near the disk's interrupt.
+//! A busy loop with many connections stays on a core of its own. On a machine that was nearly full the kernel let all loops and their
+//! clients share one, for tenths of a second, while the other ran upkeep or nothing.
+//! With few connections a loop is quicker where the kernel puts it, near the disk's interrupt.
 
+use crate::clock::thread_time;
 use crate::cores;
-use rustix::time::{ClockId, clock_gettime};
 use std::cell::Cell;
 use std::future::Future;
 use std::io;
@@ -81,11 +81,11 @@ impl Loops {
 impl Loop {
     fn start(number: usize) -> io::Result<Loop> {
         let connections = Arc::new(AtomicUsize::new(0));
-        let guests = Arc::clone(&connections);
-        let mut builder = cores::runtime("orion-http");
-        builder
-            .worker_threads(1)
-            .on_thread_park(move || settle(number, &guests));
+        let mut builder = cores::runtime("orion-http", 1, || ());
+        if cores::are_own() {
+            let guests = Arc::clone(&connections);
+            builder.on_thread_park(move || settle(number, &guests));
+        }
         Ok(Loop {
             runtime: Some(builder.build()?),
             connections,
@@ -130,10 +130,6 @@ fn wants_core(share: f64, connections: usize, is_bound: bool) -> bool {
         true => share >= least_share / 2.0 && connections >= least_connections / 2,
         false => share >= least_share && connections >= least_connections,
     }
-}
-
-fn thread_time() -> Duration {
-    Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).unwrap_or_default()
 }
 
 #[cfg(test)]

@@ -1,8 +1,8 @@
 //! What the tests of this module share: connections on a database in memory, and short ways to run SQL.
 
+use crate::clock::thread_time;
 use crate::sql::{Args, Budget, Connection, Error, Limits, Options, Role, StatementResult, Value};
 use crate::vfs::memory::Memory;
-use rustix::time::{ClockId, clock_gettime};
 use std::time::Duration;
 
 /// A writer on a new database.
@@ -87,11 +87,10 @@ pub(super) struct CpuTime(Duration);
 
 impl CpuTime {
     pub(super) fn now() -> CpuTime {
-        let time = clock_gettime(ClockId::ThreadCPUTime);
-        CpuTime(Duration::new(time.tv_sec as u64, time.tv_nsec as u32))
+        CpuTime(thread_time())
     }
 
     pub(super) fn elapsed(&self) -> Duration {
-        CpuTime::now().0 - self.0
+        thread_time() - self.0
     }
 }
