@@ -267,7 +267,8 @@ fn lock(dir: &Path) -> Result<File, Error> {
 
 fn first_segment(dir: &Path, core: &Core) -> Result<Segment, Error> {
     let blank: PathBuf = dir.join("first.blank");
-    segment::make_blank(&blank, SMALL_SEGMENT_BYTES.min(core.options.segment_bytes))?;
+    let len = SMALL_SEGMENT_BYTES.min(core.options.segment_bytes);
+    segment::make_blank(&blank, len, &|_| false)?;
     let segment = Segment::name(&blank, 1, rand::random())?;
     core.files
         .lock()

@@ -511,10 +511,13 @@ impl Flusher {
         Ok(())
     }
 
-    /// Whether the segment holds the reserve after `bytes` more.
+    /// Whether the segment holds the reserve after `bytes` more, and how soon the next one is needed.
     fn note_room(&self, bytes: u64) {
         let has_room = self.left().saturating_sub(bytes) >= RESERVE_BYTES;
         self.core.has_room.store(has_room, Ordering::Relaxed);
+        self.core
+            .spare
+            .note_filled(self.end + bytes, self.end + self.left());
     }
 
     /// The first frame of a segment: the meta data of all groups.

@@ -18,8 +18,11 @@ pub(super) const FORMAT: u32 = 1;
 
 const MAGIC: &[u8; 8] = b"ORIONLOG";
 
-/// Bytes of a blank file that are written, or freed, at a time.
+/// Bytes of a blank file that are written, or freed, at a time: a frame waits 2 ms behind them.
 const PIECE: usize = 1 << 20;
+
+/// The same where there is time, and a rest after each.
+const SMALL_PIECE: usize = 256 << 10;
 
 /// A segment that frames can be written to and read from.
 #[derive(Debug)]
@@ -116,16 +119,18 @@ impl Segment {
 }
 
 /// Makes a blank file of `len` zero bytes, durable. [`Error::Full`] where the disk has no room for so many.
-pub(super) fn make_blank(path: &Path, len: u64) -> Result<(), Error> {
+///
+/// `rest` is called before each piece with the bytes so far, and says whether there was time for one.
+pub(super) fn make_blank(path: &Path, len: u64, rest: &dyn Fn(u64) -> bool) -> Result<(), Error> {
     fail::fail_point!("log::blank_full", crate::failpoints::strikes(path), |most| {
         // On a disk with room for so many bytes.
         let most = most.and_then(|most| most.parse().ok()).unwrap_or(0);
         match len > most {
             true => Err(Error::Full(path.to_owned())),
-            false => write_zeros(path, len),
+            false => write_zeros(path, len, rest),
         }
     });
-    let result = write_zeros(path, len);
+    let result = write_zeros(path, len, rest);
     if result.is_err() {
         // Half a blank file would keep the space that a full disk needs back.
         let _ = std::fs::remove_file(path);
@@ -133,7 +138,7 @@ pub(super) fn make_blank(path: &Path, len: u64) -> Result<(), Error> {
     result
 }
 
-fn write_zeros(path: &Path, len: u64) -> Result<(), Error> {
+fn write_zeros(path: &Path, len: u64, rest: &dyn Fn(u64) -> bool) -> Result<(), Error> {
     let file = OpenOptions::new()
         .write(true)
         .create(true)
@@ -143,7 +148,8 @@ fn write_zeros(path: &Path, len: u64) -> Result<(), Error> {
     let zeros = vec![0; PIECE];
     let mut at = 0;
     while at < len {
-        let part = PIECE.min((len - at) as usize);
+        let piece = if rest(at) { SMALL_PIECE } else { PIECE };
+        let part = piece.min((len - at) as usize);
         file.write_all_at(&zeros[..part], at)
             .map_err(Error::io_or_full("write", path))?;
         at += part as u64;

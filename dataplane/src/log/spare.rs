@@ -1,5 +1,8 @@
 //! Keeps one blank segment ready, on a thread of its own, and up to [`KEPT`] that were used before: they need no megabytes of zeros.
 //!
+//! Zeros are written slowly, as long as they are all there when the segment in use is half full. At the disk's speed they took most of it
+//! for a quarter of a second, on all members of a group at the same moment, and commits came at a third of their rate.
+//!
 //! Where the disk has no room for a whole segment it makes a smaller one: writing goes on earlier, and what is purged
 //! meanwhile makes room for whole ones. When even that does not fit it says so and tries again once a second, so that
 //! writing goes on by itself when there is room again.
@@ -15,12 +18,16 @@ use parking_lot::{Condvar, Mutex, MutexGuard};
 use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 const RETRY: Duration = Duration::from_secs(1);
 
 /// How long the first spare waits, if nobody needs it before.
 const START_DELAY: Duration = Duration::from_secs(1);
+
+/// Between two small pieces of zeros: they have about a tenth of the disk's time.
+const REST: Duration = Duration::from_millis(10);
 
 /// Segments that are kept when they are not needed any more: as many as a local snapshot sets free under a steady load.
 pub(super) const KEPT: usize = 4;
@@ -30,6 +37,8 @@ pub(super) const KEPT: usize = 4;
 pub(super) struct Spare {
     dir: PathBuf,
     len: u64,
+    /// Thousandths of the segment in use that are written.
+    filled: AtomicU64,
     state: Mutex<State>,
     changed: Condvar,
 }
@@ -84,6 +93,7 @@ impl Spare {
         Spare {
             dir: dir.to_owned(),
             len,
+            filled: AtomicU64::new(0),
             state: Mutex::new(State::default()),
             changed: Condvar::new(),
         }
@@ -105,6 +115,11 @@ impl Spare {
         !state.ready.is_empty() || !state.failed
     }
 
+    /// So many `bytes` of the segment in use are written, of `len`.
+    pub(super) fn note_filled(&self, bytes: u64, len: u64) {
+        self.filled.store(bytes * 1000 / len.max(1), Ordering::Relaxed);
+    }
+
     /// A spare of at least `bytes`; waits while it is being made. `None` if none can be made now.
     pub(super) fn take(&self, bytes: u64) -> Option<PathBuf> {
         let mut state = self.state.lock();
@@ -123,6 +138,7 @@ impl Spare {
         let ready = state.ready.pop_front();
         if ready.is_some() {
             state.wanted = None;
+            self.filled.store(0, Ordering::Relaxed);
         }
         self.changed.notify_all();
         ready.map(|ready| ready.path)
@@ -177,12 +193,28 @@ impl Spare {
         let mut len = self.len.max(wanted);
         let least = SMALL_SEGMENT_BYTES.min(self.len).max(wanted);
         loop {
-            match segment::make_blank(&path, len) {
+            // Whether a smaller one fits decides whether writes are refused: that is to be known soon.
+            let rest = |made| len == self.len && self.rest(made);
+            match segment::make_blank(&path, len, &rest) {
                 Ok(()) => return Ok(Blank { path, len }),
                 Err(Error::Full(_)) if len > least => len = (len / 2).max(least),
                 Err(error) => return Err(error),
             }
         }
+    }
+
+    /// Rests after `made` bytes of a blank one, if there is time; who needs it meanwhile ends the rest.
+    fn rest(&self, made: u64) -> bool {
+        let mut state = self.state.lock();
+        if self.has_time(&state, made) {
+            self.changed.wait_for(&mut state, REST);
+        }
+        self.has_time(&state, made)
+    }
+
+    fn has_time(&self, state: &State, made: u64) -> bool {
+        let is_ahead = made * 1000 >= 2 * self.filled.load(Ordering::Relaxed) * self.len;
+        is_ahead && state.wanted.is_none() && !state.failed && !state.stopped
     }
 
     fn blank(&self, number: u64) -> PathBuf {
@@ -217,8 +249,12 @@ impl Spare {
                 ));
                 self.make(path.clone(), wanted)
             });
+            // A whole one also beside those that were given back meanwhile: else the next round would write zeros again.
+            let is_of_use = |blank: &Blank| {
+                (state.ready.is_empty() || blank.len == self.len) && blank.len >= state.wanted.unwrap_or(0)
+            };
             match made {
-                Ok(blank) if state.ready.is_empty() && blank.len >= state.wanted.unwrap_or(0) => {
+                Ok(blank) if is_of_use(&blank) => {
                     if blank.len < self.len {
                         tracing::warn!(
                             bytes = blank.len,
@@ -249,6 +285,44 @@ mod tests {
     use super::*;
 
     #[test]
+    fn zeros_take_their_time_only_ahead_of_the_log_and_while_nobody_waits() {
+        let spare = Spare::new(Path::new("unused"), 32 << 20);
+        let has_time = |made: u64| spare.has_time(&spare.state.lock(), made << 20);
+        assert!(has_time(1));
+        spare.note_filled(1 << 20, 4 << 20);
+        assert!(!has_time(15) && has_time(16), "by shares of both");
+        spare.note_filled(16 << 20, 32 << 20);
+        assert!(!has_time(31), "half full");
+        spare.note_filled(0, 32 << 20);
+        let troubles: [fn(&mut State); 3] = [
+            |state| state.wanted = Some(1),
+            |state| state.failed = true,
+            |state| state.stopped = true,
+        ];
+        for trouble in troubles {
+            let mut state = State::default();
+            trouble(&mut state);
+            assert!(!spare.has_time(&state, 31 << 20), "{state:?}");
+        }
+    }
+
+    #[test]
+    fn a_blank_segment_is_whole_however_it_was_paced() {
+        const KIB: u64 = 1 << 10;
+        const LEN: u64 = 1600 * KIB;
+        let dir = tempfile::tempdir().expect("a folder");
+        let path = dir.path().join("1.blank");
+        let rests = Mutex::new(Vec::new());
+        let rest = |made| {
+            rests.lock().push(made / KIB);
+            made != 256 * KIB
+        };
+        segment::make_blank(&path, LEN, &rest).expect("room");
+        assert_eq!(*rests.lock(), [0, 256, 1280, 1536]);
+        assert_eq!(std::fs::read(&path).expect("there"), vec![0; LEN as usize]);
+    }
+
+    #[test]
     fn who_gives_segments_back_deletes_none() {
         const LEN: u64 = 3 << 20;
         let dir = tempfile::tempdir().expect("a folder");
@@ -262,7 +336,7 @@ mod tests {
         let given = [LEN; KEPT + 3].into_iter().chain([LEN / 2]);
         for (number, len) in given.enumerate() {
             let path = dir.path().join(format!("{number}.seg"));
-            segment::make_blank(&path, len).expect("room");
+            segment::make_blank(&path, len, &|_| false).expect("room");
             spare.give_back(&path, len);
         }
         assert_eq!(sizes().len(), KEPT + 4);
