@@ -28,13 +28,16 @@ impl Pause {
     }
 }
 
-/// Small commits of this process's databases, so far.
+/// Bytes of a request that others notice: its commit is no small one.
+pub(crate) const LARGE: usize = 64 << 10;
+
+/// Small commits of this process's databases, so far; whoever leads them.
 static SMALL: AtomicU64 = AtomicU64::new(0);
 
 /// Those who wait for what else would pause.
 static URGENT: AtomicUsize = AtomicUsize::new(0);
 
-/// A small commit was made.
+/// A small commit was made, or is on its way through this member.
 pub(crate) fn count_small() {
     SMALL.fetch_add(1, Ordering::Relaxed);
 }

@@ -20,9 +20,6 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 use tokio::runtime::Handle;
 
-/// Bytes of a request that others notice.
-const LARGE: usize = 64 << 10;
-
 /// Bytes of pages that Raft's thread makes an entry of: some tens of microseconds' work.
 const LIGHT: u64 = 64 << 10;
 
@@ -179,7 +176,7 @@ impl Queue {
             drop(images);
             let took = proposed_at.elapsed();
             queue.counters.commit_seconds.observe(took.as_secs_f64());
-            if bytes >= LARGE {
+            if bytes >= pause::LARGE {
                 let others = queue.small_of_others().saturating_sub(before);
                 queue.pause(pause_after(&queue.counters, bytes, took, others));
             } else {
