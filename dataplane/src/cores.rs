@@ -20,11 +20,6 @@ pub(crate) fn count() -> usize {
     *COUNT
 }
 
-/// Whether [`bind`] has any effect now.
-pub(crate) fn are_own() -> bool {
-    allowed().is_some_and(|allowed| choose(&allowed, count(), 0).is_some())
-}
-
 /// This thread stays on the process's core of this `number`, from 0, until [`unbind`]; unless the cores are not the process's own.
 pub(crate) fn bind(number: usize) {
     let Some(core) = allowed().and_then(|allowed| choose(&allowed, count(), number)) else {
@@ -86,7 +81,7 @@ mod tests {
         let runtime = runtime("started", 1, || ()).build().expect("threads");
         let bound = std::thread::spawn(move || {
             bind(0);
-            assert_eq!(is_bound(), are_own());
+            assert_eq!(is_bound(), choose(&all, count(), 0).is_some());
             assert_eq!(own().count(), if is_bound() { 1 } else { all.count() });
             let started = runtime.block_on(runtime.spawn_blocking(own));
             assert_eq!(started.expect("it ran"), all);

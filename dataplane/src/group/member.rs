@@ -31,7 +31,8 @@ fn gone(error: &(dyn StdError + 'static)) -> Gone {
     Gone(causes::text(error))
 }
 
-/// LIMIT: an entry does not say how many requests are in it, so that very many small ones look like a large one.
+/// LIMIT: an entry does not say how many requests are in it, so that very many small ones look like a large one. The entry behind the
+/// parts of a large one counts as small.
 fn is_small_commit(entry: &Entry) -> bool {
     let EntryPayload::Normal(proposal) = &entry.payload else {
         return false;
@@ -183,7 +184,7 @@ mod tests {
         assert!(!is_small(commit(pause::LARGE)));
         assert!(
             !is_small(of(Kind::Pages(Pages::default()))),
-            "the end of a large one"
+            "a part of a large one"
         );
         assert!(!is_small(EntryPayload::Blank));
     }

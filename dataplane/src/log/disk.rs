@@ -27,7 +27,7 @@ pub struct Options {
 
 impl Default for Options {
     fn default() -> Options {
-        // 32 MiB: a minute of heavy writing, 50 ms to zero-fill in the background.
+        // 32 MiB: a minute of heavy writing, a second or two to fill with zeros in the background, less under a large load.
         Options {
             segment_bytes: 32 << 20,
             tail_bytes_max: 8 << 20,

@@ -14,6 +14,7 @@
 use super::disk::SMALL_SEGMENT_BYTES;
 use super::{Error, segment};
 use crate::causes;
+use crate::pause::Urgent;
 use parking_lot::{Condvar, Mutex, MutexGuard};
 use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
@@ -133,6 +134,7 @@ impl Spare {
             if !state.ready.is_empty() || state.failed || state.stopped {
                 break;
             }
+            let _urgent = Urgent::new();
             self.changed.wait(&mut state);
         }
         let ready = state.ready.pop_front();
@@ -214,7 +216,9 @@ impl Spare {
 
     fn has_time(&self, state: &State, made: u64) -> bool {
         let is_ahead = made * 1000 >= 2 * self.filled.load(Ordering::Relaxed) * self.len;
-        is_ahead && state.wanted.is_none() && !state.failed && !state.stopped
+        // What is to be deleted waits for this thread, and may be the room that these zeros need.
+        let has_surplus = !state.unfit.is_empty() || state.ready.len() > KEPT;
+        is_ahead && !has_surplus && state.wanted.is_none() && !state.failed && !state.stopped
     }
 
     fn blank(&self, number: u64) -> PathBuf {
@@ -265,6 +269,7 @@ impl Spare {
                     state.failed = false;
                 }
                 Ok(blank) => state.unfit.push(blank),
+                Err(_) if !state.ready.is_empty() => {}
                 Err(error) => {
                     if !state.failed {
                         tracing::error!(error = %causes::text(&error), "the next log segment cannot be made: writes are refused until it can");
@@ -286,6 +291,10 @@ mod tests {
 
     #[test]
     fn zeros_take_their_time_only_ahead_of_the_log_and_while_nobody_waits() {
+        fn blank() -> Blank {
+            let path = PathBuf::new();
+            Blank { path, len: 0 }
+        }
         let spare = Spare::new(Path::new("unused"), 32 << 20);
         let has_time = |made: u64| spare.has_time(&spare.state.lock(), made << 20);
         assert!(has_time(1));
@@ -294,7 +303,9 @@ mod tests {
         spare.note_filled(16 << 20, 32 << 20);
         assert!(!has_time(31), "half full");
         spare.note_filled(0, 32 << 20);
-        let troubles: [fn(&mut State); 3] = [
+        let troubles: [fn(&mut State); 5] = [
+            |state| state.unfit.push(blank()),
+            |state| state.ready.resize_with(KEPT + 1, blank),
             |state| state.wanted = Some(1),
             |state| state.failed = true,
             |state| state.stopped = true,

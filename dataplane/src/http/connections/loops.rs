@@ -81,11 +81,10 @@ impl Loops {
 impl Loop {
     fn start(number: usize) -> io::Result<Loop> {
         let connections = Arc::new(AtomicUsize::new(0));
+        let guests = Arc::clone(&connections);
         let mut builder = cores::runtime("orion-http", 1, || ());
-        if cores::are_own() {
-            let guests = Arc::clone(&connections);
-            builder.on_thread_park(move || settle(number, &guests));
-        }
+        // Also where it cannot be bound now: a container's cores may become its own later.
+        builder.on_thread_park(move || settle(number, &guests));
         Ok(Loop {
             runtime: Some(builder.build()?),
             connections,
