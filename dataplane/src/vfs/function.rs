@@ -3,7 +3,7 @@
 //! What a function does is safe code elsewhere ([`Function::run`]); here its arguments are read the way SQLite's
 //! own function reads them, and its answer is handed over. Not here: aggregates, functions with a state.
 //!
-//! Each is DETERMINISTIC and INNOCUOUS, as SQLite's own are: indexes, generated columns, CHECKs, views and triggers
+//! Each is INNOCUOUS, and DETERMINISTIC unless it answers by chance, as SQLite's own are: indexes, generated columns, CHECKs, views and triggers
 //! may call them. SQLite looks for functions of the connection before its own, wherever a name stands.
 //!
 //! INVARIANT: no panic of a function crosses into SQLite; it ends the statement with an error.
@@ -28,8 +28,8 @@ pub struct Function {
     pub arguments: c_int,
     /// How they are read.
     pub reads: Reads,
-    /// Its answer may be [`Answer::Json`]. SQLite then takes no answer out of an index, which would not say so.
-    pub answers_json: bool,
+    /// What SQLite may count on.
+    pub answers: Answers,
     /// What it does.
     pub run: for<'a> fn(&Call<'a>) -> Result<Answer<'a>, Failure>,
 }
@@ -43,6 +43,19 @@ pub enum Reads {
     Alike,
     /// A blob as a blob, all else as text.
     Kinds,
+    /// Each as `CAST` would make an integer of it, and NULL as 0.
+    Integers,
+}
+
+/// What a function answers, as far as SQLite must know it beforehand.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Answers {
+    /// The same for the same arguments.
+    Values,
+    /// The same, and it may be [`Answer::Json`]. SQLite then takes no answer out of an index, which would not say so.
+    Json,
+    /// Something else each time.
+    ByChance,
 }
 
 /// An argument.
@@ -50,10 +63,22 @@ pub enum Reads {
 pub enum Argument<'a> {
     /// NULL.
     Null,
+    /// Only with [`Reads::Integers`].
+    Integer(i64),
     /// A text, which SQLite does not check to be UTF-8, or what it makes of a number or a blob.
     Text(&'a [u8]),
     /// A blob.
     Blob(&'a [u8]),
+}
+
+impl Argument<'_> {
+    /// How many bytes a text or a blob has.
+    pub fn length(&self) -> usize {
+        match self {
+            Argument::Null | Argument::Integer(_) => 0,
+            Argument::Text(bytes) | Argument::Blob(bytes) => bytes.len(),
+        }
+    }
 }
 
 /// What a function answers.
@@ -220,9 +245,10 @@ pub fn add_function(
     function: &'static Function,
     is_over: &Arc<IsOver>,
 ) -> rusqlite::Result<()> {
-    let subtype = match function.answers_json {
-        true => ffi::SQLITE_RESULT_SUBTYPE,
-        false => 0,
+    let answers = match function.answers {
+        Answers::Values => ffi::SQLITE_DETERMINISTIC,
+        Answers::Json => ffi::SQLITE_DETERMINISTIC | ffi::SQLITE_RESULT_SUBTYPE,
+        Answers::ByChance => 0,
     };
     let bound = Box::into_raw(Box::new(Bound {
         function,
@@ -235,7 +261,7 @@ pub fn add_function(
             connection.handle(),
             function.name.as_ptr(),
             function.arguments,
-            ffi::SQLITE_UTF8 | ffi::SQLITE_DETERMINISTIC | ffi::SQLITE_INNOCUOUS | subtype,
+            ffi::SQLITE_UTF8 | ffi::SQLITE_INNOCUOUS | answers,
             bound.cast::<c_void>(),
             Some(run),
             None,
@@ -272,12 +298,12 @@ unsafe extern "C" fn run(
         let mut arguments = [Argument::Null; ARGUMENTS_MAX];
         let all_blobs = read.iter().all(|value| is_blob(*value));
         for (argument, value) in arguments.iter_mut().zip(read) {
-            let as_blob = match bound.function.reads {
-                Reads::Texts => false,
-                Reads::Alike => all_blobs,
-                Reads::Kinds => is_blob(*value),
+            *argument = match bound.function.reads {
+                Reads::Texts => argument_of(*value, false),
+                Reads::Alike => argument_of(*value, all_blobs),
+                Reads::Kinds => argument_of(*value, is_blob(*value)),
+                Reads::Integers => Argument::Integer(ffi::sqlite3_value_int64(*value)),
             };
-            *argument = argument_of(*value, as_blob);
         }
         let call = Call::of(context, &arguments[..read.len()], &*bound.is_over);
         end_with(
@@ -421,4 +447,23 @@ unsafe fn answer_with(context: *mut ffi::sqlite3_context, answer: Answer<'_>) {
 unsafe extern "C" fn free(memory: *mut c_void) {
     // SAFETY: the memory of a `Buffer`.
     unsafe { ffi::sqlite3_free(memory) };
+}
+
+/// Runs `work` while nobody can have random numbers of SQLite's.
+#[cfg(test)]
+pub(crate) fn without_sqlites_chance<T>(work: impl FnOnce() -> T) -> T {
+    struct Entered(*mut ffi::sqlite3_mutex);
+    impl Drop for Entered {
+        fn drop(&mut self) {
+            // SAFETY: this thread has entered it.
+            unsafe { ffi::sqlite3_mutex_leave(self.0) };
+        }
+    }
+    // SAFETY: a static mutex is always there.
+    let _entered = unsafe {
+        let mutex = ffi::sqlite3_mutex_alloc(ffi::SQLITE_MUTEX_STATIC_PRNG);
+        ffi::sqlite3_mutex_enter(mutex);
+        Entered(mutex)
+    };
+    work()
 }

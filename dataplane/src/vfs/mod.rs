@@ -49,7 +49,9 @@ mod tests;
 pub use backend::{Backend, Batch, ReadError, Refusal, View};
 pub use control::{memory_used, reset_cache, watch};
 pub use counters::Counters;
-pub use function::{Answer, Argument, Buffer, Call, Failure, Function, IsOver, Reads, add_function};
+#[cfg(test)]
+pub(crate) use function::without_sqlites_chance;
+pub use function::{Answer, Answers, Argument, Buffer, Call, Failure, Function, IsOver, Reads, add_function};
 pub use heap::{Held, for_nobody};
 pub use link::{Fault, Link, Settings};
 pub use matches::{Auxiliary, FoundRow, Match, add_auxiliaries};

@@ -5,12 +5,12 @@
 //! text with millions of matches. These give the same answers, byte for byte (`sql/tests`), in a time that grows with
 //! the sum of the lengths, and look at the clock where that is long. `bm25` counts each match once in place of once
 //! for each phrase. `geopoly_overlap` and `geopoly_within` take the square of the corners also here, so their
-//! arguments are limited (`polygons`).
+//! arguments are limited (`polygons`). `random` and `randomblob` are here for another reason, which `random` gives.
 //!
 //! What was measured (32 MiB and 1 KiB, for what grows with both): `instr` and `replace` 0.6 s, `trim` 145 s, `unhex`
 //! 28 s, `LIKE` 40 s, `GLOB` 100 s. LIKE and GLOB stay SQLite's, because only with its own it searches an index for
 //! `LIKE 'abc%'`; their patterns are limited instead (`Limits::like_pattern_bytes`). Linear, and about a second at most:
-//! `printf`, `quote`, `hex`, `upper`, `randomblob`, `strftime`, `unistr`, `group_concat`, `json`, `json_pretty`,
+//! `printf`, `quote`, `hex`, `upper`, `strftime`, `unistr`, `group_concat`, `json`, `json_pretty`,
 //! `json_group_array`, the other functions of geopoly, those of FTS3 and FTS4, and one path of `json_extract`,
 //! `json_set` or `json_remove`; their number of arguments is limited (`Limits::arguments`).
 //!
@@ -22,6 +22,7 @@ mod highlight;
 mod own;
 mod patch;
 pub(super) mod polygons;
+mod random;
 mod search;
 mod snippet;
 mod trim;
@@ -32,11 +33,13 @@ use crate::vfs::{self, Auxiliary, Call, Failure, Function, Held, IsOver};
 use rusqlite::Connection;
 use std::sync::Arc;
 
-static FUNCTIONS: [&Function; 10] = [
+static FUNCTIONS: [&Function; 12] = [
     &patch::JSON_PATCH,
     &patch::JSONB_PATCH,
     &polygons::OVERLAP,
     &polygons::WITHIN,
+    &random::RANDOM,
+    &random::RANDOM_BLOB,
     &search::INSTR,
     &search::REPLACE,
     &trim::LTRIM,

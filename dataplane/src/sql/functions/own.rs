@@ -90,6 +90,7 @@ impl ToSql for Argument<'_> {
     fn to_sql(&self) -> rusqlite::Result<ToSqlOutput<'_>> {
         Ok(match self {
             Argument::Null => ToSqlOutput::Owned(Value::Null),
+            Argument::Integer(number) => ToSqlOutput::Owned(Value::Integer(*number)),
             Argument::Text(bytes) => ToSqlOutput::Borrowed(ValueRef::Text(bytes)),
             Argument::Blob(bytes) => ToSqlOutput::Borrowed(ValueRef::Blob(bytes)),
         })

@@ -7,7 +7,7 @@
 //! ordinary tables and comes here.
 
 use super::own::{self, Question};
-use crate::vfs::{Answer, Argument, Call, Failure, Function, Reads};
+use crate::vfs::{Answer, Answers, Argument, Call, Failure, Function, Reads};
 
 /// Bytes of a polygon, and of any value in a statement that compares polygons.
 pub(in crate::sql) const BYTES_MAX: u32 = 128 << 10;
@@ -16,7 +16,7 @@ pub(super) static OVERLAP: Function = Function {
     name: c"geopoly_overlap",
     arguments: 2,
     reads: Reads::Kinds,
-    answers_json: false,
+    answers: Answers::Values,
     run: |call| compare(call, own::GEOPOLY_OVERLAP),
 };
 
@@ -24,15 +24,12 @@ pub(super) static WITHIN: Function = Function {
     name: c"geopoly_within",
     arguments: 2,
     reads: Reads::Kinds,
-    answers_json: false,
+    answers: Answers::Values,
     run: |call| compare(call, own::GEOPOLY_WITHIN),
 };
 
 fn compare<'a>(call: &Call<'a>, question: Question) -> Result<Answer<'a>, Failure> {
-    let is_too_large = |argument: &Argument<'_>| match argument {
-        Argument::Null => false,
-        Argument::Text(bytes) | Argument::Blob(bytes) => bytes.len() > BYTES_MAX as usize,
-    };
+    let is_too_large = |argument: &Argument<'_>| argument.length() > BYTES_MAX as usize;
     if call.arguments.iter().any(is_too_large) {
         return Err(Failure::TooBig);
     }

@@ -6,14 +6,14 @@
 //! SQLite's `instr` then answers where the other text's first NUL is; here an empty text is found at 1, as it is
 //! everywhere else.
 
-use crate::vfs::{Answer, Argument, Buffer, Call, Failure, Function, Reads};
+use crate::vfs::{Answer, Answers, Argument, Buffer, Call, Failure, Function, Reads};
 use memchr::memmem::Finder;
 
 pub(super) static INSTR: Function = Function {
     name: c"instr",
     arguments: 2,
     reads: Reads::Alike,
-    answers_json: false,
+    answers: Answers::Values,
     run: instr,
 };
 
@@ -21,7 +21,7 @@ pub(super) static REPLACE: Function = Function {
     name: c"replace",
     arguments: 3,
     reads: Reads::Texts,
-    answers_json: false,
+    answers: Answers::Values,
     run: replace,
 };
 

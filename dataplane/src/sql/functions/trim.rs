@@ -9,13 +9,13 @@
 //! of the list fits there is kept, because the same run may be cut many times, by a byte each.
 
 use super::{Steps, before_nul, is_continuation};
-use crate::vfs::{Answer, Argument, Call, Failure, Function, Reads};
+use crate::vfs::{Answer, Answers, Argument, Call, Failure, Function, Reads};
 
 pub(super) static LTRIM: Function = Function {
     name: c"ltrim",
     arguments: 2,
     reads: Reads::Texts,
-    answers_json: false,
+    answers: Answers::Values,
     run: |call| trim(call, true, false),
 };
 
@@ -23,7 +23,7 @@ pub(super) static RTRIM: Function = Function {
     name: c"rtrim",
     arguments: 2,
     reads: Reads::Texts,
-    answers_json: false,
+    answers: Answers::Values,
     run: |call| trim(call, false, true),
 };
 
@@ -31,7 +31,7 @@ pub(super) static TRIM: Function = Function {
     name: c"trim",
     arguments: 2,
     reads: Reads::Texts,
-    answers_json: false,
+    answers: Answers::Values,
     run: |call| trim(call, true, true),
 };
 

@@ -3,13 +3,13 @@
 //! Characters are compared as the numbers that SQLite reads: of any bytes, UTF-8 or not.
 
 use super::{Steps, before_nul};
-use crate::vfs::{Answer, Argument, Buffer, Call, Failure, Function, Reads};
+use crate::vfs::{Answer, Answers, Argument, Buffer, Call, Failure, Function, Reads};
 
 pub(super) static UNHEX: Function = Function {
     name: c"unhex",
     arguments: 2,
     reads: Reads::Texts,
-    answers_json: false,
+    answers: Answers::Values,
     run: unhex,
 };
 

@@ -10,6 +10,7 @@ mod patch;
 mod polygons;
 mod pragmas;
 mod properties;
+mod random;
 mod results;
 mod scripts;
 mod speed;

@@ -19,7 +19,7 @@ mod node;
 
 use super::own::{self, Question};
 use super::{Steps, hold};
-use crate::vfs::{Answer, Argument, Buffer, Call, Failure, Function, Held, Reads};
+use crate::vfs::{Answer, Answers, Argument, Buffer, Call, Failure, Function, Held, Reads};
 use label::Key;
 use node::{Kind, Node};
 use std::collections::HashMap;
@@ -28,7 +28,7 @@ pub(super) static JSON_PATCH: Function = Function {
     name: c"json_patch",
     arguments: 2,
     reads: Reads::Kinds,
-    answers_json: true,
+    answers: Answers::Json,
     run: |call| {
         let text = patch(call, own::JSON_PATCH, |merged| {
             own::ask(call, own::JSON, &[Argument::Blob(merged)], |row| {
@@ -43,7 +43,7 @@ pub(super) static JSONB_PATCH: Function = Function {
     name: c"jsonb_patch",
     arguments: 2,
     reads: Reads::Kinds,
-    answers_json: false,
+    answers: Answers::Values,
     run: |call| {
         let blob = patch(call, own::JSONB_PATCH, |merged| {
             let mut copy = Buffer::with_room(merged.len())?;
@@ -62,11 +62,7 @@ fn patch(
     own: Question,
     answer: impl FnOnce(&[u8]) -> Result<Option<Buffer>, Failure>,
 ) -> Result<Option<Buffer>, Failure> {
-    let size = |argument: &Argument<'_>| match argument {
-        Argument::Null => 0,
-        Argument::Text(bytes) | Argument::Blob(bytes) => bytes.len(),
-    };
-    if call.arguments.iter().map(size).product::<usize>() <= LITTLE {
+    if call.arguments.iter().map(Argument::length).product::<usize>() <= LITTLE {
         return own::ask(call, own, call.arguments, |row| own::copy(row, 0));
     }
     own::ask(call, own::BOTH_AS_JSONB, call.arguments, |row| {

@@ -1,0 +1,55 @@
+//! `random()` and `randomblob(N)`, from a generator that each thread has for itself (`rand::rng`: ChaCha12, seeded by the system).
+//!
+//! SQLite's own share one generator, and one lock, with all connections of the process. Whoever wants a number would wait until another
+//! database's large blob is filled, or until a heavy query has a core again: also on a thread that serves connections, and all of those with it.
+//!
+//! INVARIANT: neither takes that lock. Tested by `chance_needs_no_lock_of_all_connections`.
+//!
+//! LIMIT: a table whose largest rowid is taken still has new ones from SQLite's generator, eight bytes at a time.
+
+use super::Steps;
+use crate::vfs::{Answer, Answers, Argument, Buffer, Call, Failure, Function, Reads};
+use rand::RngExt;
+
+pub(super) static RANDOM: Function = Function {
+    name: c"random",
+    arguments: 0,
+    reads: Reads::Integers,
+    answers: Answers::ByChance,
+    // Not the least integer, of which `abs` fails.
+    run: |_| Ok(Answer::Integer(rand::random::<i64>().max(-i64::MAX))),
+};
+
+pub(super) static RANDOM_BLOB: Function = Function {
+    name: c"randomblob",
+    arguments: 1,
+    reads: Reads::Integers,
+    answers: Answers::ByChance,
+    run: random_blob,
+};
+
+/// Bytes that count as one of [`Steps`].
+const STEP_BYTES: usize = 16;
+
+/// Bytes that are drawn at a time.
+const PIECE_BYTES: usize = 256;
+
+/// N bytes, and one at least.
+fn random_blob<'a>(call: &Call<'a>) -> Result<Answer<'a>, Failure> {
+    let [Argument::Integer(wanted)] = *call.arguments else {
+        return Ok(Answer::Null);
+    };
+    let length = usize::try_from(wanted.max(1)).unwrap_or(usize::MAX);
+    if length > call.value_bytes {
+        return Err(Failure::TooBig);
+    }
+    let mut blob = Buffer::with_room(length)?;
+    let (mut steps, mut generator, mut piece) = (Steps::of(call), rand::rng(), [0; PIECE_BYTES]);
+    while blob.len() < length {
+        steps.take(PIECE_BYTES / STEP_BYTES)?;
+        let piece = &mut piece[..PIECE_BYTES.min(length - blob.len())];
+        generator.fill(piece);
+        blob.push(piece)?;
+    }
+    Ok(Answer::Blob(blob))
+}
