@@ -1,6 +1,7 @@
 //! What a connection of a database reads and commits to: the published snapshot, or with the writer's turn
 //! the head.
 
+use super::crowd::Company;
 use super::queue::Queue;
 use super::settings::Quotas;
 use crate::overlay::{Patience, SnapshotView};
@@ -105,6 +106,23 @@ impl ConnectionBackend {
         self.queue.observer()
     }
 
+    /// On an SQL thread: does work on the connection, out of the database's allowance.
+    pub(super) fn spend<T>(&self, work: impl FnOnce() -> T) -> T {
+        if self.holds_turn() {
+            return work();
+        }
+        let (allowance, crowd) = (&self.queue.allowance, &self.queue.counters.crowd);
+        if allowance.is_spent(crowd) {
+            self.queue.threads.step_aside();
+        }
+        let _spending = allowance.spend(crowd);
+        // Also at both ends: within one operation, as a function of a large value is, SQLite calls nobody.
+        self.goes_on();
+        let done = work();
+        self.goes_on();
+        done
+    }
+
     fn holds_turn(&self) -> bool {
         self.has_turn.load(Ordering::Acquire)
     }
@@ -164,10 +182,15 @@ impl Backend for ConnectionBackend {
             counters,
             options,
             database,
+            allowance,
+            threads,
             ..
         } = &*self.queue;
-        counters
-            .crowd
-            .rest_if_heavy(|| options.sql_limits(&database.limits.load()).statement_time);
+        let company = || Company {
+            of_database: allowance.runs(),
+            aside: threads.aside(),
+        };
+        let time_limit = || options.sql_limits(&database.limits.load()).statement_time;
+        counters.crowd.rest_if_aside(company, time_limit);
     }
 }

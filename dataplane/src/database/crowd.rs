@@ -1,10 +1,11 @@
-//! Whether the node is crowded: short requests are being served, and the process uses most of its cores. Large work rests then.
+//! Whether the node is crowded: it serves short requests of databases that are not greedy (`allowance.rs`), and the process uses most of its
+//! cores. Large work rests then.
 //!
 //! A low priority is not enough for that. What runs at any priority uses up the CPU quota of a container or of a virtual machine, and then
-//! all threads stand still until the next period; and threads of one core share its execution units. So heavy queries (`threads.rs`)
+//! all threads stand still until the next period; and threads of one core share its execution units. So queries that were set aside (`threads.rs`)
 //! and large writes (`convoy.rs`) sleep, but only here: with cores to spare, or nobody to spare them for, they run at full speed.
 
-use crate::clock::process_time;
+use crate::clock::{process_time, thread_time};
 use parking_lot::Mutex;
 use std::cell::RefCell;
 use std::sync::Arc;
@@ -14,13 +15,18 @@ use std::time::{Duration, Instant};
 /// Use is measured over so long, and what was found holds as long. A fifth of the period of a CPU quota (cgroups(7)).
 const WINDOW: Duration = Duration::from_millis(20);
 
+/// Long queries come one after the other: a window between two of them says little.
+const LATELY: Duration = Duration::from_secs(1);
+
 /// Share of its cores from which the process is crowded. Queues grow long before all are busy, and the kernel's work for disk and
 /// network comes on top.
 const CROWDED_FROM: f64 = 0.5;
 
-/// On a crowded node a heavy query works for so long, and then sleeps [`REST_TIMES`] as long.
-const STINT: Duration = Duration::from_micros(500);
-const REST_TIMES: u32 = 15;
+/// A query that was set aside works for so long, and then may sleep.
+pub(super) const STINT: Duration = Duration::from_micros(500);
+
+/// Where nothing is spare it has one of so many parts of a core, and those of one database together no more than one of so many parts of all cores.
+pub(super) const PARTS: u32 = 16;
 
 /// LIMIT: of one rest, so that a statement's deadline and its interrupt are met soon.
 const REST_MOST: Duration = Duration::from_millis(100);
@@ -34,9 +40,11 @@ thread_local! {
 #[derive(Debug)]
 pub(crate) struct Crowd {
     /// Within the CPU quota, if there is one.
-    cores: usize,
+    cores: u32,
     /// A short request was served since the last look.
     has_served: AtomicBool,
+    /// CPU time of threads that are set aside, since the last look.
+    aside_micros: AtomicU64,
     last: Mutex<Look>,
     rested_micros: AtomicU64,
 }
@@ -44,80 +52,135 @@ pub(crate) struct Crowd {
 #[derive(Debug)]
 struct Look {
     at: Instant,
-    /// CPU time of the process until then.
+    /// CPU time of the process, and rests, until then.
     used: Duration,
-    is_crowded: bool,
+    rested_micros: u64,
+    found: Found,
 }
 
-/// A thread that may come to run a heavy query.
+#[derive(Clone, Copy, Debug)]
+struct Found {
+    is_crowded: bool,
+    crowded_at: Option<Instant>,
+    /// Cores that all other work leaves to what is set aside, before the node is crowded. Infinite if nobody is served.
+    spare: f64,
+}
+
+/// Whom a query shares the cores with; it counts itself.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Company {
+    /// Tasks of its database.
+    pub(super) of_database: u32,
+    /// Threads of the node that are set aside.
+    pub(super) aside: usize,
+}
+
+/// A thread that may come to be set aside.
 struct Worker {
-    is_heavy: Arc<AtomicBool>,
-    /// Since when that works without a rest.
-    stint: Option<Instant>,
-    /// How long it has slept. The thread ends with it.
+    is_aside: Arc<AtomicBool>,
+    /// Since when it works without a rest, and its CPU time then: waiting, for a core or a page, is no work.
+    stint: Option<(Instant, Duration)>,
+    /// How long it has slept. The thread ends with its task.
     rested: Duration,
 }
 
-/// This thread takes rests once `is_heavy` says so.
-pub(super) fn enlist(is_heavy: Arc<AtomicBool>) {
+/// This thread takes rests once `is_aside` says so.
+pub(super) fn enlist(is_aside: Arc<AtomicBool>) {
     WORKER.set(Some(Worker {
-        is_heavy,
+        is_aside,
         stint: None,
         rested: Duration::ZERO,
     }));
 }
 
+impl Found {
+    /// All cores are taken, or nobody needs them.
+    fn plainly(is_crowded: bool) -> Found {
+        Found {
+            is_crowded,
+            crowded_at: None,
+            spare: if is_crowded { 0.0 } else { f64::INFINITY },
+        }
+    }
+}
+
 impl Crowd {
     pub(super) fn new(cores: usize) -> Crowd {
         Crowd {
-            cores,
+            cores: u32::try_from(cores).unwrap_or(u32::MAX),
             has_served: AtomicBool::new(false),
+            aside_micros: AtomicU64::new(0),
             rested_micros: AtomicU64::new(0),
             last: Mutex::new(Look {
                 at: Instant::now(),
                 used: process_time(),
-                is_crowded: false,
+                rested_micros: 0,
+                found: Found::plainly(false),
             }),
         }
     }
 
-    /// A short request was served.
-    pub(super) fn note_served(&self) {
+    pub(super) fn cores(&self) -> u32 {
+        self.cores
+    }
+
+    /// A short request was served; `counts` is not asked once one has counted in this window.
+    pub(super) fn note_served(&self, counts: impl FnOnce() -> bool) {
         // Mostly a read, so that the cores share the cache line.
-        if !self.has_served.load(Relaxed) {
+        if !self.has_served.load(Relaxed) && counts() {
             self.has_served.store(true, Relaxed);
         }
     }
 
     pub(super) fn is_crowded(&self) -> bool {
-        self.look(Instant::now(), process_time)
+        self.look(Instant::now(), process_time).is_crowded
     }
 
-    /// Called by a statement between its steps: a heavy one sleeps, if the node is crowded.
+    pub(super) fn was_crowded_lately(&self) -> bool {
+        let now = Instant::now();
+        let found = self.look(now, process_time);
+        found.is_crowded || found.crowded_at.is_some_and(|at| now < at + LATELY)
+    }
+
+    /// Called by a statement between its steps: if its thread is set aside it sleeps, so that it takes no more than is spare.
     ///
     /// INVARIANT: for half of its `time_limit` at most, so that rests alone end no query that needs less than the other half. Tested by
     /// `rests_leave_a_query_half_of_its_time`.
-    pub(super) fn rest_if_heavy(&self, time_limit: impl FnOnce() -> Duration) {
+    pub(super) fn rest_if_aside(
+        &self,
+        company: impl FnOnce() -> Company,
+        time_limit: impl FnOnce() -> Duration,
+    ) {
         WORKER.with_borrow_mut(|worker| {
-            let Some(worker) = worker.as_mut().filter(|worker| worker.is_heavy.load(Relaxed)) else {
+            let Some(worker) = worker.as_mut().filter(|worker| worker.is_aside.load(Relaxed)) else {
                 return;
             };
-            let worked = worker.stint.get_or_insert_with(Instant::now).elapsed();
-            if worked < STINT {
+            let begin = || (Instant::now(), thread_time());
+            let (began, before) = *worker.stint.get_or_insert_with(begin);
+            if began.elapsed() < STINT {
                 return;
             }
-            if self.is_crowded() {
-                let left = (time_limit() / 2).saturating_sub(worker.rested);
-                let rest = REST_MOST.min(worked * REST_TIMES).min(left);
-                worker.rested += rest;
-                self.rested_micros.fetch_add(rest.as_micros() as u64, Relaxed);
-                std::thread::sleep(rest);
-            }
-            worker.stint = Some(Instant::now());
+            let worked = thread_time().saturating_sub(before);
+            self.aside_micros.fetch_add(worked.as_micros() as u64, Relaxed);
+            let spare = self.look(Instant::now(), process_time).spare;
+            let left = (time_limit() / 2).saturating_sub(worker.rested);
+            let rest = self.rest_after(worked, spare, company()).min(left);
+            worker.rested += rest;
+            self.rested_micros.fetch_add(rest.as_micros() as u64, Relaxed);
+            std::thread::sleep(rest);
+            worker.stint = Some(begin());
         });
     }
 
-    /// Microseconds that heavy queries have slept, so far.
+    /// Evenly: at full speed until the node is crowded and slowly after that, they would take all cores in every other window.
+    fn rest_after(&self, worked: Duration, spare: f64, company: Company) -> Duration {
+        let of_database = f64::from(self.cores) / f64::from(company.of_database.max(1));
+        let least = of_database.min(1.0) / f64::from(PARTS);
+        let of_a_core = (spare / company.aside.max(1) as f64).clamp(least, 1.0);
+        REST_MOST.min(worked.mul_f64(1.0 / of_a_core - 1.0))
+    }
+
+    /// Microseconds that queries have slept, so far.
     pub(crate) fn rested_micros(&self) -> u64 {
         self.rested_micros.load(Relaxed)
     }
@@ -126,25 +189,43 @@ impl Crowd {
     #[cfg(test)]
     pub(super) fn stay_crowded(&self, is_crowded: bool) {
         let mut last = self.last.lock();
-        (last.at, last.is_crowded) = (Instant::now() + Duration::from_secs(3600), is_crowded);
+        (last.at, last.found) = (
+            Instant::now() + Duration::from_secs(3600),
+            Found::plainly(is_crowded),
+        );
     }
 
-    fn look(&self, now: Instant, used: impl FnOnce() -> Duration) -> bool {
+    fn look(&self, now: Instant, used: impl FnOnce() -> Duration) -> Found {
         // Raft's thread asks too, and must not wait for one that gives way to everybody.
         let Some(mut last) = self.last.try_lock() else {
-            return self.has_served.load(Relaxed);
+            return Found::plainly(self.has_served.load(Relaxed));
         };
         let passed = now.saturating_duration_since(last.at);
-        if passed >= WINDOW {
-            let used = used();
-            let is_busy = used.saturating_sub(last.used) >= passed.mul_f64(self.cores as f64 * CROWDED_FROM);
-            *last = Look {
-                at: now,
-                used,
-                is_crowded: self.has_served.swap(false, Relaxed) && is_busy,
-            };
+        if passed < WINDOW {
+            return last.found;
         }
-        last.is_crowded
+        let (used, rested_micros) = (used(), self.rested_micros());
+        let has_served = self.has_served.swap(false, Relaxed);
+        let busy = used.saturating_sub(last.used).div_duration_f64(passed);
+        let aside = Duration::from_micros(self.aside_micros.swap(0, Relaxed)).div_duration_f64(passed);
+        let free = f64::from(self.cores) * CROWDED_FROM - busy;
+        // Or it would be, had nobody rested.
+        let is_crowded = has_served && (free <= 0.0 || rested_micros > last.rested_micros);
+        let found = Found {
+            is_crowded,
+            crowded_at: is_crowded.then_some(now).or(last.found.crowded_at),
+            spare: match has_served {
+                true => (free + aside.min(busy)).max(0.0),
+                false => f64::INFINITY,
+            },
+        };
+        *last = Look {
+            at: now,
+            used,
+            rested_micros,
+            found,
+        };
+        found
     }
 }
 
@@ -164,16 +245,61 @@ mod tests {
             let Look { at, used, .. } = *crowd.last.lock();
             let after =
                 |windows: u32| crowd.look(at + WINDOW * windows, || used + WINDOW * windows * busy_cores);
-            if serves {
-                crowd.note_served();
-            }
+            crowd.note_served(|| serves);
             assert_eq!(
-                after(1),
+                after(1).is_crowded,
                 expected,
                 "{busy_cores} of {cores} cores, serves: {serves}"
             );
-            assert_eq!(after(1), expected, "it holds for a window");
-            assert!(!after(2), "nobody was served since");
+            assert_eq!(after(1).is_crowded, expected, "it holds for a window");
+            assert!(!after(2).is_crowded, "nobody was served since");
+            assert_eq!(after(2).crowded_at, expected.then_some(at + WINDOW));
+        }
+    }
+
+    #[test]
+    fn what_other_work_leaves_of_half_of_the_cores_is_spare() {
+        for (busy_cores, aside_cores, serves, expected) in [
+            (3, 2, true, 3.0),
+            (8, 7, true, 3.0),
+            (8, 1, true, 0.0),
+            // A long operation is counted when it ends.
+            (1, 5, true, 4.0),
+            (8, 1, false, f64::INFINITY),
+        ] {
+            let crowd = Crowd::new(8);
+            let Look { at, used, .. } = *crowd.last.lock();
+            crowd.note_served(|| serves);
+            let aside = WINDOW * aside_cores;
+            crowd.aside_micros.store(aside.as_micros() as u64, Relaxed);
+            crowd.rested_micros.store(1, Relaxed);
+            let found = crowd.look(at + WINDOW, || used + WINDOW * busy_cores);
+            assert_eq!(
+                found.spare, expected,
+                "{busy_cores} busy, {aside_cores} of them aside"
+            );
+            assert_eq!(found.is_crowded, serves, "somebody has rested");
+        }
+    }
+
+    #[test]
+    fn queries_share_what_is_spare_and_a_database_always_has_its_part() {
+        for (cores, spare, of_database, aside, expected) in [
+            (2, f64::INFINITY, 8, 8, 0),
+            (16, 4.0, 1, 2, 0),
+            (2, 1.0, 1, 4, 3),
+            (2, 0.0, 1, 8, 15),
+            (2, 0.0, 8, 8, 63),
+            (16, 0.0, 8, 8, 15),
+            (2, 0.0, 16, 16, REST_MOST.as_millis()),
+        ] {
+            let company = Company { of_database, aside };
+            let rest = Crowd::new(cores).rest_after(Duration::from_millis(1), spare, company);
+            assert_eq!(
+                rest.as_millis(),
+                expected,
+                "{spare} of {cores} cores, {company:?}"
+            );
         }
     }
 }

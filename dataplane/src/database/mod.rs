@@ -3,6 +3,7 @@
 //! The path of a write: [`Database::run`] → commit queue (`queue`) → SQLite on an SQL thread (`threads`) →
 //! pages of the transaction (`backend`, `head`) → one entry (`queue`) → Raft → `Queue::landed` → answer.
 
+mod allowance;
 mod answer;
 mod backend;
 mod brief;

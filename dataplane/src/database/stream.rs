@@ -207,7 +207,7 @@ impl Stream {
                 let limits = database.options.sql_limits(&database.entry.limits.load());
                 session.connection.set_limits(&limits);
                 let is_awaited = || !reply.is_closed();
-                let run = |connection: &mut Connection| work.resume(connection);
+                let run = |connection: &mut Connection| session.backend.spend(|| work.resume(connection));
                 let progress = interruptible.run(&mut session.connection, is_awaited, run);
                 let progress = progress.ok_or_else(stopped)?;
                 if let Some(error) = session.connection.in_doubt() {

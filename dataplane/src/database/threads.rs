@@ -15,11 +15,12 @@
 //! From then on its thread has the scheduling policy SCHED_IDLE (sched(7)), so that on a full machine it gets what
 //! the others leave, and any other thread that wakes takes its core at once. (A nice value of 19 is not enough:
 //! such a thread keeps its core to the end of its slice, 3 ms, however little its share is.) Without privileges
-//! there is no way back from the policy, so the thread ends with its task, and a new one takes its place at once.
-//! While the node is crowded it also sleeps for most of its time (`crowd.rs`).
+//! there is no way back from the policy, so the thread is *set aside*: it ends with its task, and a new one takes its place at once.
+//! While the node is crowded a thread that is set aside sleeps for most of its time (`crowd.rs`). For that alone, and from
+//! their start, so are those with tasks of a greedy database (`allowance.rs`).
 //!
-//! LIMIT: the number of threads; per lane the number of tasks that run, and of tasks that wait; threads with a
-//! heavy task, beyond which they are not replaced before they end.
+//! LIMIT: the number of threads; per lane the number of tasks that run, and of tasks that wait; threads that are
+//! set aside, beyond which a task goes on as any other.
 
 use super::crowd;
 use super::line::Line;
@@ -41,7 +42,7 @@ type Task = Box<dyn FnOnce() + Send>;
 const RELIEF: Duration = Duration::from_millis(1);
 
 /// CPU time after which a task gives way to all others.
-const HEAVY: Duration = Duration::from_millis(20);
+pub(super) const HEAVY: Duration = Duration::from_millis(20);
 
 /// How often it is looked for heavy tasks.
 const HEAVY_LOOK: Duration = Duration::from_millis(10);
@@ -52,8 +53,8 @@ const LINGER: Duration = Duration::from_secs(1);
 /// The policy of threads with a heavy task.
 const GIVES_WAY: ThreadSchedulePolicy = ThreadSchedulePolicy::Normal(NormalThreadSchedulePolicy::Idle);
 
-/// Threads with a heavy task that are replaced before they end.
-const HEAVY_MAX: usize = 64;
+/// Threads that are set aside at a time.
+const ASIDE_MAX: usize = 64;
 /// How long the stop waits for what runs.
 const STOP: Duration = Duration::from_secs(5);
 
@@ -75,6 +76,8 @@ struct Shared {
     /// Wakes the relief thread out of its sleep; while it watches it needs no call.
     relief: Condvar,
     busy: AtomicUsize,
+    /// Threads that are set aside. Changed with the lock of `state`, and read without it by those themselves.
+    aside: AtomicUsize,
     /// Tasks that were heavy, so far.
     gave_way: AtomicU64,
     cores: usize,
@@ -86,17 +89,15 @@ struct State {
     ready: VecDeque<Arc<Lane>>,
     /// Where threads sleep, the last to lie down last: it is called first, because what it used is still in the caches.
     asleep: Vec<Arc<Condvar>>,
-    /// Threads that are not asleep, those that were called and are not up yet included. Without the heavy ones.
+    /// Threads that are not asleep, those that were called and are not up yet included. Without those set aside.
     awake: usize,
     relief_watches: bool,
     /// Every thread, by number.
     crew: BTreeMap<usize, Member>,
     /// Number of the next thread.
     next: usize,
-    /// Threads with a long task, without the heavy ones.
+    /// Threads with a long task, without those set aside.
     long: usize,
-    /// Threads that give way, and were replaced.
-    heavy: usize,
     joins: HashMap<usize, JoinHandle<()>>,
     stopped: bool,
 }
@@ -107,8 +108,10 @@ struct Member {
     runs: Running,
     /// Its names, once it is up.
     names: Option<(Pid, ThreadId)>,
-    /// It gives way and ends with its task.
-    is_heavy: Arc<AtomicBool>,
+    /// Another one has taken its place: it may rest, and ends with its task.
+    is_aside: Arc<AtomicBool>,
+    /// It has the policy [`GIVES_WAY`].
+    gives_way: bool,
     /// It does not give way for now, whatever it uses.
     is_urgent: bool,
 }
@@ -192,6 +195,7 @@ impl SqlThreads {
             state: Mutex::default(),
             relief: Condvar::new(),
             busy: AtomicUsize::new(0),
+            aside: AtomicUsize::new(0),
             gave_way: AtomicU64::new(0),
             cores: cores.min(count),
         });
@@ -255,8 +259,7 @@ impl SqlThreads {
         let own = rustix::thread::gettid();
         let set = |is_urgent| {
             let state = &mut *self.shared.state.lock();
-            let mut crew = state.crew.values_mut();
-            if let Some(member) = crew.find(|member| member.names.is_some_and(|(tid, _)| tid == own)) {
+            if let Some((_, member)) = state.member(own) {
                 member.is_urgent = is_urgent;
                 // What it used is not held against it afterwards.
                 if let Running::Long(before) = &mut member.runs {
@@ -268,6 +271,14 @@ impl SqlThreads {
         let done = work();
         set(false);
         done
+    }
+
+    /// If this is one of the threads, it is set aside for the rest of its task, with its priority as it is.
+    pub(super) fn step_aside(&self) {
+        let state = &mut *self.shared.state.lock();
+        if let Some((number, _)) = state.member(rustix::thread::gettid()) {
+            self.shared.set_aside(state, number);
+        }
     }
 
     /// Threads that run something.
@@ -313,10 +324,9 @@ impl SqlThreads {
         }
     }
 
-    /// Threads that give way to all others.
-    #[cfg(test)]
-    fn heavy(&self) -> usize {
-        self.shared.state.lock().heavy
+    /// Threads that are set aside.
+    pub(super) fn aside(&self) -> usize {
+        self.shared.aside.load(Ordering::Relaxed)
     }
 }
 
@@ -396,48 +406,50 @@ impl Shared {
 
     /// Lowers the priority of threads with heavy tasks, and puts others in their place.
     fn make_way(self: &Arc<Self>, state: &mut State) {
-        let used_much = |member: &Member| match (member.runs, member.names) {
-            (Running::Long(before), Some((tid, _)))
-                if !member.is_heavy.load(Ordering::Relaxed) && !member.is_urgent =>
-            {
-                cpu_time(tid).is_some_and(|now| now.saturating_sub(before) >= HEAVY)
+        let used_much = |(number, member): (&usize, &Member)| match (member.runs, member.names) {
+            (Running::Long(before), Some((tid, thread))) if !member.gives_way && !member.is_urgent => {
+                let used = cpu_time(tid)?.saturating_sub(before);
+                (used >= HEAVY).then_some((*number, thread))
             }
-            _ => false,
+            _ => None,
         };
-        let heavy: Vec<usize> = state
-            .crew
-            .iter()
-            .filter(|(_, member)| used_much(member))
-            .map(|(number, _)| *number)
-            .collect();
-        for number in heavy {
-            if state.heavy >= HEAVY_MAX {
-                return;
-            }
-            if let Err(error) = Shared::hire(self, state) {
-                tracing::warn!(%error, "cannot start a thread in place of one with a heavy query");
-                return;
-            }
-            let Some(member) = state.crew.get_mut(&number) else {
+        let heavy: Vec<(usize, ThreadId)> = state.crew.iter().filter_map(used_much).collect();
+        for (number, thread) in heavy {
+            let Some(member) = self.set_aside(state, number) else {
                 continue;
             };
-            member.is_heavy.store(true, Ordering::Relaxed);
-            if let Some((_, thread)) = member.names
-                && let Err(error) = set_thread_priority_and_policy(thread, ThreadPriority::Min, GIVES_WAY)
-            {
+            member.gives_way = true;
+            if let Err(error) = set_thread_priority_and_policy(thread, ThreadPriority::Min, GIVES_WAY) {
                 tracing::warn!(%error, "cannot lower the priority of a heavy query");
             }
             self.gave_way.fetch_add(1, Ordering::Relaxed);
-            state.heavy += 1;
-            state.awake -= 1;
-            state.long -= 1;
         }
+    }
+
+    /// Puts a new thread in the place of this one, unless that was done. None if it cannot be.
+    fn set_aside<'s>(self: &Arc<Self>, state: &'s mut State, number: usize) -> Option<&'s mut Member> {
+        let member = state.crew.get(&number)?;
+        let (is_aside, runs) = (Arc::clone(&member.is_aside), member.runs);
+        if !is_aside.load(Ordering::Relaxed) {
+            if self.aside.load(Ordering::Relaxed) >= ASIDE_MAX {
+                return None;
+            }
+            if let Err(error) = Shared::hire(self, state) {
+                tracing::warn!(%error, "cannot start a thread in place of one with a long query");
+                return None;
+            }
+            is_aside.store(true, Ordering::Relaxed);
+            self.aside.fetch_add(1, Ordering::Relaxed);
+            state.awake -= 1;
+            state.long -= usize::from(matches!(runs, Running::Long(_)));
+        }
+        state.crew.get_mut(&number)
     }
 
     fn run(&self, thread: usize) {
         if let Some(member) = self.state.lock().crew.get_mut(&thread) {
             member.names = Some((rustix::thread::gettid(), thread_priority::thread_native_id()));
-            crowd::enlist(Arc::clone(&member.is_heavy));
+            crowd::enlist(Arc::clone(&member.is_aside));
         }
         let bed = Arc::new(Condvar::new());
         while let Some(lane) = self.next(thread, &bed) {
@@ -466,6 +478,7 @@ impl Shared {
     fn next(&self, thread: usize, bed: &Arc<Condvar>) -> Option<Arc<Lane>> {
         let mut state = self.state.lock();
         if state.finish(thread) {
+            self.aside.fetch_sub(1, Ordering::Relaxed);
             return None;
         }
         loop {
@@ -487,18 +500,23 @@ impl Shared {
 }
 
 impl State {
+    /// The thread with this id, and its number.
+    fn member(&mut self, id: Pid) -> Option<(usize, &mut Member)> {
+        let mut crew = self.crew.iter_mut().map(|(number, member)| (*number, member));
+        crew.find(|(_, member)| member.names.is_some_and(|(tid, _)| tid == id))
+    }
+
     /// A thread's task is over. True if the thread was replaced and is to end.
     fn finish(&mut self, thread: usize) -> bool {
         let Some(member) = self.crew.get_mut(&thread) else {
-            return true;
+            return false;
         };
         let ran = std::mem::take(&mut member.runs);
         member.is_urgent = false;
-        if member.is_heavy.load(Ordering::Relaxed) {
+        if member.is_aside.load(Ordering::Relaxed) {
             self.crew.remove(&thread);
             // Nobody waits for it: it ends by itself.
             self.joins.remove(&thread);
-            self.heavy -= 1;
             return true;
         }
         self.long -= usize::from(matches!(ran, Running::Long(_)));
@@ -511,7 +529,7 @@ impl State {
                 && at.elapsed() >= RELIEF
             {
                 member.runs = Running::Long(cpu_time(tid).unwrap_or_default());
-                self.long += 1;
+                self.long += usize::from(!member.is_aside.load(Ordering::Relaxed));
             }
         }
     }
@@ -603,7 +621,7 @@ mod tests {
             .collect();
         let waits = submit_one(&threads, &other).expect("queued");
         waits.recv_timeout(DEADLINE).expect("a thread for another one");
-        assert_eq!(threads.heavy(), 3);
+        assert_eq!(threads.aside(), 3);
         for id in ids {
             let (policy, _) = thread_priority::unix::thread_schedule_policy_param(id).expect("it runs");
             assert_eq!(policy, GIVES_WAY);
@@ -628,6 +646,33 @@ mod tests {
         };
         threads.submit(&Lane::new(1, 1), spins).expect("queued");
         assert_eq!(waits.recv(), Ok(1));
+        threads.stop();
+    }
+
+    #[test]
+    fn a_task_that_steps_aside_leaves_its_place_and_gives_way_only_once_it_is_heavy() {
+        let threads = SqlThreads::start(1).expect("threads");
+        let (own, (says, hears), (goes_on, waits)) = (Arc::clone(&threads), mpsc::channel(), mpsc::channel());
+        let gives_way = || {
+            let own = thread_priority::thread_native_id();
+            let (policy, _) = thread_priority::unix::thread_schedule_policy_param(own).expect("it runs");
+            policy == GIVES_WAY
+        };
+        let task = move || {
+            own.step_aside();
+            let _ = says.send(gives_way());
+            let _ = waits.recv();
+            let until = Instant::now() + DEADLINE;
+            while !gives_way() && Instant::now() < until {}
+            let _ = says.send(gives_way());
+        };
+        threads.submit(&Lane::new(1, 1), task).expect("queued");
+        assert_eq!(hears.recv_timeout(DEADLINE), Ok(false));
+        let other = submit_one(&threads, &Lane::new(1, 1)).expect("queued");
+        other.recv_timeout(DEADLINE).expect("a thread for another one");
+        goes_on.send(()).expect("it waits");
+        assert_eq!(hears.recv(), Ok(true));
+        assert_eq!(threads.shared.state.lock().next, 2, "it is replaced once");
         threads.stop();
     }
 

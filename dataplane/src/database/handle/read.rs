@@ -42,7 +42,7 @@ impl Database {
             let version = reader.backend.read_version();
             self.readers.give_back(reader);
             if progress != Progress::NeedsPatience {
-                self.counters.crowd.note_served();
+                self.queue.note_served();
                 return Ok(self.read_ended(work, progress, version));
             }
             self.hints.note_long(unit);
@@ -54,7 +54,8 @@ impl Database {
         let submitted = self.threads.submit_awaited(&self.read_lane, move || {
             let result = readers.take_or_open(tables.as_ref()).map(|mut reader| {
                 let is_awaited = || !reply.is_closed();
-                let run = |connection: &mut Connection| resume(connection, &mut work);
+                let run =
+                    |connection: &mut Connection| reader.backend.spend(|| resume(connection, &mut work));
                 let progress = interruptible.run(&mut reader.connection, is_awaited, run);
                 let version = reader.backend.read_version();
                 let lacked_page = reader.connection.take_lacked_page();

@@ -20,6 +20,7 @@ mod steps;
 mod takeoff;
 mod writer;
 
+use super::allowance::Allowance;
 use super::brief::BRIEF;
 use super::counters::Counters;
 use super::handle::stopped;
@@ -53,7 +54,8 @@ pub(super) struct Queue {
     pub(super) groups: Arc<Groups>,
     pub(super) options: Arc<Options>,
     pub(super) counters: Arc<Counters>,
-    threads: Arc<SqlThreads>,
+    pub(super) allowance: Allowance,
+    pub(super) threads: Arc<SqlThreads>,
     lane: Arc<Lane>,
     state: Mutex<State>,
     /// The shared writer's connection; only the driver has it.
@@ -161,6 +163,7 @@ impl Queue {
             groups,
             options,
             counters,
+            allowance: Allowance::default(),
             threads,
             lane: Lane::new(1, usize::MAX),
             state: Mutex::new(State {
@@ -179,6 +182,12 @@ impl Queue {
             parts_arrived: Arc::default(),
             small: AtomicU64::new(0),
         })
+    }
+
+    /// A short request of the database was served: large work rests for that, unless the database is greedy.
+    pub(super) fn note_served(&self) {
+        let crowd = &self.counters.crowd;
+        crowd.note_served(|| self.allowance.is_modest(crowd));
     }
 
     /// Queues a request that writes. Answers its place in the line.

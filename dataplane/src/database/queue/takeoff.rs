@@ -182,7 +182,7 @@ impl Queue {
             } else {
                 queue.small.fetch_add(1, Ordering::Relaxed);
                 queue.counters.small.fetch_add(1, Ordering::Relaxed);
-                queue.counters.crowd.note_served();
+                queue.note_served();
                 pause::count_small();
             }
             queue.landed(version, landing(&queue.group, outcome));

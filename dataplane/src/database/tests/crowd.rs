@@ -30,6 +30,40 @@ async fn a_heavy_query_rests_only_on_a_crowded_node_and_still_ends() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn queries_that_are_not_heavy_rest_only_for_a_greedy_database_on_a_crowded_node() {
+    /// A millisecond or a few.
+    const LONG: &str =
+        "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 8000) SELECT max(i) FROM n";
+    let dir = tempfile::tempdir().expect("a folder");
+    let setup = Setup::start(dir.path(), |_| {}).await;
+    let (crowd, allowance) = (
+        &setup.node.databases.counters().crowd,
+        &setup.database.queue.allowance,
+    );
+    let rests = async |sql: &str| {
+        let before = crowd.rested_micros();
+        setup.run(&[sql]).await.remove(0).expect("it runs");
+        crowd.rested_micros() > before
+    };
+    crowd.stay_crowded(false);
+    for _ in 0..8 {
+        allowance.overdraw();
+        assert!(!rests(LONG).await, "nobody needs the cores");
+    }
+    crowd.stay_crowded(true);
+    // The second one is a single operation of SQLite's.
+    for sql in [LONG, "SELECT length(randomblob(8000000))"] {
+        allowance.overdraw();
+        assert!(!allowance.is_modest(crowd), "nobody rests for it");
+        assert!(rests(sql).await, "{sql}");
+    }
+    super::until("it is forgiven", || allowance.is_modest(crowd)).await;
+    assert!(!rests(LONG).await, "it is within its allowance");
+    assert_eq!(allowance.runs(), 0);
+    setup.node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn rests_leave_a_query_half_of_its_time() {
     const LIMIT: Duration = Duration::from_secs(1);
     const ENDLESS: &str =
