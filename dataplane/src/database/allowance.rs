@@ -1,6 +1,6 @@
-//! How much of the cores a database may have for long statements before they rest for others.
+//! How much of the cores a database may have for long statements, large bodies and large results before they rest for others.
 //!
-//! A heavy statement gives way by itself (`threads.rs`). But many of a few milliseconds each fill the cores just as well, so what they
+//! A heavy statement gives way by itself (`threads.rs`). But many things of a few milliseconds each fill the cores just as well, so what they
 //! use is summed up by database, in a leaky bucket (Turner, "New directions in communications", 1986). A database that is *greedy* by
 //! it is held back only while the node is crowded with those that are not: alone it has all cores, and two of them do not wait for
 //! each other.
@@ -8,7 +8,7 @@
 //! LIMIT: what is short is not counted. Such requests share the cores by connection, not by database.
 //! LIMIT: who has the writer's turn is not held back, since the database's other writes wait for it: it has one core at most.
 
-use super::crowd::{Crowd, PARTS, STINT};
+use super::crowd::{self, Crowd, PARTS, STINT};
 use super::threads::HEAVY;
 use crate::clock::thread_time;
 use parking_lot::Mutex;
@@ -21,8 +21,8 @@ const BURST: Duration = Duration::from_millis(100);
 /// LIMIT: of what is held against it, so that it is forgiven soon.
 const LEVEL_MAX: Duration = BURST.saturating_mul(2);
 
-/// The mean is of about so many tasks.
-const MEAN_OF: u32 = 8;
+/// About what a MiB of a body or of results costs on its way between the socket and SQLite. Measured: 2 to 4 ms.
+const COST_OF_MIB: Duration = Duration::from_millis(3);
 
 /// Of one database.
 #[derive(Debug, Default)]
@@ -36,39 +36,61 @@ pub(super) struct Allowance {
 struct Bucket {
     /// When it will be empty; none if it was never filled.
     empty_at: Option<Instant>,
-    /// CPU time of its latest tasks, each.
-    mean: Duration,
+    /// When the next large body or reply may go on.
+    next_at: Option<Instant>,
 }
 
-/// What the thread uses until this is dropped is charged to the database.
+/// Until this is dropped, what the thread uses is charged to the database, and it may have to rest.
 pub(super) struct Spending<'a> {
     allowance: &'a Allowance,
-    cores: u32,
+    crowd: &'a Crowd,
     before: Duration,
 }
 
 impl Allowance {
-    /// Whether the database's next task is to rest from its start, as a heavy one does.
+    /// Whether the database's long tasks are to rest, as heavy ones do.
     pub(super) fn is_spent(&self, crowd: &Crowd) -> bool {
-        let bucket = *self.bucket.lock();
-        // That costs a new thread, which is more than a short task does.
-        bucket.mean >= STINT && bucket.is_greedy(Instant::now(), crowd.cores()) && crowd.was_crowded_lately()
+        self.is_greedy(crowd) == Some(true) && crowd.was_crowded_lately()
     }
 
-    /// Whether others are to rest for the database's short requests.
-    pub(super) fn is_modest(&self, crowd: &Crowd) -> bool {
-        // Raft's thread asks too, and must not wait for one that gives way to everybody.
-        let bucket = self.bucket.try_lock().map(|bucket| *bucket);
-        bucket.is_some_and(|bucket| !bucket.is_greedy(Instant::now(), crowd.cores()))
+    /// A short request of the database was served: large work rests for that, unless the database is greedy.
+    pub(super) fn note_served(&self, crowd: &Crowd) {
+        crowd.note_served(|| self.is_greedy(crowd) == Some(false));
     }
 
-    pub(super) fn spend(&self, crowd: &Crowd) -> Spending<'_> {
+    /// None if that cannot be said at once: event loops and Raft's thread must not wait for one that gives way to everybody.
+    pub(super) fn is_greedy(&self, crowd: &Crowd) -> Option<bool> {
+        let bucket = *self.bucket.try_lock()?;
+        Some(bucket.is_greedy(Instant::now(), crowd.cores()))
+    }
+
+    /// On an SQL thread, for one task.
+    pub(super) fn spend<'a>(&'a self, crowd: &'a Crowd) -> Spending<'a> {
         self.runs.fetch_add(1, Relaxed);
+        let before = thread_time();
+        crowd::begin_stints(before);
         Spending {
             allowance: self,
-            cores: crowd.cores(),
-            before: thread_time(),
+            crowd,
+            before,
         }
+    }
+
+    /// Charges for a body or for results of so many bytes. Answers how long they are to wait, if at all; `most` at most.
+    pub(super) fn pay_for(&self, bytes: u64, most: Duration, crowd: &Crowd) -> Option<Duration> {
+        let costs = (COST_OF_MIB / 1024).saturating_mul(u32::try_from(bytes >> 10).unwrap_or(u32::MAX));
+        if costs < STINT {
+            return None;
+        }
+        // Rather for nothing than after a wait for the lock.
+        let (mut bucket, now) = (self.bucket.try_lock()?, Instant::now());
+        bucket.fill(costs, now, crowd.cores());
+        if !bucket.is_greedy(now, crowd.cores()) {
+            return None;
+        }
+        let wait = bucket.line_up(crowd.spacing(costs), most, now);
+        crowd.note_rest(wait);
+        (!wait.is_zero()).then_some(wait)
     }
 
     /// How many tasks spend now.
@@ -86,20 +108,38 @@ impl Allowance {
 impl Drop for Spending<'_> {
     fn drop(&mut self) {
         let (used, now) = (thread_time().saturating_sub(self.before), Instant::now());
-        self.allowance.bucket.lock().fill(used, now, self.cores);
+        crowd::end_stints();
+        self.allowance
+            .bucket
+            .lock()
+            .add_task(used, now, self.crowd.cores());
+        if used < HEAVY {
+            self.allowance.note_served(self.crowd);
+        }
         self.allowance.runs.fetch_sub(1, Relaxed);
     }
 }
 
 impl Bucket {
-    fn fill(&mut self, used: Duration, now: Instant, cores: u32) {
+    fn add_task(&mut self, used: Duration, now: Instant, cores: u32) {
         // What it used beyond that, it used while it gave way.
         let used = used.min(HEAVY);
-        self.mean = (self.mean * (MEAN_OF - 1) + used) / MEAN_OF;
         if used >= STINT {
-            let empty_at = self.empty_at.map_or(now, |at| at.max(now)) + time_to_leak(used, cores);
-            self.empty_at = Some(empty_at.min(now + time_to_leak(LEVEL_MAX, cores)));
+            self.fill(used, now, cores);
         }
+    }
+
+    fn fill(&mut self, used: Duration, now: Instant, cores: u32) {
+        let empty_at = self.empty_at.map_or(now, |at| at.max(now)) + time_to_leak(used, cores);
+        self.empty_at = Some(empty_at.min(now + time_to_leak(LEVEL_MAX, cores)));
+    }
+
+    /// How long until it is one's turn, which lasts for `spacing`. Where nobody needs the cores that is zero, and so is the wait.
+    fn line_up(&mut self, spacing: Duration, most: Duration, now: Instant) -> Duration {
+        let next_at = self.next_at.filter(|_| !spacing.is_zero());
+        let wait = next_at.map_or(Duration::ZERO, |at| at.saturating_duration_since(now).min(most));
+        self.next_at = Some(now + wait + spacing);
+        wait
     }
 
     fn is_greedy(&self, now: Instant, cores: u32) -> bool {
@@ -132,7 +172,7 @@ mod tests {
             let (mut bucket, mut now) = (Bucket::default(), Instant::now());
             for _ in 0..1000 {
                 now += every;
-                bucket.fill(each, now, cores);
+                bucket.add_task(each, now, cores);
             }
             let case = format!("{each:?} every {every:?} on {cores} cores");
             assert_eq!(bucket.is_greedy(now, cores), expected, "{case}");
@@ -145,12 +185,49 @@ mod tests {
         let (mut bucket, mut now) = (Bucket::default(), Instant::now());
         for _ in 0..2 {
             for _ in 0..10 {
-                bucket.fill(10 * MS, now, 2);
+                bucket.add_task(10 * MS, now, 2);
             }
             assert!(!bucket.is_greedy(now, 2));
-            bucket.fill(MS, now, 2);
+            bucket.add_task(MS, now, 2);
             assert!(bucket.is_greedy(now, 2));
             now += Duration::from_secs(3600);
+        }
+    }
+
+    #[test]
+    fn large_bodies_go_one_after_the_other_but_never_wait_long() {
+        let (mut bucket, now) = (Bucket::default(), Instant::now());
+        let waits =
+            [400, 400, 400, 400, 400, 0, 400].map(|ms| bucket.line_up(ms * MS, 1000 * MS, now).as_millis());
+        assert_eq!(waits, [0, 400, 800, 1000, 1000, 0, 0]);
+    }
+
+    #[test]
+    fn bytes_wait_only_if_they_are_many_and_others_need_the_cores() {
+        for (bytes, is_crowded, expected) in [
+            (8 << 20, true, true),
+            (8 << 20, false, false),
+            (64 << 10, true, false),
+        ] {
+            let (allowance, crowd) = (Allowance::default(), Crowd::new(2));
+            crowd.stay_crowded(is_crowded);
+            assert_eq!(allowance.pay_for(bytes, 1000 * MS, &crowd), None, "a burst");
+            let waits = (0..10_000).any(|_| allowance.pay_for(bytes, 1000 * MS, &crowd).is_some());
+            assert_eq!(waits, expected, "{bytes} bytes, crowded: {is_crowded}");
+        }
+    }
+
+    #[test]
+    fn others_rest_for_a_task_on_an_sql_thread_unless_its_database_is_greedy() {
+        for is_greedy in [false, true] {
+            let (allowance, crowd) = (Allowance::default(), Crowd::new(2));
+            if is_greedy {
+                allowance.overdraw();
+            }
+            drop(allowance.spend(&crowd));
+            let mut is_first = false;
+            crowd.note_served(|| std::mem::replace(&mut is_first, true));
+            assert_eq!(is_first, is_greedy);
         }
     }
 }

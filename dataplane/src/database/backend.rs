@@ -111,14 +111,9 @@ impl ConnectionBackend {
         if self.holds_turn() {
             return work();
         }
-        let (allowance, crowd) = (&self.queue.allowance, &self.queue.counters.crowd);
-        if allowance.is_spent(crowd) {
-            self.queue.threads.step_aside();
-        }
-        let _spending = allowance.spend(crowd);
-        // Also at both ends: within one operation, as a function of a large value is, SQLite calls nobody.
-        self.goes_on();
+        let _spending = self.queue.allowance.spend(&self.queue.counters.crowd);
         let done = work();
+        // Within one operation, as a function of a large value is, SQLite calls nobody.
         self.goes_on();
         done
     }
@@ -186,11 +181,16 @@ impl Backend for ConnectionBackend {
             threads,
             ..
         } = &*self.queue;
+        let step_aside = || {
+            if allowance.is_spent(&counters.crowd) {
+                threads.step_aside();
+            }
+        };
         let company = || Company {
             of_database: allowance.runs(),
             aside: threads.aside(),
         };
         let time_limit = || options.sql_limits(&database.limits.load()).statement_time;
-        counters.crowd.rest_if_aside(company, time_limit);
+        counters.crowd.rest_if_aside(step_aside, company, time_limit);
     }
 }

@@ -1,5 +1,5 @@
-//! Whether the node is crowded: it serves short requests of databases that are not greedy (`allowance.rs`), and the process uses most of its
-//! cores. Large work rests then.
+//! Whether the node is crowded: it serves short requests of databases that are not greedy (`allowance.rs`), and the process uses half of its
+//! cores, or would if nobody rested. Large work has what the rest leaves of that half.
 //!
 //! A low priority is not enough for that. What runs at any priority uses up the CPU quota of a container or of a virtual machine, and then
 //! all threads stand still until the next period; and threads of one core share its execution units. So queries that were set aside (`threads.rs`)
@@ -43,7 +43,7 @@ pub(crate) struct Crowd {
     cores: u32,
     /// A short request was served since the last look.
     has_served: AtomicBool,
-    /// CPU time of threads that are set aside, since the last look.
+    /// CPU time of what may have to rest, since the last look.
     aside_micros: AtomicU64,
     last: Mutex<Look>,
     rested_micros: AtomicU64,
@@ -78,7 +78,7 @@ pub(super) struct Company {
 /// A thread that may come to be set aside.
 struct Worker {
     is_aside: Arc<AtomicBool>,
-    /// Since when it works without a rest, and its CPU time then: waiting, for a core or a page, is no work.
+    /// Since when it works without a rest, and its CPU time then: waiting, for a core or a page, is no work. None outside of a task that may rest.
     stint: Option<(Instant, Duration)>,
     /// How long it has slept. The thread ends with its task.
     rested: Duration,
@@ -91,6 +91,35 @@ pub(super) fn enlist(is_aside: Arc<AtomicBool>) {
         stint: None,
         rested: Duration::ZERO,
     }));
+}
+
+/// A task begins that may have to rest; the thread has `used` so much CPU time until now.
+pub(super) fn begin_stints(used: Duration) {
+    set_stint(Some((Instant::now(), used)));
+}
+
+pub(super) fn end_stints() {
+    set_stint(None);
+}
+
+fn set_stint(stint: Option<(Instant, Duration)>) {
+    WORKER.with_borrow_mut(|worker| {
+        if let Some(worker) = worker {
+            worker.stint = stint;
+        }
+    });
+}
+
+impl Worker {
+    /// If it has worked for a [`STINT`]: for how long. The next one begins.
+    fn end_stint(&mut self) -> Option<Duration> {
+        // The clock of CPU time is a system call.
+        let (_, before) = self.stint.filter(|(began, _)| began.elapsed() >= STINT)?;
+        let used = thread_time();
+        let worked = used.checked_sub(before).filter(|worked| *worked >= STINT)?;
+        self.stint = Some((Instant::now(), used));
+        Some(worked)
+    }
 }
 
 impl Found {
@@ -142,33 +171,35 @@ impl Crowd {
         found.is_crowded || found.crowded_at.is_some_and(|at| now < at + LATELY)
     }
 
-    /// Called by a statement between its steps: if its thread is set aside it sleeps, so that it takes no more than is spare.
+    /// Called by a statement between its steps: after each stint it may step aside, and if its thread is set aside it sleeps, so that it takes
+    /// no more than is spare.
     ///
     /// INVARIANT: for half of its `time_limit` at most, so that rests alone end no query that needs less than the other half. Tested by
     /// `rests_leave_a_query_half_of_its_time`.
     pub(super) fn rest_if_aside(
         &self,
+        may_step_aside: impl FnOnce(),
         company: impl FnOnce() -> Company,
         time_limit: impl FnOnce() -> Duration,
     ) {
         WORKER.with_borrow_mut(|worker| {
-            let Some(worker) = worker.as_mut().filter(|worker| worker.is_aside.load(Relaxed)) else {
-                return;
-            };
-            let begin = || (Instant::now(), thread_time());
-            let (began, before) = *worker.stint.get_or_insert_with(begin);
-            if began.elapsed() < STINT {
+            let Some(worker) = worker else { return };
+            let Some(worked) = worker.end_stint() else { return };
+            // Only now: it costs a new thread, which is more than a short task does.
+            if !worker.is_aside.load(Relaxed) {
+                may_step_aside();
+            }
+            if !worker.is_aside.load(Relaxed) {
                 return;
             }
-            let worked = thread_time().saturating_sub(before);
             self.aside_micros.fetch_add(worked.as_micros() as u64, Relaxed);
             let spare = self.look(Instant::now(), process_time).spare;
             let left = (time_limit() / 2).saturating_sub(worker.rested);
             let rest = self.rest_after(worked, spare, company()).min(left);
             worker.rested += rest;
-            self.rested_micros.fetch_add(rest.as_micros() as u64, Relaxed);
+            self.note_rest(rest);
             std::thread::sleep(rest);
-            worker.stint = Some(begin());
+            worker.stint = Some((Instant::now(), thread_time()));
         });
     }
 
@@ -180,7 +211,18 @@ impl Crowd {
         REST_MOST.min(worked.mul_f64(1.0 / of_a_core - 1.0))
     }
 
-    /// Microseconds that queries have slept, so far.
+    /// For large work on other threads, which `costs` so much CPU time: how long after it the next of its database may begin.
+    pub(super) fn spacing(&self, costs: Duration) -> Duration {
+        self.aside_micros.fetch_add(costs.as_micros() as u64, Relaxed);
+        let spare = self.look(Instant::now(), process_time).spare;
+        costs.div_f64(spare.max(f64::from(self.cores) / f64::from(PARTS)))
+    }
+
+    pub(super) fn note_rest(&self, rest: Duration) {
+        self.rested_micros.fetch_add(rest.as_micros() as u64, Relaxed);
+    }
+
+    /// Microseconds that large work has rested, so far.
     pub(crate) fn rested_micros(&self) -> u64 {
         self.rested_micros.load(Relaxed)
     }

@@ -30,6 +30,8 @@ pub struct RequestOptions {
     pub access: Access,
     /// What it was let in by.
     pub admission: Admission,
+    /// Bytes of the body that it came in, which its database pays for.
+    pub body_bytes: u64,
 }
 
 impl RequestOptions {
@@ -53,6 +55,7 @@ impl Default for RequestOptions {
             purpose: Purpose::Run,
             access: Access::Write,
             admission: Admission::Within,
+            body_bytes: 0,
         }
     }
 }

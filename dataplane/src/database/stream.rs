@@ -17,6 +17,7 @@ use super::handle::{Database, deadline_passed, stopped};
 use super::interrupt::interruptible;
 use super::queue::{Holder, Turn};
 use super::session::Session;
+use super::threads::Lane;
 use super::{Access, Error, Finished, Position, Progress, RequestOptions, Work, WorkResult};
 use crate::sql::Connection;
 use orion_api::Code;
@@ -95,6 +96,14 @@ impl Stream {
         slot.session
             .as_ref()
             .is_none_or(|session| session.connection.is_autocommit())
+    }
+
+    /// True while the database's other writes wait for it.
+    pub fn holds_turn(&self) -> bool {
+        let slot = self.slot.lock();
+        slot.session
+            .as_ref()
+            .is_some_and(|session| session.turn.is_some())
     }
 
     /// Ends the stream; an open transaction is rolled back.
@@ -191,12 +200,12 @@ impl Stream {
         let (reply, receiver) = oneshot::channel();
         let database = Arc::clone(&self.database);
         let (_waiter, interruptible) = interruptible();
+        let lane = lane_of(&self.database, session.as_deref());
         let way = Way {
             session,
             database: Arc::clone(&self.database),
         };
         let timed_out = self.slot.lock().timed_out;
-        let lane = &self.database.stream_lane;
         let submitted = self.database.threads.submit_awaited(lane, move || {
             let session = way.arrive().map_or_else(|| Session::open(&database), Ok);
             let result = session.and_then(|mut session| {
@@ -400,7 +409,15 @@ impl Drop for Way {
 /// Closes a connection, and gives its turn back, on an SQL thread where there is one for it.
 fn roll_back(database: &Arc<Database>, session: Box<Session>) {
     // If the lane is full, the task and with it the session are dropped here and now.
-    let _ = database
-        .threads
-        .submit(&database.stream_lane, move || drop(session));
+    let lane = lane_of(database, Some(&session));
+    let _ = database.threads.submit(lane, move || drop(session));
+}
+
+/// INVARIANT: who has the writer's turn is not in line behind other streams' reads, which may be slow, or rest. Tested by
+/// `a_transaction_that_writes_is_not_behind_streams_that_read`.
+fn lane_of<'a>(database: &'a Database, session: Option<&Session>) -> &'a Arc<Lane> {
+    match session.is_some_and(|session| session.turn.is_some()) {
+        true => &database.turn_lane,
+        false => &database.stream_lane,
+    }
 }

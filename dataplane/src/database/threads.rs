@@ -16,8 +16,8 @@
 //! the others leave, and any other thread that wakes takes its core at once. (A nice value of 19 is not enough:
 //! such a thread keeps its core to the end of its slice, 3 ms, however little its share is.) Without privileges
 //! there is no way back from the policy, so the thread is *set aside*: it ends with its task, and a new one takes its place at once.
-//! While the node is crowded a thread that is set aside sleeps for most of its time (`crowd.rs`). For that alone, and from
-//! their start, so are those with tasks of a greedy database (`allowance.rs`).
+//! A thread that is set aside also sleeps, as far as others need the cores (`crowd.rs`). For that alone, and much sooner,
+//! those step aside that run long tasks of a greedy database (`allowance.rs`).
 //!
 //! LIMIT: the number of threads; per lane the number of tasks that run, and of tasks that wait; threads that are
 //! set aside, beyond which a task goes on as any other.

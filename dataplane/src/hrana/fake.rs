@@ -33,6 +33,7 @@ struct Shared {
     leader: Mutex<Option<Elsewhere>>,
     units: AtomicU64,
     streams: AtomicU64,
+    paid_bytes: AtomicU64,
 }
 
 pub(crate) struct FakeStream {
@@ -53,6 +54,11 @@ impl Fake {
     /// The next unit fails with this, or the one behind those that fail already.
     pub(crate) fn fail_next(&self, error: Error) {
         self.shared.fail_next.lock().push_back(error);
+    }
+
+    /// Bytes that were paid for since the last call.
+    pub(crate) fn take_paid_bytes(&self) -> u64 {
+        self.shared.paid_bytes.swap(0, Ordering::Relaxed)
     }
 
     /// From now on another node leads it.
@@ -106,6 +112,10 @@ impl Fake {
 
 impl Target for Fake {
     type Stream = FakeStream;
+
+    async fn pay_for(&self, bytes: u64) {
+        self.shared.paid_bytes.fetch_add(bytes, Ordering::Relaxed);
+    }
 
     fn id(&self) -> DatabaseId {
         self.id
@@ -171,5 +181,10 @@ impl StreamTarget for FakeStream {
 
     fn is_autocommit(&self) -> bool {
         self.connection.lock().is_autocommit()
+    }
+
+    /// Its connection is a writer's from the start.
+    fn holds_turn(&self) -> bool {
+        !self.is_autocommit()
     }
 }

@@ -91,6 +91,14 @@ impl<S> Stream<S> {
     }
 }
 
+impl<S: StreamTarget> Stream<S> {
+    fn holds_turn(&self) -> bool {
+        self.connection
+            .as_ref()
+            .is_some_and(|connected| connected.stream.holds_turn())
+    }
+}
+
 impl<T: Target> Service<T> {
     /// No stream is open. What is answered has `replies` together.
     pub fn new(node: NodeId, limits: StreamLimits, replies: Arc<Room>) -> Service<T> {
@@ -138,7 +146,7 @@ impl<T: Target> Service<T> {
             let plan = Plan::new(request.requests, &mut Texts::default());
             return self.look(database, request.baton.as_deref(), plan).await;
         }
-        let (lease, mut stream) = self.stream(database, request.baton.as_deref())?;
+        let (lease, mut stream) = self.stream(database, request.baton.as_deref(), options).await?;
         if stream.texts.is_empty() && matches!(request.requests.last(), Some(hrana::Request::Close)) {
             // As clients send a batch. What open streams have stored is no reason to refuse its texts.
             stream.texts = Texts::default();
@@ -159,7 +167,7 @@ impl<T: Target> Service<T> {
             let plan = Plan::of_batch(batch, &Texts::default());
             return self.look(database, baton, plan).await;
         }
-        let (lease, stream) = self.stream(database, baton)?;
+        let (lease, stream) = self.stream(database, baton, options).await?;
         let plan = Plan::of_batch(batch, &stream.texts);
         self.run(database, lease, stream, plan, options).await
     }
@@ -191,7 +199,28 @@ impl<T: Target> Service<T> {
         }
     }
 
-    fn stream(&self, database: &T, baton: Option<&str>) -> Result<Lent<T>, StreamError> {
+    /// The stream of a request, whose body is paid for then.
+    ///
+    /// INVARIANT: who has the writer's turn waits for no payment, also on a node that passes its request on: the database's other writes
+    /// would wait too. Tested by `a_transaction_that_writes_pays_for_nothing`.
+    async fn stream(
+        &self,
+        database: &T,
+        baton: Option<&str>,
+        options: &RequestOptions,
+    ) -> Result<Lent<T>, StreamError> {
+        let lent = self.lend(database, baton);
+        let may_hold_turn = match &lent {
+            Ok((_, stream)) => stream.holds_turn(),
+            Err(error) => matches!(error, StreamError::Elsewhere(_)),
+        };
+        if !may_hold_turn {
+            database.pay_for(options.body_bytes).await;
+        }
+        lent
+    }
+
+    fn lend(&self, database: &T, baton: Option<&str>) -> Result<Lent<T>, StreamError> {
         let texts = || Texts::of(&self.texts, database.id());
         match baton {
             // The Go client sends an empty baton for none.
@@ -229,6 +258,9 @@ impl<T: Target> Service<T> {
                 return Err(error);
             }
         };
+        if !stream.holds_turn() {
+            database.pay_for(finished.work.result_bytes()).await;
+        }
         let baton = (!closes).then(|| {
             let lease = lease.unwrap_or_else(|| self.streams.open(database.id(), database.secret()));
             lease.give_back(stream, Instant::now())

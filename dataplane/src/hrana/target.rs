@@ -28,6 +28,9 @@ pub trait Target: Clone + Send + Sync + 'static {
     /// Who knows the newest of its keys, if that is not this node.
     fn leader_elsewhere(&self) -> Option<Elsewhere>;
 
+    /// Charges it for a body or for results of so many bytes, and waits if it has had more than its part.
+    fn pay_for(&self, bytes: u64) -> impl Future<Output = ()> + Send;
+
     /// Runs a unit on shared connections: to its end, or until it needs a connection of its own.
     fn run<W: Work>(&self, work: W, options: &RequestOptions) -> impl Future<Output = WorkResult<W>> + Send;
 
@@ -42,6 +45,9 @@ pub trait StreamTarget: Send + Sync + 'static {
 
     /// No transaction is open.
     fn is_autocommit(&self) -> bool;
+
+    /// The database's other writes wait for its transaction.
+    fn holds_turn(&self) -> bool;
 }
 
 /// The databases that a node can reach.
@@ -79,6 +85,10 @@ impl Target for Arc<database::Database> {
         database::Database::leader_elsewhere(self)
     }
 
+    fn pay_for(&self, bytes: u64) -> impl Future<Output = ()> + Send {
+        database::Database::pay_for(self, bytes)
+    }
+
     fn run<W: Work>(&self, work: W, options: &RequestOptions) -> impl Future<Output = WorkResult<W>> + Send {
         database::Database::run(self, work, options)
     }
@@ -95,6 +105,10 @@ impl StreamTarget for database::Stream {
 
     fn is_autocommit(&self) -> bool {
         database::Stream::is_autocommit(self)
+    }
+
+    fn holds_turn(&self) -> bool {
+        database::Stream::holds_turn(self)
     }
 }
 

@@ -116,6 +116,11 @@ impl Unit {
         &self.outcomes
     }
 
+    /// About how many bytes that is.
+    pub fn result_bytes(&self) -> u64 {
+        self.budget.as_ref().map_or(0, Budget::taken)
+    }
+
     /// What came of it, and what holds its bytes.
     pub fn into_outcomes(self) -> (Vec<Outcome>, Option<Share>) {
         (self.outcomes, self.budget.and_then(Budget::into_share))

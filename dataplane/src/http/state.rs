@@ -88,16 +88,16 @@ pub(super) struct Admitted<T> {
     pub asked: Asked,
     /// What its body has of the room: what was made of it takes as much, until it is answered.
     body_share: Share,
-    body_bytes: u64,
 }
 
 impl<T> Admitted<T> {
     /// Counts what its body was made of. Many small parts are larger than their text: others wait until they are gone.
     pub(super) fn hold(&mut self, parts: impl FnOnce() -> usize) {
         // Connections bound what small bodies come to.
-        if self.body_bytes > GRAIN {
+        let body_bytes = self.asked.options.body_bytes;
+        if body_bytes > GRAIN {
             let bytes = parts() as u64 * PART_BYTES;
-            if bytes > self.body_bytes {
+            if bytes > body_bytes {
                 self.body_share.cover(bytes);
             }
         }
@@ -180,7 +180,6 @@ impl<D: Databases> Http<D> {
             name,
             asked,
             body_share: Share::of(&self.bodies),
-            body_bytes: 0,
         })
     }
 
@@ -228,8 +227,15 @@ impl<D: Databases> Http<D> {
             database: Some(admitted.database.id()),
         };
         let (bytes, share) = reading.read(&parts.headers, body.read()).await?;
-        (admitted.body_share, admitted.body_bytes) = (share, bytes.len() as u64);
-        let parsed = alone::aside_if(bytes.len() > LARGE_BYTES, || parse(&bytes, what))?;
+        (admitted.body_share, admitted.asked.options.body_bytes) = (share, bytes.len() as u64);
+        let parsed = match alone::aside_if(bytes.len() > LARGE_BYTES, || parse(&bytes, what)) {
+            Ok(parsed) => parsed,
+            Err(error) => {
+                // Others are paid for where their stream is known.
+                admitted.database.pay_for(bytes.len() as u64).await;
+                return Err(error);
+            }
+        };
         body.was(bytes);
         Ok((admitted, parsed))
     }

@@ -192,7 +192,7 @@ impl Numbers {
         counter(
             encoder,
             "orion_sql_heavy_rest_microseconds",
-            "Time for which they slept, because the node was busy with short requests",
+            "Time for which long queries, large bodies and large results rested, because the node was busy with short requests",
             counters.crowd.rested_micros(),
         )?;
         errors(encoder, &counters.statements.errors())?;

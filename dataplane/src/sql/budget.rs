@@ -14,6 +14,7 @@ use std::time::{Duration, Instant};
 pub struct Budget {
     deadline: Instant,
     result_bytes_left: u64,
+    taken: u64,
     share: Option<Share>,
     found_no_room: bool,
 }
@@ -24,6 +25,7 @@ impl Budget {
         Budget {
             deadline,
             result_bytes_left: result_bytes,
+            taken: 0,
             share: None,
             found_no_room: false,
         }
@@ -67,6 +69,11 @@ impl Budget {
         self.result_bytes_left
     }
 
+    /// Bytes of results so far.
+    pub fn taken(&self) -> u64 {
+        self.taken
+    }
+
     /// Counts `bytes` of a result; false if they are too many.
     pub fn take(&mut self, bytes: u64) -> bool {
         let Some(left) = self.result_bytes_left.checked_sub(bytes) else {
@@ -79,6 +86,7 @@ impl Budget {
             return false;
         }
         self.result_bytes_left = left;
+        self.taken += bytes;
         true
     }
 }

@@ -1,5 +1,4 @@
-//! A tenant that wants everything: in a database of its own, endless queries, sorts that need space, large
-//! writes, all at once and again. What others notice of it is measured.
+//! Tenants that want everything, each in its own way and in a database of its own. What others notice of them is measured.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -11,13 +10,48 @@ use crate::bench::target::Target;
 
 const DATABASE: &str = "bench-hostile";
 
-/// What it runs, a connection each.
-const STATEMENTS: [&str; 4] = [
-    "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT max(i) FROM n",
-    "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 3000000) SELECT i FROM n ORDER BY random() LIMIT 1",
-    "INSERT INTO big SELECT randomblob(1000000) FROM (VALUES (1), (2), (3), (4), (5), (6), (7), (8))",
-    "DELETE FROM big",
-];
+/// What one does, on several connections at once and again.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Tenant {
+    /// Endless queries, sorts that need space, large writes.
+    Heavy,
+    /// Queries of 5 to 10 ms.
+    Busy,
+    /// Large results and large bodies.
+    Bulky,
+}
+
+impl Tenant {
+    pub(super) const ALL: [Tenant; 3] = [Tenant::Heavy, Tenant::Busy, Tenant::Bulky];
+
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            Tenant::Heavy => "a hostile tenant",
+            Tenant::Busy => "one with many queries of some ms",
+            Tenant::Bulky => "one with large results and bodies",
+        }
+    }
+
+    /// A connection each.
+    fn statements(self) -> Vec<String> {
+        let count =
+            |limit: &str| format!("WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n{limit})");
+        match self {
+            Tenant::Heavy => vec![
+                count("") + " SELECT max(i) FROM n",
+                count(" LIMIT 3000000") + " SELECT i FROM n ORDER BY random() LIMIT 1",
+                "INSERT INTO big SELECT randomblob(1000000) FROM (VALUES (1), (2), (3), (4), (5), (6), (7), (8))".into(),
+                "DELETE FROM big".into(),
+            ],
+            Tenant::Busy => vec![count(" LIMIT 40000") + " SELECT max(i) FROM n"; 8],
+            Tenant::Bulky => {
+                let results = vec!["SELECT zeroblob(2000000)".to_owned(); 4];
+                let bodies = vec![format!("SELECT length('{}')", "a".repeat(900_000)); 4];
+                [results, bodies].concat()
+            }
+        }
+    }
+}
 
 /// Runs until it is stopped.
 pub(super) struct Hostile {
@@ -27,7 +61,7 @@ pub(super) struct Hostile {
 
 impl Hostile {
     /// Begins at once.
-    pub(super) fn start(target: &Target) -> anyhow::Result<Hostile> {
+    pub(super) fn start(target: &Target, tenant: Tenant) -> anyhow::Result<Hostile> {
         let runtime = runtime()?;
         runtime.block_on(async {
             let mut session = Session::new(target);
@@ -37,11 +71,12 @@ impl Hostile {
                 .await
         })?;
         let stop = Arc::new(AtomicBool::new(false));
-        let threads = STATEMENTS
+        let threads = tenant
+            .statements()
             .into_iter()
             .map(|sql| {
                 let (target, stop) = (target.clone(), stop.clone());
-                std::thread::spawn(move || repeat(&target, sql, &stop))
+                std::thread::spawn(move || repeat(&target, &sql, &stop))
             })
             .collect();
         Ok(Hostile { stop, threads })

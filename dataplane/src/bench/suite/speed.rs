@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use super::hostile::Hostile;
+use super::hostile::{Hostile, Tenant};
 use super::line::summary;
 use super::{Child, Line, Suite, memory};
 use crate::bench::disk;
@@ -155,30 +155,31 @@ fn open_loop(suite: &Suite, server: &Child, rate: f64) -> anyhow::Result<Vec<Lin
         ..suite.load(&server.target, Workload::Insert, 64)
     };
     let alone = measure(suite, &load)?;
-    let hostile = Hostile::start(&server.target)?;
-    let beside = measure(suite, &load);
-    hostile.stop();
-    let beside = beside?;
     let p99 = |report: &Report| report.writes.map_or(f64::MAX, |writes| writes.p99_ms);
     let p50 = |report: &Report| report.writes.map_or(f64::MAX, |writes| writes.p50_ms);
-    let ratio = p99(&beside) / p99(&alone);
-    Ok(vec![
-        Line::new(
-            &format!("open loop at {rate:.0}/s, insert p99"),
-            summary(&alone),
-            &format!("p99 ≤ {OPEN_LOOP_P99_MS} ms"),
-            p99(&alone) <= OPEN_LOOP_P99_MS,
-        ),
-        Line::new(
-            "the same beside a hostile tenant",
+    let mut lines = vec![Line::new(
+        &format!("open loop at {rate:.0}/s, insert p99"),
+        summary(&alone),
+        &format!("p99 ≤ {OPEN_LOOP_P99_MS} ms"),
+        p99(&alone) <= OPEN_LOOP_P99_MS,
+    )];
+    for tenant in Tenant::ALL {
+        let hostile = Hostile::start(&server.target, tenant)?;
+        let beside = measure(suite, &load);
+        hostile.stop();
+        let beside = beside?;
+        lines.push(Line::new(
+            &format!("the same beside {}", tenant.name()),
             format!(
-                "p50 {:.1} ×, p99 {ratio:.1} ×: {}",
+                "p50 {:.1} ×, p99 {:.1} ×: {}",
                 p50(&beside) / p50(&alone),
+                p99(&beside) / p99(&alone),
                 summary(&beside)
             ),
             &format!("p99 ≤ 2 × and ≤ {} ms", 2.0 * OPEN_LOOP_P99_MS),
             // A run that missed its own target is no measure.
             p99(&beside) <= 2.0 * p99(&alone).min(OPEN_LOOP_P99_MS),
-        ),
-    ])
+        ));
+    }
+    Ok(lines)
 }

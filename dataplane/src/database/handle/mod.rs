@@ -38,6 +38,8 @@ pub struct Database {
     pub(super) threads: Arc<SqlThreads>,
     pub(super) options: Arc<Options>,
     pub(super) stream_lane: Arc<Lane>,
+    /// For the stream that has the writer's turn.
+    pub(super) turn_lane: Arc<Lane>,
     pub(super) streams: AtomicUsize,
     pub(super) tasks: TaskTracker,
     hints: Arc<Hints>,
@@ -82,6 +84,7 @@ impl Database {
             queue,
             threads,
             stream_lane: Lane::new(options.read_threads_max, options.waiting_max),
+            turn_lane: Lane::new(1, options.waiting_max),
             streams: AtomicUsize::new(0),
             tasks,
             hints,
@@ -212,6 +215,17 @@ impl Database {
             return Err(Error::new(Code::DatabaseNotFound, "the database was dropped"));
         }
         Ok(())
+    }
+
+    /// Charges for a body or for results of so many bytes, and waits if the database is greedy and others need the cores.
+    ///
+    /// LIMIT: a fifth of the time for which a transaction may be idle, which runs during a reply's wait and the next body's. With more requests at once
+    /// than fit into that time, only the room for bodies and replies bounds their rate.
+    pub async fn pay_for(&self, bytes: u64) {
+        let most = self.options.transaction_idle / 5;
+        if let Some(wait) = self.queue.allowance.pay_for(bytes, most, &self.counters.crowd) {
+            tokio::time::sleep(wait).await;
+        }
     }
 
     /// Who knows its newest keys, if that is not this node.

@@ -42,7 +42,7 @@ impl Database {
             let version = reader.backend.read_version();
             self.readers.give_back(reader);
             if progress != Progress::NeedsPatience {
-                self.queue.note_served();
+                self.queue.allowance.note_served(&self.counters.crowd);
                 return Ok(self.read_ended(work, progress, version));
             }
             self.hints.note_long(unit);

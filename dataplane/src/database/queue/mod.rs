@@ -184,12 +184,6 @@ impl Queue {
         })
     }
 
-    /// A short request of the database was served: large work rests for that, unless the database is greedy.
-    pub(super) fn note_served(&self) {
-        let crowd = &self.counters.crowd;
-        crowd.note_served(|| self.allowance.is_modest(crowd));
-    }
-
     /// Queues a request that writes. Answers its place in the line.
     pub(super) fn push(
         self: &Arc<Self>,

@@ -182,7 +182,7 @@ impl Queue {
             } else {
                 queue.small.fetch_add(1, Ordering::Relaxed);
                 queue.counters.small.fetch_add(1, Ordering::Relaxed);
-                queue.note_served();
+                queue.allowance.note_served(&queue.counters.crowd);
                 pause::count_small();
             }
             queue.landed(version, landing(&queue.group, outcome));

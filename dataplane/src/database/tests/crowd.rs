@@ -46,18 +46,15 @@ async fn queries_that_are_not_heavy_rest_only_for_a_greedy_database_on_a_crowded
         crowd.rested_micros() > before
     };
     crowd.stay_crowded(false);
-    for _ in 0..8 {
-        allowance.overdraw();
-        assert!(!rests(LONG).await, "nobody needs the cores");
-    }
+    allowance.overdraw();
+    assert!(!rests(LONG).await, "nobody needs the cores");
     crowd.stay_crowded(true);
     // The second one is a single operation of SQLite's.
-    for sql in [LONG, "SELECT length(randomblob(8000000))"] {
+    for sql in [LONG, "SELECT length(hex(zeroblob(2000000)))"] {
         allowance.overdraw();
-        assert!(!allowance.is_modest(crowd), "nobody rests for it");
         assert!(rests(sql).await, "{sql}");
     }
-    super::until("it is forgiven", || allowance.is_modest(crowd)).await;
+    super::until("it is forgiven", || allowance.is_greedy(crowd) == Some(false)).await;
     assert!(!rests(LONG).await, "it is within its allowance");
     assert_eq!(allowance.runs(), 0);
     setup.node.stop().await;

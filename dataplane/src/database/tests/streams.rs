@@ -494,3 +494,22 @@ async fn a_stream_takes_over_a_connection_and_nothing_that_was_on_it() {
     }
     setup.node.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_transaction_that_writes_is_not_behind_streams_that_read() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let setup = Setup::start(dir.path(), |options| options.database.read_threads_max = 1).await;
+    let stream = setup.stream();
+    on(&stream, &["BEGIN IMMEDIATE"]).await.expect("it runs");
+    assert!(stream.holds_turn());
+    let (release, held) = blocking::channel::<()>();
+    let reads = move || held.recv().unwrap_or_default();
+    let lane = &setup.database.stream_lane;
+    setup.database.threads.submit(lane, reads).expect("queued");
+    let commits = tokio::time::timeout(Duration::from_secs(20), on(&stream, &[INSERT, "COMMIT"]));
+    commits.await.expect("it has a thread").expect("it runs");
+    assert!(!stream.holds_turn());
+    assert_eq!(setup.number(COUNT).await, 1);
+    drop(release);
+    setup.node.stop().await;
+}

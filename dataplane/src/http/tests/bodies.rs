@@ -1,7 +1,7 @@
 //! Many large bodies at once: more than there is room for.
 
 use super::client::{Client, post, until};
-use super::fixture::{Server, closed, serve_impatiently};
+use super::fixture::{Server, baton, closed, open, plain, serve_impatiently};
 use crate::http::{HttpSettings, Pace};
 use futures::future::join_all;
 use std::time::Duration;
@@ -103,4 +103,39 @@ async fn half_bodies_hold_up_no_small_request_and_all_end() {
     }
     assert!(refused > 0, "not all had room");
     until("all of it comes back", || server.http.bodies.used() == 0).await;
+}
+
+#[tokio::test]
+async fn a_database_pays_for_its_bodies_and_results_whatever_comes_of_them() {
+    const LARGE: usize = 500_000;
+    let server = plain().await;
+    for body in [
+        closed(&[&format!("SELECT zeroblob({LARGE})")]),
+        closed(&[&format!("SELECT length('{}')", "a".repeat(LARGE))]),
+        serde_json::json!({"requests": "a".repeat(LARGE)}),
+    ] {
+        server.pipeline(&body).await;
+        let paid = server.http.databases.app().take_paid_bytes() as usize;
+        assert!((LARGE..LARGE * 3).contains(&paid), "{paid}");
+    }
+}
+
+#[tokio::test]
+async fn a_transaction_that_writes_pays_for_nothing() {
+    let server = plain().await;
+    let begun = server.pipeline(&open(None, &["BEGIN IMMEDIATE"])).await;
+    assert!(
+        server.http.databases.app().take_paid_bytes() > 0,
+        "it had no turn yet"
+    );
+    let within = open(Some(&baton(&begun)), &["SELECT zeroblob(500000)"]);
+    let within = server.pipeline(&within).await;
+    assert_eq!(server.http.databases.app().take_paid_bytes(), 0);
+    server
+        .pipeline(&open(Some(&baton(&within)), &["COMMIT", "SELECT 1"]))
+        .await;
+    assert!(
+        server.http.databases.app().take_paid_bytes() > 0,
+        "it has none any more"
+    );
 }
