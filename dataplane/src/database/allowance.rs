@@ -2,7 +2,7 @@
 //!
 //! A heavy statement gives way by itself (`threads.rs`). But many things of a few milliseconds each fill the cores just as well, so what they
 //! use is summed up by database, in a leaky bucket (Turner, "New directions in communications", 1986). A database that is *greedy* by
-//! it is held back only while the node is crowded with those that are not: alone it has all cores, and two of them do not wait for
+//! it is held back only for those that are not, and for heavy queries: alone it has all cores, and two of them do not wait for
 //! each other.
 //!
 //! LIMIT: what is short is not counted. Such requests share the cores by connection, not by database.
@@ -48,9 +48,9 @@ pub(super) struct Spending<'a> {
 }
 
 impl Allowance {
-    /// Whether the database's long tasks are to rest, as heavy ones do.
-    pub(super) fn is_spent(&self, crowd: &Crowd) -> bool {
-        self.is_greedy(crowd) == Some(true) && crowd.was_crowded_lately()
+    /// Whether the database's long tasks are to rest, for short requests or for heavy queries, if the node has any.
+    pub(super) fn is_spent(&self, crowd: &Crowd, has_heavy: bool) -> bool {
+        self.is_greedy(crowd) == Some(true) && (has_heavy || crowd.was_crowded_lately())
     }
 
     /// A short request of the database was served: large work rests for that, unless the database is greedy.
@@ -77,7 +77,13 @@ impl Allowance {
     }
 
     /// Charges for a body or for results of so many bytes. Answers how long they are to wait, if at all; `most` at most.
-    pub(super) fn pay_for(&self, bytes: u64, most: Duration, crowd: &Crowd) -> Option<Duration> {
+    pub(super) fn pay_for(
+        &self,
+        bytes: u64,
+        most: Duration,
+        crowd: &Crowd,
+        has_heavy: bool,
+    ) -> Option<Duration> {
         let costs = (COST_OF_MIB / 1024).saturating_mul(u32::try_from(bytes >> 10).unwrap_or(u32::MAX));
         if costs < STINT {
             return None;
@@ -88,7 +94,7 @@ impl Allowance {
         if !bucket.is_greedy(now, crowd.cores()) {
             return None;
         }
-        let wait = bucket.line_up(crowd.spacing(costs), most, now);
+        let wait = bucket.line_up(crowd.spacing(costs, has_heavy), most, now);
         crowd.note_rest(wait);
         (!wait.is_zero()).then_some(wait)
     }
@@ -211,8 +217,12 @@ mod tests {
         ] {
             let (allowance, crowd) = (Allowance::default(), Crowd::new(2));
             crowd.stay_crowded(is_crowded);
-            assert_eq!(allowance.pay_for(bytes, 1000 * MS, &crowd), None, "a burst");
-            let waits = (0..10_000).any(|_| allowance.pay_for(bytes, 1000 * MS, &crowd).is_some());
+            assert_eq!(
+                allowance.pay_for(bytes, 1000 * MS, &crowd, false),
+                None,
+                "a burst"
+            );
+            let waits = (0..10_000).any(|_| allowance.pay_for(bytes, 1000 * MS, &crowd, false).is_some());
             assert_eq!(waits, expected, "{bytes} bytes, crowded: {is_crowded}");
         }
     }

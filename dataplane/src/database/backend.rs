@@ -182,13 +182,14 @@ impl Backend for ConnectionBackend {
             ..
         } = &*self.queue;
         let step_aside = || {
-            if allowance.is_spent(&counters.crowd) {
+            if allowance.is_spent(&counters.crowd, threads.has_heavy()) {
                 threads.step_aside();
             }
         };
         let company = || Company {
             of_database: allowance.runs(),
             aside: threads.aside(),
+            has_heavy: threads.has_heavy(),
         };
         let time_limit = || options.sql_limits(&database.limits.load()).statement_time;
         counters.crowd.rest_if_aside(step_aside, company, time_limit);

@@ -73,21 +73,32 @@ pub(super) struct Company {
     pub(super) of_database: u32,
     /// Threads of the node that are set aside.
     pub(super) aside: usize,
+    /// Some of them give way to everybody.
+    pub(super) has_heavy: bool,
+}
+
+/// Of an SQL thread, for its present task.
+#[derive(Debug, Default)]
+pub(super) struct Standing {
+    /// Another one has taken its place: it may rest, and ends with its task.
+    pub(super) is_aside: AtomicBool,
+    /// It has only what all other threads leave.
+    pub(super) gives_way: AtomicBool,
 }
 
 /// A thread that may come to be set aside.
 struct Worker {
-    is_aside: Arc<AtomicBool>,
+    standing: Arc<Standing>,
     /// Since when it works without a rest, and its CPU time then: waiting, for a core or a page, is no work. None outside of a task that may rest.
     stint: Option<(Instant, Duration)>,
     /// How long it has slept. The thread ends with its task.
     rested: Duration,
 }
 
-/// This thread takes rests once `is_aside` says so.
-pub(super) fn enlist(is_aside: Arc<AtomicBool>) {
+/// This thread takes rests once it is set aside.
+pub(super) fn enlist(standing: Arc<Standing>) {
     WORKER.set(Some(Worker {
-        is_aside,
+        standing,
         stint: None,
         rested: Duration::ZERO,
     }));
@@ -186,21 +197,34 @@ impl Crowd {
             let Some(worker) = worker else { return };
             let Some(worked) = worker.end_stint() else { return };
             // Only now: it costs a new thread, which is more than a short task does.
-            if !worker.is_aside.load(Relaxed) {
+            if !worker.standing.is_aside.load(Relaxed) {
                 may_step_aside();
             }
-            if !worker.is_aside.load(Relaxed) {
+            if !worker.standing.is_aside.load(Relaxed) {
                 return;
             }
             self.aside_micros.fetch_add(worked.as_micros() as u64, Relaxed);
-            let spare = self.look(Instant::now(), process_time).spare;
+            let company = company();
+            let spare = self.spare(company.has_heavy && !worker.standing.gives_way.load(Relaxed));
             let left = (time_limit() / 2).saturating_sub(worker.rested);
-            let rest = self.rest_after(worked, spare, company()).min(left);
+            let rest = self.rest_after(worked, spare, company).min(left);
             worker.rested += rest;
             self.note_rest(rest);
             std::thread::sleep(rest);
             worker.stint = Some((Instant::now(), thread_time()));
         });
+    }
+
+    /// Cores for work that may have to rest; `outranks` heavy queries, of which there are some.
+    ///
+    /// INVARIANT: they are left half of the cores, also where nobody else is served: else one greedy database would starve all of them.
+    /// Tested by `a_greedy_database_leaves_room_for_heavy_queries`.
+    fn spare(&self, outranks: bool) -> f64 {
+        let spare = self.look(Instant::now(), process_time).spare;
+        match outranks {
+            true => spare.min(f64::from(self.cores) * CROWDED_FROM),
+            false => spare,
+        }
     }
 
     /// Evenly: at full speed until the node is crowded and slowly after that, they would take all cores in every other window.
@@ -212,10 +236,12 @@ impl Crowd {
     }
 
     /// For large work on other threads, which `costs` so much CPU time: how long after it the next of its database may begin.
-    pub(super) fn spacing(&self, costs: Duration) -> Duration {
+    pub(super) fn spacing(&self, costs: Duration, has_heavy: bool) -> Duration {
         self.aside_micros.fetch_add(costs.as_micros() as u64, Relaxed);
-        let spare = self.look(Instant::now(), process_time).spare;
-        costs.div_f64(spare.max(f64::from(self.cores) / f64::from(PARTS)))
+        costs.div_f64(
+            self.spare(has_heavy)
+                .max(f64::from(self.cores) / f64::from(PARTS)),
+        )
     }
 
     pub(super) fn note_rest(&self, rest: Duration) {
@@ -335,7 +361,11 @@ mod tests {
             (16, 0.0, 8, 8, 15),
             (2, 0.0, 16, 16, REST_MOST.as_millis()),
         ] {
-            let company = Company { of_database, aside };
+            let company = Company {
+                of_database,
+                aside,
+                has_heavy: false,
+            };
             let rest = Crowd::new(cores).rest_after(Duration::from_millis(1), spare, company);
             assert_eq!(
                 rest.as_millis(),

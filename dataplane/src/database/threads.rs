@@ -22,13 +22,13 @@
 //! LIMIT: the number of threads; per lane the number of tasks that run, and of tasks that wait; threads that are
 //! set aside, beyond which a task goes on as any other.
 
-use super::crowd;
+use super::crowd::{self, Standing};
 use super::line::Line;
 use parking_lot::{Condvar, Mutex};
 use rustix::process::Pid;
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 use thread_priority::{
@@ -78,6 +78,8 @@ struct Shared {
     busy: AtomicUsize,
     /// Threads that are set aside. Changed with the lock of `state`, and read without it by those themselves.
     aside: AtomicUsize,
+    /// Those of them that give way.
+    heavy: AtomicUsize,
     /// Tasks that were heavy, so far.
     gave_way: AtomicU64,
     cores: usize,
@@ -108,12 +110,19 @@ struct Member {
     runs: Running,
     /// Its names, once it is up.
     names: Option<(Pid, ThreadId)>,
-    /// Another one has taken its place: it may rest, and ends with its task.
-    is_aside: Arc<AtomicBool>,
-    /// It has the policy [`GIVES_WAY`].
-    gives_way: bool,
+    standing: Arc<Standing>,
     /// It does not give way for now, whatever it uses.
     is_urgent: bool,
+}
+
+impl Member {
+    fn is_aside(&self) -> bool {
+        self.standing.is_aside.load(Ordering::Relaxed)
+    }
+
+    fn gives_way(&self) -> bool {
+        self.standing.gives_way.load(Ordering::Relaxed)
+    }
 }
 
 /// What a thread is at.
@@ -196,6 +205,7 @@ impl SqlThreads {
             relief: Condvar::new(),
             busy: AtomicUsize::new(0),
             aside: AtomicUsize::new(0),
+            heavy: AtomicUsize::new(0),
             gave_way: AtomicU64::new(0),
             cores: cores.min(count),
         });
@@ -324,6 +334,11 @@ impl SqlThreads {
         }
     }
 
+    /// Whether any thread gives way to all others.
+    pub(super) fn has_heavy(&self) -> bool {
+        self.shared.heavy.load(Ordering::Relaxed) > 0
+    }
+
     /// Threads that are set aside.
     pub(super) fn aside(&self) -> usize {
         self.shared.aside.load(Ordering::Relaxed)
@@ -407,7 +422,7 @@ impl Shared {
     /// Lowers the priority of threads with heavy tasks, and puts others in their place.
     fn make_way(self: &Arc<Self>, state: &mut State) {
         let used_much = |(number, member): (&usize, &Member)| match (member.runs, member.names) {
-            (Running::Long(before), Some((tid, thread))) if !member.gives_way && !member.is_urgent => {
+            (Running::Long(before), Some((tid, thread))) if !member.gives_way() && !member.is_urgent => {
                 let used = cpu_time(tid)?.saturating_sub(before);
                 (used >= HEAVY).then_some((*number, thread))
             }
@@ -418,7 +433,8 @@ impl Shared {
             let Some(member) = self.set_aside(state, number) else {
                 continue;
             };
-            member.gives_way = true;
+            member.standing.gives_way.store(true, Ordering::Relaxed);
+            self.heavy.fetch_add(1, Ordering::Relaxed);
             if let Err(error) = set_thread_priority_and_policy(thread, ThreadPriority::Min, GIVES_WAY) {
                 tracing::warn!(%error, "cannot lower the priority of a heavy query");
             }
@@ -429,8 +445,8 @@ impl Shared {
     /// Puts a new thread in the place of this one, unless that was done. None if it cannot be.
     fn set_aside<'s>(self: &Arc<Self>, state: &'s mut State, number: usize) -> Option<&'s mut Member> {
         let member = state.crew.get(&number)?;
-        let (is_aside, runs) = (Arc::clone(&member.is_aside), member.runs);
-        if !is_aside.load(Ordering::Relaxed) {
+        let (standing, runs) = (Arc::clone(&member.standing), member.runs);
+        if !member.is_aside() {
             if self.aside.load(Ordering::Relaxed) >= ASIDE_MAX {
                 return None;
             }
@@ -438,7 +454,7 @@ impl Shared {
                 tracing::warn!(%error, "cannot start a thread in place of one with a long query");
                 return None;
             }
-            is_aside.store(true, Ordering::Relaxed);
+            standing.is_aside.store(true, Ordering::Relaxed);
             self.aside.fetch_add(1, Ordering::Relaxed);
             state.awake -= 1;
             state.long -= usize::from(matches!(runs, Running::Long(_)));
@@ -449,7 +465,7 @@ impl Shared {
     fn run(&self, thread: usize) {
         if let Some(member) = self.state.lock().crew.get_mut(&thread) {
             member.names = Some((rustix::thread::gettid(), thread_priority::thread_native_id()));
-            crowd::enlist(Arc::clone(&member.is_aside));
+            crowd::enlist(Arc::clone(&member.standing));
         }
         let bed = Arc::new(Condvar::new());
         while let Some(lane) = self.next(thread, &bed) {
@@ -477,7 +493,9 @@ impl Shared {
     /// The next lane with a task; none if the thread is to end.
     fn next(&self, thread: usize, bed: &Arc<Condvar>) -> Option<Arc<Lane>> {
         let mut state = self.state.lock();
-        if state.finish(thread) {
+        if let Some(ended) = state.finish(thread) {
+            self.heavy
+                .fetch_sub(usize::from(ended.gives_way()), Ordering::Relaxed);
             self.aside.fetch_sub(1, Ordering::Relaxed);
             return None;
         }
@@ -506,21 +524,18 @@ impl State {
         crew.find(|(_, member)| member.names.is_some_and(|(tid, _)| tid == id))
     }
 
-    /// A thread's task is over. True if the thread was replaced and is to end.
-    fn finish(&mut self, thread: usize) -> bool {
-        let Some(member) = self.crew.get_mut(&thread) else {
-            return false;
-        };
+    /// A thread's task is over. Answers the thread if it was replaced and is to end.
+    fn finish(&mut self, thread: usize) -> Option<Member> {
+        let member = self.crew.get_mut(&thread)?;
         let ran = std::mem::take(&mut member.runs);
         member.is_urgent = false;
-        if member.is_aside.load(Ordering::Relaxed) {
-            self.crew.remove(&thread);
+        if member.is_aside() {
             // Nobody waits for it: it ends by itself.
             self.joins.remove(&thread);
-            return true;
+            return self.crew.remove(&thread);
         }
         self.long -= usize::from(matches!(ran, Running::Long(_)));
-        false
+        None
     }
 
     fn note_long(&mut self) {
@@ -529,7 +544,7 @@ impl State {
                 && at.elapsed() >= RELIEF
             {
                 member.runs = Running::Long(cpu_time(tid).unwrap_or_default());
-                self.long += usize::from(!member.is_aside.load(Ordering::Relaxed));
+                self.long += usize::from(!member.is_aside());
             }
         }
     }
@@ -547,6 +562,7 @@ fn cpu_time(thread: Pid) -> Option<Duration> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::sync::atomic::AtomicBool;
     use std::sync::mpsc;
 
     /// Long enough that only a thread that nobody wakes misses it.

@@ -35,9 +35,10 @@ async fn create(client: &Client, name: &str) -> Client {
 }
 
 fn large() -> Batch {
+    // Drawn once a statement: a build without optimization takes 20 ms for each.
     let fill = format!(
         "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < {BLOBS}) \
-         INSERT INTO t (v) SELECT randomblob(1000000) FROM n"
+         INSERT INTO t (v) SELECT (SELECT randomblob(1000000)) FROM n"
     );
     let fills = std::iter::repeat_n(fill.as_str(), STATEMENTS);
     let statements = ["BEGIN IMMEDIATE"].into_iter().chain(fills).chain(["COMMIT"]);

@@ -223,7 +223,8 @@ impl Database {
     /// than fit into that time, only the room for bodies and replies bounds their rate.
     pub async fn pay_for(&self, bytes: u64) {
         let most = self.options.transaction_idle / 5;
-        if let Some(wait) = self.queue.allowance.pay_for(bytes, most, &self.counters.crowd) {
+        let (crowd, has_heavy) = (&self.counters.crowd, self.threads.has_heavy());
+        if let Some(wait) = self.queue.allowance.pay_for(bytes, most, crowd, has_heavy) {
             tokio::time::sleep(wait).await;
         }
     }

@@ -3,6 +3,8 @@
 use super::Setup;
 use crate::database::convoy::pause_after;
 use crate::database::counters::Counters;
+use futures::FutureExt;
+use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
 #[tokio::test(flavor = "multi_thread")]
@@ -57,6 +59,42 @@ async fn queries_that_are_not_heavy_rest_only_for_a_greedy_database_on_a_crowded
     super::until("it is forgiven", || allowance.is_greedy(crowd) == Some(false)).await;
     assert!(!rests(LONG).await, "it is within its allowance");
     assert_eq!(allowance.runs(), 0);
+    setup.node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_greedy_database_leaves_room_for_heavy_queries() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let setup = Setup::start(dir.path(), |_| {}).await;
+    let (crowd, threads) = (&setup.node.databases.counters().crowd, &setup.node.threads);
+    let allowance = &setup.database.queue.allowance;
+    crowd.stay_crowded(false);
+    let is_held_back = || {
+        let before = crowd.rested_micros();
+        allowance.overdraw();
+        // More than any machine does in the time of this loop.
+        for _ in 0..100 {
+            let _ = setup.database.pay_for(32 << 20).now_or_never();
+        }
+        allowance.overdraw();
+        (
+            allowance.is_spent(crowd, threads.has_heavy()),
+            crowd.rested_micros() > before,
+        )
+    };
+    assert_eq!(is_held_back(), (false, false));
+    let (release, held) = mpsc::channel::<()>();
+    let own = Arc::clone(threads);
+    let heavy = move || {
+        while !own.has_heavy() && held.try_recv() == Err(mpsc::TryRecvError::Empty) {}
+        let _ = held.recv();
+    };
+    threads.submit(&setup.database.read_lane, heavy).expect("queued");
+    super::until("it is heavy", || threads.has_heavy()).await;
+    assert_eq!(is_held_back(), (true, true));
+    drop(release);
+    super::until("it has ended", || !threads.has_heavy()).await;
+    assert_eq!(is_held_back(), (false, false));
     setup.node.stop().await;
 }
 
