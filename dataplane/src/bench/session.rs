@@ -31,11 +31,7 @@ impl Session {
 
     /// Runs one statement in `database` and returns its result.
     pub(crate) async fn execute(&mut self, database: Option<&str>, sql: &str) -> anyhow::Result<Value> {
-        let body = json!({"requests": [{"type": "execute", "stmt": {"sql": sql}}, {"type": "close"}]});
-        let mut request = Vec::new();
-        self.target
-            .pipeline(database)
-            .render(&mut request, |out| out.extend(body.to_string().into_bytes()));
+        let request = request_of(&self.target, database, sql);
         let status = self
             .connection
             .request(&request)
@@ -113,6 +109,16 @@ impl Session {
         }
         Ok(())
     }
+}
+
+/// A request that runs one statement in `database`.
+pub(super) fn request_of(target: &Target, database: Option<&str>, sql: &str) -> Vec<u8> {
+    let body = json!({"requests": [{"type": "execute", "stmt": {"sql": sql}}, {"type": "close"}]});
+    let mut request = Vec::new();
+    target
+        .pipeline(database)
+        .render(&mut request, |out| out.extend(body.to_string().into_bytes()));
+    request
 }
 
 /// Makes what `workload` needs: databases, tables, rows.

@@ -8,14 +8,14 @@
 //! LIMIT: what is short is not counted. Such requests share the cores by connection, not by database.
 //! LIMIT: who has the writer's turn is not held back, since the database's other writes wait for it: it has one core at most.
 
-use super::crowd::{self, Crowd, PARTS, STINT};
+use super::crowd::{self, Crowd, STINT};
 use super::threads::HEAVY;
 use crate::clock::thread_time;
 use parking_lot::Mutex;
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
-/// CPU time that a database may have at once. In the long run it has one of [`PARTS`] of the cores.
+/// CPU time that a database may have at once. In the long run it has its [part](Crowd::part) of the cores.
 const BURST: Duration = Duration::from_millis(100);
 
 /// LIMIT: of what is held against it, so that it is forgiven soon.
@@ -48,9 +48,9 @@ pub(super) struct Spending<'a> {
 }
 
 impl Allowance {
-    /// Whether the database's long tasks are to rest, for short requests or for heavy queries, if the node has any.
-    pub(super) fn is_spent(&self, crowd: &Crowd, has_heavy: bool) -> bool {
-        self.is_greedy(crowd) == Some(true) && (has_heavy || crowd.was_crowded_lately())
+    /// Whether the database's long tasks are to rest.
+    pub(super) fn is_spent(&self, crowd: &Crowd) -> bool {
+        self.is_greedy(crowd) == Some(true) && crowd.needs_room()
     }
 
     /// A short request of the database was served: large work rests for that, unless the database is greedy.
@@ -61,7 +61,7 @@ impl Allowance {
     /// None if that cannot be said at once: event loops and Raft's thread must not wait for one that gives way to everybody.
     pub(super) fn is_greedy(&self, crowd: &Crowd) -> Option<bool> {
         let bucket = *self.bucket.try_lock()?;
-        Some(bucket.is_greedy(Instant::now(), crowd.cores()))
+        Some(bucket.is_greedy(Instant::now(), crowd.part()))
     }
 
     /// On an SQL thread, for one task.
@@ -77,24 +77,18 @@ impl Allowance {
     }
 
     /// Charges for a body or for results of so many bytes. Answers how long they are to wait, if at all; `most` at most.
-    pub(super) fn pay_for(
-        &self,
-        bytes: u64,
-        most: Duration,
-        crowd: &Crowd,
-        has_heavy: bool,
-    ) -> Option<Duration> {
+    pub(super) fn pay_for(&self, bytes: u64, most: Duration, crowd: &Crowd) -> Option<Duration> {
         let costs = (COST_OF_MIB / 1024).saturating_mul(u32::try_from(bytes >> 10).unwrap_or(u32::MAX));
         if costs < STINT {
             return None;
         }
         // Rather for nothing than after a wait for the lock.
         let (mut bucket, now) = (self.bucket.try_lock()?, Instant::now());
-        bucket.fill(costs, now, crowd.cores());
-        if !bucket.is_greedy(now, crowd.cores()) {
+        bucket.fill(costs, now, crowd.part());
+        if !bucket.is_greedy(now, crowd.part()) {
             return None;
         }
-        let wait = bucket.line_up(crowd.spacing(costs, has_heavy), most, now);
+        let wait = bucket.line_up(crowd.spacing(costs), most, now);
         crowd.note_rest(wait);
         (!wait.is_zero()).then_some(wait)
     }
@@ -113,12 +107,12 @@ impl Allowance {
 
 impl Drop for Spending<'_> {
     fn drop(&mut self) {
-        let (used, now) = (thread_time().saturating_sub(self.before), Instant::now());
+        let used = thread_time().saturating_sub(self.before);
         crowd::end_stints();
-        self.allowance
-            .bucket
-            .lock()
-            .add_task(used, now, self.crowd.cores());
+        if let Some(costs) = costs_of_task(used) {
+            let bucket = &mut *self.allowance.bucket.lock();
+            bucket.fill(costs, Instant::now(), self.crowd.part());
+        }
         if used < HEAVY {
             self.allowance.note_served(self.crowd);
         }
@@ -126,18 +120,16 @@ impl Drop for Spending<'_> {
     }
 }
 
-impl Bucket {
-    fn add_task(&mut self, used: Duration, now: Instant, cores: u32) {
-        // What it used beyond that, it used while it gave way.
-        let used = used.min(HEAVY);
-        if used >= STINT {
-            self.fill(used, now, cores);
-        }
-    }
+/// What a task used beyond [`HEAVY`], it used while it gave way.
+fn costs_of_task(used: Duration) -> Option<Duration> {
+    (used >= STINT).then(|| used.min(HEAVY))
+}
 
-    fn fill(&mut self, used: Duration, now: Instant, cores: u32) {
-        let empty_at = self.empty_at.map_or(now, |at| at.max(now)) + time_to_leak(used, cores);
-        self.empty_at = Some(empty_at.min(now + time_to_leak(LEVEL_MAX, cores)));
+/// It leaks `part` seconds of CPU time a second.
+impl Bucket {
+    fn fill(&mut self, used: Duration, now: Instant, part: f64) {
+        let empty_at = self.empty_at.map_or(now, |at| at.max(now)) + used.div_f64(part);
+        self.empty_at = Some(empty_at.min(now + LEVEL_MAX.div_f64(part)));
     }
 
     /// How long until it is one's turn, which lasts for `spacing`. Where nobody needs the cores that is zero, and so is the wait.
@@ -148,14 +140,9 @@ impl Bucket {
         wait
     }
 
-    fn is_greedy(&self, now: Instant, cores: u32) -> bool {
-        self.empty_at
-            .is_some_and(|at| at > now + time_to_leak(BURST, cores))
+    fn is_greedy(&self, now: Instant, part: f64) -> bool {
+        self.empty_at.is_some_and(|at| at > now + BURST.div_f64(part))
     }
-}
-
-fn time_to_leak(used: Duration, cores: u32) -> Duration {
-    used * PARTS / cores
 }
 
 #[cfg(test)]
@@ -176,26 +163,30 @@ mod tests {
             (2, 1000 * MS, 1000 * MS, false),
         ] {
             let (mut bucket, mut now) = (Bucket::default(), Instant::now());
+            let part = Crowd::new(cores).part();
             for _ in 0..1000 {
                 now += every;
-                bucket.add_task(each, now, cores);
+                if let Some(costs) = costs_of_task(each) {
+                    bucket.fill(costs, now, part);
+                }
             }
             let case = format!("{each:?} every {every:?} on {cores} cores");
-            assert_eq!(bucket.is_greedy(now, cores), expected, "{case}");
-            assert!(!bucket.is_greedy(now + 800 * MS, cores), "forgiven: {case}");
+            assert_eq!(bucket.is_greedy(now, part), expected, "{case}");
+            assert!(!bucket.is_greedy(now + 800 * MS, part), "forgiven: {case}");
         }
     }
 
     #[test]
     fn a_burst_is_free_and_quiet_times_are_not_saved_up() {
         let (mut bucket, mut now) = (Bucket::default(), Instant::now());
+        let part = Crowd::new(2).part();
         for _ in 0..2 {
             for _ in 0..10 {
-                bucket.add_task(10 * MS, now, 2);
+                bucket.fill(10 * MS, now, part);
             }
-            assert!(!bucket.is_greedy(now, 2));
-            bucket.add_task(MS, now, 2);
-            assert!(bucket.is_greedy(now, 2));
+            assert!(!bucket.is_greedy(now, part));
+            bucket.fill(MS, now, part);
+            assert!(bucket.is_greedy(now, part));
             now += Duration::from_secs(3600);
         }
     }
@@ -217,12 +208,8 @@ mod tests {
         ] {
             let (allowance, crowd) = (Allowance::default(), Crowd::new(2));
             crowd.stay_crowded(is_crowded);
-            assert_eq!(
-                allowance.pay_for(bytes, 1000 * MS, &crowd, false),
-                None,
-                "a burst"
-            );
-            let waits = (0..10_000).any(|_| allowance.pay_for(bytes, 1000 * MS, &crowd, false).is_some());
+            assert_eq!(allowance.pay_for(bytes, 1000 * MS, &crowd), None, "a burst");
+            let waits = (0..10_000).any(|_| allowance.pay_for(bytes, 1000 * MS, &crowd).is_some());
             assert_eq!(waits, expected, "{bytes} bytes, crowded: {is_crowded}");
         }
     }

@@ -1,7 +1,6 @@
 //! What a connection of a database reads and commits to: the published snapshot, or with the writer's turn
 //! the head.
 
-use super::crowd::Company;
 use super::queue::Queue;
 use super::settings::Quotas;
 use crate::overlay::{Patience, SnapshotView};
@@ -182,16 +181,13 @@ impl Backend for ConnectionBackend {
             ..
         } = &*self.queue;
         let step_aside = || {
-            if allowance.is_spent(&counters.crowd, threads.has_heavy()) {
+            if allowance.is_spent(&counters.crowd) {
                 threads.step_aside();
             }
         };
-        let company = || Company {
-            of_database: allowance.runs(),
-            aside: threads.aside(),
-            has_heavy: threads.has_heavy(),
-        };
         let time_limit = || options.sql_limits(&database.limits.load()).statement_time;
-        counters.crowd.rest_if_aside(step_aside, company, time_limit);
+        counters
+            .crowd
+            .rest_if_aside(step_aside, || allowance.runs(), time_limit);
     }
 }

@@ -31,7 +31,7 @@ pub struct Counters {
     /// Microseconds for which databases that write much left the disk to others.
     pub pauses_micros: AtomicU64,
     /// Whether large work is to rest.
-    pub(crate) crowd: Crowd,
+    pub(crate) crowd: Arc<Crowd>,
     /// Seconds from the proposal of an entry to its outcome.
     pub commit_seconds: Histogram,
     /// Requests merged into an entry.
@@ -101,7 +101,7 @@ impl Default for Counters {
             given_up: AtomicU64::new(0),
             small: AtomicU64::new(0),
             pauses_micros: AtomicU64::new(0),
-            crowd: Crowd::new(crate::cores::count()),
+            crowd: Arc::new(Crowd::new(crate::cores::count())),
             // 50 µs to 26 s.
             commit_seconds: Histogram::new(exponential_buckets(0.000_05, 2.0, 20)),
             entry_requests: Histogram::new(exponential_buckets(1.0, 2.0, 10)),

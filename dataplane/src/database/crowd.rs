@@ -9,7 +9,7 @@ use crate::clock::{process_time, thread_time};
 use parking_lot::Mutex;
 use std::cell::RefCell;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 /// Use is measured over so long, and what was found holds as long. A fifth of the period of a CPU quota (cgroups(7)).
@@ -26,7 +26,7 @@ const CROWDED_FROM: f64 = 0.5;
 pub(super) const STINT: Duration = Duration::from_micros(500);
 
 /// Where nothing is spare it has one of so many parts of a core, and those of one database together no more than one of so many parts of all cores.
-pub(super) const PARTS: u32 = 16;
+const PARTS: u32 = 16;
 
 /// LIMIT: of one rest, so that a statement's deadline and its interrupt are met soon.
 const REST_MOST: Duration = Duration::from_millis(100);
@@ -45,6 +45,9 @@ pub(crate) struct Crowd {
     has_served: AtomicBool,
     /// CPU time of what may have to rest, since the last look.
     aside_micros: AtomicU64,
+    /// Threads that are set aside, and those of them that give way.
+    aside: AtomicUsize,
+    heavy: AtomicUsize,
     last: Mutex<Look>,
     rested_micros: AtomicU64,
 }
@@ -66,24 +69,23 @@ struct Found {
     spare: f64,
 }
 
-/// Whom a query shares the cores with; it counts itself.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Company {
-    /// Tasks of its database.
-    pub(super) of_database: u32,
-    /// Threads of the node that are set aside.
-    pub(super) aside: usize,
-    /// Some of them give way to everybody.
-    pub(super) has_heavy: bool,
-}
-
 /// Of an SQL thread, for its present task.
 #[derive(Debug, Default)]
 pub(super) struct Standing {
+    is_aside: AtomicBool,
+    gives_way: AtomicBool,
+}
+
+impl Standing {
     /// Another one has taken its place: it may rest, and ends with its task.
-    pub(super) is_aside: AtomicBool,
+    pub(super) fn is_aside(&self) -> bool {
+        self.is_aside.load(Relaxed)
+    }
+
     /// It has only what all other threads leave.
-    pub(super) gives_way: AtomicBool,
+    pub(super) fn gives_way(&self) -> bool {
+        self.gives_way.load(Relaxed)
+    }
 }
 
 /// A thread that may come to be set aside.
@@ -122,7 +124,7 @@ fn set_stint(stint: Option<(Instant, Duration)>) {
 }
 
 impl Worker {
-    /// If it has worked for a [`STINT`]: for how long. The next one begins.
+    /// If it has worked for a [`STINT`]: for how long. The next one begins; a rest adds no CPU time to it.
     fn end_stint(&mut self) -> Option<Duration> {
         // The clock of CPU time is a system call.
         let (_, before) = self.stint.filter(|(began, _)| began.elapsed() >= STINT)?;
@@ -150,6 +152,8 @@ impl Crowd {
             cores: u32::try_from(cores).unwrap_or(u32::MAX),
             has_served: AtomicBool::new(false),
             aside_micros: AtomicU64::new(0),
+            aside: AtomicUsize::new(0),
+            heavy: AtomicUsize::new(0),
             rested_micros: AtomicU64::new(0),
             last: Mutex::new(Look {
                 at: Instant::now(),
@@ -160,8 +164,37 @@ impl Crowd {
         }
     }
 
-    pub(super) fn cores(&self) -> u32 {
-        self.cores
+    /// Cores that a database's large work has in any case.
+    pub(super) fn part(&self) -> f64 {
+        f64::from(self.cores) / f64::from(PARTS)
+    }
+
+    /// Threads that are set aside.
+    pub(super) fn aside(&self) -> usize {
+        self.aside.load(Relaxed)
+    }
+
+    /// Whether any of them gives way to all others.
+    pub(super) fn has_heavy(&self) -> bool {
+        self.heavy.load(Relaxed) > 0
+    }
+
+    /// Once for a thread.
+    pub(super) fn set_aside(&self, thread: &Standing) {
+        thread.is_aside.store(true, Relaxed);
+        self.aside.fetch_add(1, Relaxed);
+    }
+
+    /// Once for a thread that is set aside.
+    pub(super) fn note_gives_way(&self, thread: &Standing) {
+        thread.gives_way.store(true, Relaxed);
+        self.heavy.fetch_add(1, Relaxed);
+    }
+
+    /// A thread that was set aside ends.
+    pub(super) fn leave(&self, thread: &Standing) {
+        self.heavy.fetch_sub(usize::from(thread.gives_way()), Relaxed);
+        self.aside.fetch_sub(1, Relaxed);
     }
 
     /// A short request was served; `counts` is not asked once one has counted in this window.
@@ -176,72 +209,67 @@ impl Crowd {
         self.look(Instant::now(), process_time).is_crowded
     }
 
-    pub(super) fn was_crowded_lately(&self) -> bool {
+    /// Whether greedy databases are to rest: for short requests lately, or for heavy queries.
+    pub(super) fn needs_room(&self) -> bool {
         let now = Instant::now();
         let found = self.look(now, process_time);
-        found.is_crowded || found.crowded_at.is_some_and(|at| now < at + LATELY)
+        self.has_heavy() || found.is_crowded || found.crowded_at.is_some_and(|at| now < at + LATELY)
     }
 
     /// Called by a statement between its steps: after each stint it may step aside, and if its thread is set aside it sleeps, so that it takes
-    /// no more than is spare.
+    /// no more than is spare. Its database `runs` so many tasks, this one included.
     ///
     /// INVARIANT: for half of its `time_limit` at most, so that rests alone end no query that needs less than the other half. Tested by
     /// `rests_leave_a_query_half_of_its_time`.
     pub(super) fn rest_if_aside(
         &self,
         may_step_aside: impl FnOnce(),
-        company: impl FnOnce() -> Company,
+        runs: impl FnOnce() -> u32,
         time_limit: impl FnOnce() -> Duration,
     ) {
         WORKER.with_borrow_mut(|worker| {
             let Some(worker) = worker else { return };
             let Some(worked) = worker.end_stint() else { return };
             // Only now: it costs a new thread, which is more than a short task does.
-            if !worker.standing.is_aside.load(Relaxed) {
+            if !worker.standing.is_aside() {
                 may_step_aside();
             }
-            if !worker.standing.is_aside.load(Relaxed) {
+            if !worker.standing.is_aside() {
                 return;
             }
             self.aside_micros.fetch_add(worked.as_micros() as u64, Relaxed);
-            let company = company();
-            let spare = self.spare(company.has_heavy && !worker.standing.gives_way.load(Relaxed));
+            let spare = self.spare(worker.standing.gives_way());
             let left = (time_limit() / 2).saturating_sub(worker.rested);
-            let rest = self.rest_after(worked, spare, company).min(left);
+            let rest = self.rest_after(worked, spare, runs()).min(left);
             worker.rested += rest;
             self.note_rest(rest);
             std::thread::sleep(rest);
-            worker.stint = Some((Instant::now(), thread_time()));
         });
     }
 
-    /// Cores for work that may have to rest; `outranks` heavy queries, of which there are some.
+    /// Cores for work that may have to rest.
     ///
-    /// INVARIANT: they are left half of the cores, also where nobody else is served: else one greedy database would starve all of them.
+    /// INVARIANT: heavy queries are left half of the cores, also where nobody else is served: else one greedy database would starve all of them.
     /// Tested by `a_greedy_database_leaves_room_for_heavy_queries`.
-    fn spare(&self, outranks: bool) -> f64 {
+    fn spare(&self, is_heavy: bool) -> f64 {
         let spare = self.look(Instant::now(), process_time).spare;
-        match outranks {
+        match !is_heavy && self.has_heavy() {
             true => spare.min(f64::from(self.cores) * CROWDED_FROM),
             false => spare,
         }
     }
 
     /// Evenly: at full speed until the node is crowded and slowly after that, they would take all cores in every other window.
-    fn rest_after(&self, worked: Duration, spare: f64, company: Company) -> Duration {
-        let of_database = f64::from(self.cores) / f64::from(company.of_database.max(1));
-        let least = of_database.min(1.0) / f64::from(PARTS);
-        let of_a_core = (spare / company.aside.max(1) as f64).clamp(least, 1.0);
+    fn rest_after(&self, worked: Duration, spare: f64, runs: u32) -> Duration {
+        let least = self.part() / f64::from(runs.max(self.cores));
+        let of_a_core = (spare / self.aside().max(1) as f64).clamp(least, 1.0);
         REST_MOST.min(worked.mul_f64(1.0 / of_a_core - 1.0))
     }
 
     /// For large work on other threads, which `costs` so much CPU time: how long after it the next of its database may begin.
-    pub(super) fn spacing(&self, costs: Duration, has_heavy: bool) -> Duration {
+    pub(super) fn spacing(&self, costs: Duration) -> Duration {
         self.aside_micros.fetch_add(costs.as_micros() as u64, Relaxed);
-        costs.div_f64(
-            self.spare(has_heavy)
-                .max(f64::from(self.cores) / f64::from(PARTS)),
-        )
+        costs.div_f64(self.spare(false).max(self.part()))
     }
 
     pub(super) fn note_rest(&self, rest: Duration) {
@@ -352,7 +380,7 @@ mod tests {
 
     #[test]
     fn queries_share_what_is_spare_and_a_database_always_has_its_part() {
-        for (cores, spare, of_database, aside, expected) in [
+        for (cores, spare, runs, aside, expected) in [
             (2, f64::INFINITY, 8, 8, 0),
             (16, 4.0, 1, 2, 0),
             (2, 1.0, 1, 4, 3),
@@ -361,16 +389,13 @@ mod tests {
             (16, 0.0, 8, 8, 15),
             (2, 0.0, 16, 16, REST_MOST.as_millis()),
         ] {
-            let company = Company {
-                of_database,
-                aside,
-                has_heavy: false,
-            };
-            let rest = Crowd::new(cores).rest_after(Duration::from_millis(1), spare, company);
+            let crowd = Crowd::new(cores);
+            crowd.aside.store(aside, Relaxed);
+            let rest = crowd.rest_after(Duration::from_millis(1), spare, runs);
             assert_eq!(
                 rest.as_millis(),
                 expected,
-                "{spare} of {cores} cores, {company:?}"
+                "{spare} of {cores} cores, {runs} of its database, {aside} aside"
             );
         }
     }

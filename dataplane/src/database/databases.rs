@@ -47,13 +47,17 @@ impl Databases {
         options: Options,
         tasks: TaskTracker,
     ) -> Arc<Databases> {
+        let counters = Counters {
+            crowd: Arc::clone(threads.crowd()),
+            ..Counters::default()
+        };
         Arc::new(Databases {
             groups,
             threads,
             hints: Arc::new(Hints::new()),
             options: Arc::new(options),
             tasks,
-            counters: Arc::default(),
+            counters: Arc::new(counters),
             open: Mutex::default(),
             views: OnceLock::new(),
         })

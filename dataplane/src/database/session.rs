@@ -64,6 +64,11 @@ impl Session {
         }))
     }
 
+    /// The database's other writes wait for it.
+    pub(super) fn holds_turn(&self) -> bool {
+        self.turn.is_some()
+    }
+
     /// Keeps it for the next stream, or gives it back to be closed. The caller knows that all it has seen is applied.
     ///
     /// INVARIANT: a stream finds nothing of the one before. Tested by `a_stream_takes_over_a_connection_and_nothing_that_was_on_it`.

@@ -101,9 +101,7 @@ impl Stream {
     /// True while the database's other writes wait for it.
     pub fn holds_turn(&self) -> bool {
         let slot = self.slot.lock();
-        slot.session
-            .as_ref()
-            .is_some_and(|session| session.turn.is_some())
+        slot.session.as_deref().is_some_and(Session::holds_turn)
     }
 
     /// Ends the stream; an open transaction is rolled back.
@@ -288,7 +286,7 @@ impl Stream {
     /// Gives the session its rest, and answers when what it saw is applied.
     async fn finish<W: Work>(&self, mut session: Box<Session>, work: W) -> WorkResult<W> {
         let is_autocommit = session.connection.is_autocommit();
-        let had_turn = session.turn.is_some();
+        let had_turn = session.holds_turn();
         let counters = &self.database.counters;
         let units = if had_turn {
             &counters.units
@@ -408,15 +406,15 @@ impl Drop for Way {
 
 /// Closes a connection, and gives its turn back, on an SQL thread where there is one for it.
 fn roll_back(database: &Arc<Database>, session: Box<Session>) {
-    // If the lane is full, the task and with it the session are dropped here and now.
     let lane = lane_of(database, Some(&session));
+    // If the lane is full, the task and with it the session are dropped here and now.
     let _ = database.threads.submit(lane, move || drop(session));
 }
 
 /// INVARIANT: who has the writer's turn is not in line behind other streams' reads, which may be slow, or rest. Tested by
 /// `a_transaction_that_writes_is_not_behind_streams_that_read`.
 fn lane_of<'a>(database: &'a Database, session: Option<&Session>) -> &'a Arc<Lane> {
-    match session.is_some_and(|session| session.turn.is_some()) {
+    match session.is_some_and(Session::holds_turn) {
         true => &database.turn_lane,
         false => &database.stream_lane,
     }

@@ -22,7 +22,7 @@
 //! LIMIT: the number of threads; per lane the number of tasks that run, and of tasks that wait; threads that are
 //! set aside, beyond which a task goes on as any other.
 
-use super::crowd::{self, Standing};
+use super::crowd::{self, Crowd, Standing};
 use super::line::Line;
 use parking_lot::{Condvar, Mutex};
 use rustix::process::Pid;
@@ -76,10 +76,8 @@ struct Shared {
     /// Wakes the relief thread out of its sleep; while it watches it needs no call.
     relief: Condvar,
     busy: AtomicUsize,
-    /// Threads that are set aside. Changed with the lock of `state`, and read without it by those themselves.
-    aside: AtomicUsize,
-    /// Those of them that give way.
-    heavy: AtomicUsize,
+    /// Is told of threads that are set aside, with the lock of `state`.
+    crowd: Arc<Crowd>,
     /// Tasks that were heavy, so far.
     gave_way: AtomicU64,
     cores: usize,
@@ -113,16 +111,6 @@ struct Member {
     standing: Arc<Standing>,
     /// It does not give way for now, whatever it uses.
     is_urgent: bool,
-}
-
-impl Member {
-    fn is_aside(&self) -> bool {
-        self.standing.is_aside.load(Ordering::Relaxed)
-    }
-
-    fn gives_way(&self) -> bool {
-        self.standing.gives_way.load(Ordering::Relaxed)
-    }
 }
 
 /// What a thread is at.
@@ -204,8 +192,7 @@ impl SqlThreads {
             state: Mutex::default(),
             relief: Condvar::new(),
             busy: AtomicUsize::new(0),
-            aside: AtomicUsize::new(0),
-            heavy: AtomicUsize::new(0),
+            crowd: Arc::new(Crowd::new(cores)),
             gave_way: AtomicU64::new(0),
             cores: cores.min(count),
         });
@@ -334,14 +321,9 @@ impl SqlThreads {
         }
     }
 
-    /// Whether any thread gives way to all others.
-    pub(super) fn has_heavy(&self) -> bool {
-        self.shared.heavy.load(Ordering::Relaxed) > 0
-    }
-
-    /// Threads that are set aside.
-    pub(super) fn aside(&self) -> usize {
-        self.shared.aside.load(Ordering::Relaxed)
+    /// Among whom those rest that are set aside.
+    pub(super) fn crowd(&self) -> &Arc<Crowd> {
+        &self.shared.crowd
     }
 }
 
@@ -422,7 +404,9 @@ impl Shared {
     /// Lowers the priority of threads with heavy tasks, and puts others in their place.
     fn make_way(self: &Arc<Self>, state: &mut State) {
         let used_much = |(number, member): (&usize, &Member)| match (member.runs, member.names) {
-            (Running::Long(before), Some((tid, thread))) if !member.gives_way() && !member.is_urgent => {
+            (Running::Long(before), Some((tid, thread)))
+                if !member.standing.gives_way() && !member.is_urgent =>
+            {
                 let used = cpu_time(tid)?.saturating_sub(before);
                 (used >= HEAVY).then_some((*number, thread))
             }
@@ -433,8 +417,7 @@ impl Shared {
             let Some(member) = self.set_aside(state, number) else {
                 continue;
             };
-            member.standing.gives_way.store(true, Ordering::Relaxed);
-            self.heavy.fetch_add(1, Ordering::Relaxed);
+            self.crowd.note_gives_way(&member.standing);
             if let Err(error) = set_thread_priority_and_policy(thread, ThreadPriority::Min, GIVES_WAY) {
                 tracing::warn!(%error, "cannot lower the priority of a heavy query");
             }
@@ -446,16 +429,15 @@ impl Shared {
     fn set_aside<'s>(self: &Arc<Self>, state: &'s mut State, number: usize) -> Option<&'s mut Member> {
         let member = state.crew.get(&number)?;
         let (standing, runs) = (Arc::clone(&member.standing), member.runs);
-        if !member.is_aside() {
-            if self.aside.load(Ordering::Relaxed) >= ASIDE_MAX {
+        if !member.standing.is_aside() {
+            if self.crowd.aside() >= ASIDE_MAX {
                 return None;
             }
             if let Err(error) = Shared::hire(self, state) {
                 tracing::warn!(%error, "cannot start a thread in place of one with a long query");
                 return None;
             }
-            standing.is_aside.store(true, Ordering::Relaxed);
-            self.aside.fetch_add(1, Ordering::Relaxed);
+            self.crowd.set_aside(&standing);
             state.awake -= 1;
             state.long -= usize::from(matches!(runs, Running::Long(_)));
         }
@@ -494,9 +476,7 @@ impl Shared {
     fn next(&self, thread: usize, bed: &Arc<Condvar>) -> Option<Arc<Lane>> {
         let mut state = self.state.lock();
         if let Some(ended) = state.finish(thread) {
-            self.heavy
-                .fetch_sub(usize::from(ended.gives_way()), Ordering::Relaxed);
-            self.aside.fetch_sub(1, Ordering::Relaxed);
+            self.crowd.leave(&ended.standing);
             return None;
         }
         loop {
@@ -529,7 +509,7 @@ impl State {
         let member = self.crew.get_mut(&thread)?;
         let ran = std::mem::take(&mut member.runs);
         member.is_urgent = false;
-        if member.is_aside() {
+        if member.standing.is_aside() {
             // Nobody waits for it: it ends by itself.
             self.joins.remove(&thread);
             return self.crew.remove(&thread);
@@ -544,7 +524,7 @@ impl State {
                 && at.elapsed() >= RELIEF
             {
                 member.runs = Running::Long(cpu_time(tid).unwrap_or_default());
-                self.long += usize::from(!member.is_aside());
+                self.long += usize::from(!member.standing.is_aside());
             }
         }
     }
@@ -637,7 +617,7 @@ mod tests {
             .collect();
         let waits = submit_one(&threads, &other).expect("queued");
         waits.recv_timeout(DEADLINE).expect("a thread for another one");
-        assert_eq!(threads.aside(), 3);
+        assert_eq!(threads.crowd().aside(), 3);
         for id in ids {
             let (policy, _) = thread_priority::unix::thread_schedule_policy_param(id).expect("it runs");
             assert_eq!(policy, GIVES_WAY);

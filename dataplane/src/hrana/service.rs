@@ -202,7 +202,8 @@ impl<T: Target> Service<T> {
     /// The stream of a request, whose body is paid for then.
     ///
     /// INVARIANT: who has the writer's turn waits for no payment, also on a node that passes its request on: the database's other writes
-    /// would wait too. Tested by `a_transaction_that_writes_pays_for_nothing`.
+    /// would wait too. Tested by `a_transaction_that_writes_pays_for_nothing` and
+    /// `a_request_for_a_stream_of_another_node_is_not_paid_for_here`.
     async fn stream(
         &self,
         database: &T,

@@ -4,9 +4,10 @@
 //! and a unit's results are limited in bytes.
 
 use super::body::Arrival;
+use super::headers::Asked;
 use super::path::InPath;
-use super::pipeline::reply_of;
-use super::state::{Http, json};
+use super::pipeline::write_reply;
+use super::state::{Http, json, parse};
 use super::status::HttpError;
 use crate::hrana::{Databases, Outcomes};
 use axum::extract::{Request, State};
@@ -23,11 +24,14 @@ pub(super) async fn run<D: Databases>(
 ) -> Result<Response, HttpError> {
     let (parts, body) = request.into_parts();
     let mut body = Arrival::here(body);
+    let understand = |asked: &mut Asked, body: &[u8]| {
+        asked.refuse_key()?;
+        parse::<CursorRequest>(body, "a cursor request")
+    };
     let (mut admitted, request) = http
-        .receive::<CursorRequest>(path.as_deref(), &parts, &mut body, "a cursor request")
+        .receive(path.as_deref(), &parts, &mut body, understand)
         .await?;
     admitted.hold(|| request.batch.steps.len());
-    admitted.asked.refuse_key()?;
     let options = &admitted.asked.options;
     let answer = http
         .service
@@ -43,21 +47,23 @@ pub(super) async fn run<D: Databases>(
         orion: Some(http.envelope(&answer, &admitted)),
         baton: answer.baton,
     };
-    let mut lines = Lines(Vec::with_capacity(1024));
-    lines.push(&head)?;
-    if let Outcomes::Fresh(outcomes) = answer.outcomes {
-        outcomes
-            .into_iter()
-            .try_for_each(|outcome| lines.outcome(outcome))?;
-    }
-    Ok(reply_of(lines.0, answer.share, "application/x-ndjson"))
+    write_reply(answer.share, "application/x-ndjson", |buffer| {
+        let mut lines = Lines(buffer);
+        lines.push(&head)?;
+        match answer.outcomes {
+            Outcomes::Fresh(outcomes) => outcomes
+                .into_iter()
+                .try_for_each(|outcome| lines.outcome(outcome)),
+            Outcomes::Stored(_) => Ok(()),
+        }
+    })
 }
 
-struct Lines(Vec<u8>);
+struct Lines<'a>(&'a mut Vec<u8>);
 
-impl Lines {
+impl Lines<'_> {
     fn push<T: serde::Serialize>(&mut self, line: &T) -> Result<(), HttpError> {
-        json(&mut self.0, line)?;
+        json(self.0, line)?;
         self.0.push(b'\n');
         Ok(())
     }

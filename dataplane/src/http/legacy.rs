@@ -6,9 +6,10 @@
 //! more), blobs are `{"base64": …}`.
 
 use super::body::Arrival;
+use super::headers::Asked;
 use super::path::InPath;
-use super::pipeline::reply_of;
-use super::state::{Http, LARGE_BYTES, json, parse};
+use super::pipeline::write_reply;
+use super::state::{Http, json, parse};
 use super::status::HttpError;
 use crate::hrana::{Databases, Outcomes};
 use axum::extract::{Request, State};
@@ -85,13 +86,13 @@ pub(super) async fn batch<D: Databases>(
 ) -> Result<Response, HttpError> {
     let (parts, body) = request.into_parts();
     let mut body = Arrival::here(body);
-    let (mut admitted, text) = http
-        .receive::<Box<RawValue>>(path.as_deref(), &parts, &mut body, BODY)
+    let understand = |asked: &mut Asked, body: &[u8]| {
+        asked.refuse_key()?;
+        read(parse::<&RawValue>(body, BODY)?.get())
+    };
+    let (mut admitted, (statements, values)) = http
+        .receive(path.as_deref(), &parts, &mut body, understand)
         .await?;
-    admitted.asked.refuse_key()?;
-    let is_large = text.get().len() > LARGE_BYTES;
-    let (statements, values) = crate::alone::aside_if(is_large, || read(text.get()))?;
-    drop(text);
     admitted.hold(|| values);
     let count = statements.len();
     let batch = match count > 1 {
@@ -107,7 +108,7 @@ pub(super) async fn batch<D: Databases>(
         .service
         .pipeline(&admitted.database, pipeline, options)
         .await?;
-    let replies = match answer.outcomes {
+    let replies = || match answer.outcomes {
         Outcomes::Fresh(outcomes) => match outcomes.into_iter().next() {
             Some(Outcome::Ok(hrana::Response::Batch(result))) => replies(result, count),
             Some(Outcome::Error(error)) => failed(&error, count),
@@ -115,9 +116,9 @@ pub(super) async fn batch<D: Databases>(
         },
         Outcomes::Stored(_) => Vec::new(),
     };
-    let mut buffer = Vec::new();
-    json(&mut buffer, &replies)?;
-    Ok(reply_of(buffer, answer.share, "application/json"))
+    write_reply(answer.share, "application/json", |buffer| {
+        json(buffer, &replies())
+    })
 }
 
 /// The statements of a body, and about how many values it has.

@@ -1,6 +1,7 @@
 //! `POST /v2/pipeline` and `/v3/pipeline`.
 
 use super::body::Arrival;
+use super::headers::Asked;
 use super::path::InPath;
 use super::state::{Http, json, parse};
 use super::status::HttpError;
@@ -67,13 +68,8 @@ pub(super) async fn answer<D: Databases>(
     parts: &Parts,
     body: &mut Arrival,
 ) -> Result<Response, HttpError> {
-    let (mut admitted, request) = http
-        .receive::<PipelineRequest>(path, parts, body, "a pipeline")
-        .await?;
+    let (mut admitted, request) = http.receive(path, parts, body, understand).await?;
     admitted.hold(|| parts_of(&request.requests));
-    if let Some(key) = admitted.asked.idempotency_key.take() {
-        admitted.asked.options.idempotency = Some(idempotency_key(key, &request)?);
-    }
     let answer = http
         .service
         .pipeline(&admitted.database, request, &admitted.asked.options)
@@ -87,10 +83,15 @@ pub(super) async fn answer<D: Databases>(
         },
         orion: http.envelope(&answer, &admitted),
     };
-    let mut buffer = Vec::with_capacity(REPLY_BYTES);
-    // What has a share of the room is large.
-    alone::aside_if(!answer.share.is_free(), || json(&mut buffer, &reply))?;
-    Ok(reply_of(buffer, answer.share, "application/json"))
+    write_reply(answer.share, "application/json", |buffer| json(buffer, &reply))
+}
+
+fn understand(asked: &mut Asked, body: &[u8]) -> Result<PipelineRequest, HttpError> {
+    let request = parse(body, "a pipeline")?;
+    if let Some(key) = asked.idempotency_key.take() {
+        asked.options.idempotency = Some(idempotency_key(key, &request)?);
+    }
+    Ok(request)
 }
 
 /// Requests, and steps of batches.
@@ -112,6 +113,18 @@ impl AsRef<[u8]> for Held {
     fn as_ref(&self) -> &[u8] {
         &self.bytes
     }
+}
+
+/// A 200 with what `write` makes of results that have this share of the room.
+pub(super) fn write_reply(
+    share: Share,
+    content_type: &'static str,
+    write: impl FnOnce(&mut Vec<u8>) -> Result<(), HttpError>,
+) -> Result<Response, HttpError> {
+    let mut buffer = Vec::with_capacity(REPLY_BYTES);
+    // What has a share of the room is large.
+    alone::aside_if(!share.is_free(), || write(&mut buffer))?;
+    Ok(reply_of(buffer, share, content_type))
 }
 
 /// A 200 with this body.

@@ -25,7 +25,7 @@ use std::fmt::Write;
 use std::sync::Arc;
 
 /// A body that takes long to parse: others on the thread would wait for a tenth of a millisecond and more.
-pub(super) const LARGE_BYTES: usize = 64 << 10;
+const LARGE_BYTES: usize = 64 << 10;
 
 /// What a request or a step takes in memory until it is answered, however short it is.
 const PART_BYTES: u64 = 512;
@@ -211,13 +211,15 @@ impl<D: Databases> Http<D> {
         }
     }
 
-    /// Whom a request is from and for, and its body, which is read only if the request may ask at all.
-    pub(super) async fn receive<T: serde::de::DeserializeOwned>(
+    /// Whom a request is from and for, and what `understand` makes of its body, which is read only if the request may ask at all.
+    ///
+    /// All that can refuse a body belongs into `understand`: what it refuses is paid for here, and the rest where its stream is known.
+    pub(super) async fn receive<T>(
         &self,
         path: Option<&str>,
         parts: &Parts,
         body: &mut Arrival,
-        what: &str,
+        understand: impl FnOnce(&mut Asked, &[u8]) -> Result<T, HttpError>,
     ) -> Result<(Admitted<D::Database>, T), HttpError> {
         let mut admitted = self.admit(parts, path).await?;
         let reading = Reading {
@@ -228,16 +230,17 @@ impl<D: Databases> Http<D> {
         };
         let (bytes, share) = reading.read(&parts.headers, body.read()).await?;
         (admitted.body_share, admitted.asked.options.body_bytes) = (share, bytes.len() as u64);
-        let parsed = match alone::aside_if(bytes.len() > LARGE_BYTES, || parse(&bytes, what)) {
-            Ok(parsed) => parsed,
-            Err(error) => {
-                // Others are paid for where their stream is known.
-                admitted.database.pay_for(bytes.len() as u64).await;
-                return Err(error);
+        let understand = || understand(&mut admitted.asked, &bytes);
+        match alone::aside_if(bytes.len() > LARGE_BYTES, understand) {
+            Ok(understood) => {
+                body.was(bytes);
+                Ok((admitted, understood))
             }
-        };
-        body.was(bytes);
-        Ok((admitted, parsed))
+            Err(error) => {
+                admitted.database.pay_for(bytes.len() as u64).await;
+                Err(error)
+            }
+        }
     }
 
     async fn find(&self, meant: Meant) -> Result<(String, D::Database), HttpError> {

@@ -192,7 +192,7 @@ impl Numbers {
         counter(
             encoder,
             "orion_sql_heavy_rest_microseconds",
-            "Time for which long queries, large bodies and large results rested, because the node was busy with short requests",
+            "Time for which long queries, large bodies and large results rested, for short requests or for heavy queries",
             counters.crowd.rested_micros(),
         )?;
         errors(encoder, &counters.statements.errors())?;

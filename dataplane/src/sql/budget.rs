@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 #[derive(Debug)]
 pub struct Budget {
     deadline: Instant,
-    result_bytes_left: u64,
+    result_bytes: u64,
     taken: u64,
     share: Option<Share>,
     found_no_room: bool,
@@ -24,7 +24,7 @@ impl Budget {
     pub fn new(deadline: Instant, result_bytes: u64) -> Budget {
         Budget {
             deadline,
-            result_bytes_left: result_bytes,
+            result_bytes,
             taken: 0,
             share: None,
             found_no_room: false,
@@ -33,7 +33,7 @@ impl Budget {
 
     /// As much again, for somebody who counts what the statements give by himself.
     pub fn again(&self) -> Budget {
-        Budget::new(self.deadline, self.result_bytes_left)
+        Budget::new(self.deadline, self.result_bytes_left())
     }
 
     /// The same, with its bytes taken from this share too.
@@ -66,7 +66,7 @@ impl Budget {
 
     /// Bytes of results that may still come.
     pub fn result_bytes_left(&self) -> u64 {
-        self.result_bytes_left
+        self.result_bytes - self.taken
     }
 
     /// Bytes of results so far.
@@ -76,16 +76,15 @@ impl Budget {
 
     /// Counts `bytes` of a result; false if they are too many.
     pub fn take(&mut self, bytes: u64) -> bool {
-        let Some(left) = self.result_bytes_left.checked_sub(bytes) else {
+        if bytes > self.result_bytes_left() {
             return false;
-        };
+        }
         if let Some(share) = &mut self.share
             && !share.try_take(bytes)
         {
             self.found_no_room = true;
             return false;
         }
-        self.result_bytes_left = left;
         self.taken += bytes;
         true
     }

@@ -1,11 +1,12 @@
-//! Tenants that want everything, each in its own way and in a database of its own. What others notice of them is measured.
+//! Tenants that want everything, each in its own way, in another database than the measured one. What others notice of them is measured.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 
+use crate::bench::connection::Connection;
 use crate::bench::runtime;
-use crate::bench::session::Session;
+use crate::bench::session::{Session, request_of};
 use crate::bench::target::Target;
 
 const DATABASE: &str = "bench-hostile";
@@ -95,9 +96,10 @@ fn repeat(target: &Target, sql: &str, stop: &AtomicBool) {
     let Ok(runtime) = runtime() else {
         return;
     };
-    let mut session = Session::new(target);
+    let mut connection = Connection::new(&target.address);
+    let request = request_of(target, Some(DATABASE), sql);
     while !stop.load(Ordering::Relaxed) {
-        // Refusals are what a hostile tenant is to get.
-        let _ = runtime.block_on(session.execute(Some(DATABASE), sql));
+        // Refusals are what a hostile tenant is to get. Nothing is parsed: that is as much work as the server's, on the same cores.
+        let _ = runtime.block_on(connection.request(&request));
     }
 }

@@ -223,8 +223,7 @@ impl Database {
     /// than fit into that time, only the room for bodies and replies bounds their rate.
     pub async fn pay_for(&self, bytes: u64) {
         let most = self.options.transaction_idle / 5;
-        let (crowd, has_heavy) = (&self.counters.crowd, self.threads.has_heavy());
-        if let Some(wait) = self.queue.allowance.pay_for(bytes, most, crowd, has_heavy) {
+        if let Some(wait) = self.queue.allowance.pay_for(bytes, most, &self.counters.crowd) {
             tokio::time::sleep(wait).await;
         }
     }

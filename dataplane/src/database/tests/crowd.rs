@@ -77,23 +77,20 @@ async fn a_greedy_database_leaves_room_for_heavy_queries() {
             let _ = setup.database.pay_for(32 << 20).now_or_never();
         }
         allowance.overdraw();
-        (
-            allowance.is_spent(crowd, threads.has_heavy()),
-            crowd.rested_micros() > before,
-        )
+        (allowance.is_spent(crowd), crowd.rested_micros() > before)
     };
     assert_eq!(is_held_back(), (false, false));
     let (release, held) = mpsc::channel::<()>();
-    let own = Arc::clone(threads);
+    let own = Arc::clone(crowd);
     let heavy = move || {
         while !own.has_heavy() && held.try_recv() == Err(mpsc::TryRecvError::Empty) {}
         let _ = held.recv();
     };
     threads.submit(&setup.database.read_lane, heavy).expect("queued");
-    super::until("it is heavy", || threads.has_heavy()).await;
+    super::until("it is heavy", || crowd.has_heavy()).await;
     assert_eq!(is_held_back(), (true, true));
     drop(release);
-    super::until("it has ended", || !threads.has_heavy()).await;
+    super::until("it has ended", || !crowd.has_heavy()).await;
     assert_eq!(is_held_back(), (false, false));
     setup.node.stop().await;
 }

@@ -1,9 +1,14 @@
 //! Many large bodies at once: more than there is room for.
 
 use super::client::{Client, post, until};
-use super::fixture::{Server, baton, closed, open, plain, serve_impatiently};
+use super::fixture::{Server, baton, closed, limits, open, plain, serve_impatiently};
+use crate::database::RequestOptions;
+use crate::hrana::Service;
 use crate::http::{HttpSettings, Pace};
+use crate::room::Room;
 use futures::future::join_all;
+use orion_api::NodeId;
+use serde_json::json;
 use std::time::Duration;
 use tokio::io::AsyncWriteExt;
 
@@ -109,14 +114,31 @@ async fn half_bodies_hold_up_no_small_request_and_all_end() {
 async fn a_database_pays_for_its_bodies_and_results_whatever_comes_of_them() {
     const LARGE: usize = 500_000;
     let server = plain().await;
-    for body in [
-        closed(&[&format!("SELECT zeroblob({LARGE})")]),
-        closed(&[&format!("SELECT length('{}')", "a".repeat(LARGE))]),
-        serde_json::json!({"requests": "a".repeat(LARGE)}),
+    let (text, with_key) = ("a".repeat(LARGE), [("x-orion-idempotency-key", "key")]);
+    let (large_body, large_result) = (
+        format!("SELECT length('{text}')"),
+        format!("SELECT zeroblob({LARGE})"),
+    );
+    let cursor = |sql: &str| json!({"batch": {"steps": [{"stmt": {"sql": sql}}]}});
+    for (path, headers, body, status) in [
+        ("/app/v2/pipeline", &[][..], closed(&[&large_result]), 200),
+        ("/app/v2/pipeline", &[], closed(&[&large_body]), 200),
+        ("/app/v2/pipeline", &[], json!({"requests": text}), 400),
+        (
+            "/app/v2/pipeline",
+            &with_key,
+            open(Some("baton"), &[&large_body]),
+            400,
+        ),
+        ("/app/v3/cursor", &[], cursor(&large_result), 200),
+        ("/app/v3/cursor", &with_key, cursor(&large_body), 400),
+        ("/app", &[], json!({"statements": [large_result]}), 200),
+        ("/app", &[], json!({"statements": text}), 400),
     ] {
-        server.pipeline(&body).await;
+        let reply = server.send("POST", path, headers, body.to_string()).await;
+        assert_eq!(reply.status, status, "{path}");
         let paid = server.http.databases.app().take_paid_bytes() as usize;
-        assert!((LARGE..LARGE * 3).contains(&paid), "{paid}");
+        assert!((LARGE..LARGE * 3).contains(&paid), "{path}, {status}: {paid}");
     }
 }
 
@@ -138,4 +160,18 @@ async fn a_transaction_that_writes_pays_for_nothing() {
         server.http.databases.app().take_paid_bytes() > 0,
         "it has none any more"
     );
+}
+
+#[tokio::test]
+async fn a_request_for_a_stream_of_another_node_is_not_paid_for_here() {
+    let server = plain().await;
+    let database = server.http.databases.app();
+    let other = Service::new(NodeId(2), limits(), Room::new(1 << 20, 0, Duration::ZERO));
+    let begin = serde_json::from_value(open(None, &["BEGIN IMMEDIATE"])).expect("a pipeline");
+    let begun = other.pipeline(database, begin, &RequestOptions::default()).await;
+    let baton = begun.expect("it runs").baton;
+    database.take_paid_bytes();
+    let reply = server.pipeline(&open(baton.as_deref(), &["COMMIT"])).await;
+    assert_eq!(reply.code(), "STREAM_EXPIRED", "this node knows no other");
+    assert_eq!(database.take_paid_bytes(), 0);
 }

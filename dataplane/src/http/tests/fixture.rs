@@ -102,7 +102,7 @@ fn bodies(settings: &HttpSettings, wait: Duration) -> Arc<Room> {
 }
 
 /// The default limits, with four connections for each database.
-fn limits() -> StreamLimits {
+pub(super) fn limits() -> StreamLimits {
     StreamLimits {
         connected_per_database: 4,
         ..StreamLimits::default()

@@ -97,6 +97,17 @@ pub(super) fn stock() -> rusqlite::Connection {
     rusqlite::Connection::open_in_memory().expect("opens")
 }
 
+/// A stock connection and one of ours, whose values have so many bytes at most.
+pub(super) fn both_with_values_of(bytes: i32) -> (rusqlite::Connection, Connection) {
+    let (stock, (_, ours)) = (stock(), writer());
+    for connection in [&stock, &ours.inner] {
+        connection
+            .set_limit(Limit::SQLITE_LIMIT_LENGTH, bytes)
+            .expect("set");
+    }
+    (stock, ours)
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(3000))]
 
@@ -129,12 +140,7 @@ proptest! {
 /// One byte more, and SQLite's own has no room.
 #[test]
 fn functions_have_the_limits_of_sqlites_own() {
-    let (stock, (_, ours)) = (stock(), writer());
-    for connection in [&stock, &ours.inner] {
-        connection
-            .set_limit(Limit::SQLITE_LIMIT_LENGTH, 1200)
-            .expect("set");
-    }
+    let (stock, ours) = both_with_values_of(1200);
     let mut refused = 0;
     for length in (90..110).chain(590..610).chain(1190..1200) {
         let long = |byte: u8| Any::Text(vec![byte; length]);

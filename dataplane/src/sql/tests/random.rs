@@ -1,10 +1,9 @@
 //! `random` and `randomblob` are ours, and do what SQLite's do.
 
 use super::fixture::{error, integer, script, writer};
-use super::functions::{Any, outcome, stock};
+use super::functions::{Any, both_with_values_of, outcome};
 use crate::sql::Kind;
 use crate::vfs;
-use rusqlite::limits::Limit;
 use rusqlite::types::Value;
 use std::sync::mpsc;
 use std::time::Duration;
@@ -23,12 +22,7 @@ fn chance_needs_no_lock_of_all_connections() {
 
 #[test]
 fn a_random_blob_is_as_long_as_sqlites() {
-    let (stock, (_, ours)) = (stock(), writer());
-    for connection in [&stock, &ours.inner] {
-        connection
-            .set_limit(Limit::SQLITE_LIMIT_LENGTH, 1200)
-            .expect("set");
-    }
+    let (stock, ours) = both_with_values_of(1200);
     let integers = [
         i64::MIN,
         -1,
