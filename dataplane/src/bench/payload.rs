@@ -33,11 +33,9 @@ impl Random {
     /// Appends [`PAYLOAD_BYTES`] letters that need no escape in JSON or SQL.
     pub(crate) fn write_payload(&mut self, out: &mut Vec<u8>) {
         for _ in 0..PAYLOAD_BYTES / 10 {
-            let mut bits = self.next();
-            for _ in 0..10 {
-                out.push(ALPHABET[(bits & 63) as usize]);
-                bits >>= 6;
-            }
+            let bits = self.next();
+            let letters: [u8; 10] = std::array::from_fn(|at| ALPHABET[(bits >> (6 * at) & 63) as usize]);
+            out.extend_from_slice(&letters);
         }
     }
 }

@@ -6,13 +6,10 @@
 //! each other.
 //!
 //! LIMIT: what is short is not counted. Such requests share the cores by connection, not by database.
-//! LIMIT: who has the writer's turn is not held back, since the database's other writes wait for it: it has one core at most.
 
 use super::crowd::{self, Crowd, STINT};
 use super::threads::HEAVY;
-use crate::clock::thread_time;
-use parking_lot::Mutex;
-use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
+use std::sync::atomic::{AtomicU32, AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 /// CPU time that a database may have at once. In the long run it has its [part](Crowd::part) of the cores.
@@ -25,54 +22,64 @@ const LEVEL_MAX: Duration = BURST.saturating_mul(2);
 const COST_OF_MIB: Duration = Duration::from_millis(3);
 
 /// Of one database.
-#[derive(Debug, Default)]
+///
+/// It has no lock: event loops, Raft's thread and the writer must not wait for a thread that gives way to everybody.
+#[derive(Debug)]
 pub(super) struct Allowance {
-    bucket: Mutex<Bucket>,
+    since: Instant,
+    bucket: Bucket,
     /// Tasks that are being paid for.
     runs: AtomicU32,
 }
 
-#[derive(Clone, Copy, Debug, Default)]
+/// It leaks `part` seconds of CPU time a second.
+#[derive(Debug, Default)]
 struct Bucket {
-    /// When it will be empty; none if it was never filled.
-    empty_at: Option<Instant>,
+    empty_at: Moment,
     /// When the next large body or reply may go on.
-    next_at: Option<Instant>,
+    next_at: Moment,
 }
+
+/// Nanoseconds since the allowance was made.
+#[derive(Debug, Default)]
+struct Moment(AtomicU64);
 
 /// Until this is dropped, what the thread uses is charged to the database, and it may have to rest.
 pub(super) struct Spending<'a> {
     allowance: &'a Allowance,
     crowd: &'a Crowd,
-    before: Duration,
 }
 
 impl Allowance {
+    pub(super) fn new() -> Allowance {
+        Allowance {
+            since: Instant::now(),
+            bucket: Bucket::default(),
+            runs: AtomicU32::new(0),
+        }
+    }
+
     /// Whether the database's long tasks are to rest.
     pub(super) fn is_spent(&self, crowd: &Crowd) -> bool {
-        self.is_greedy(crowd) == Some(true) && crowd.needs_room()
+        self.is_greedy(crowd) && crowd.needs_room()
     }
 
     /// A short request of the database was served: large work rests for that, unless the database is greedy.
     pub(super) fn note_served(&self, crowd: &Crowd) {
-        crowd.note_served(|| self.is_greedy(crowd) == Some(false));
+        crowd.note_served(|| !self.is_greedy(crowd));
     }
 
-    /// None if that cannot be said at once: event loops and Raft's thread must not wait for one that gives way to everybody.
-    pub(super) fn is_greedy(&self, crowd: &Crowd) -> Option<bool> {
-        let bucket = *self.bucket.try_lock()?;
-        Some(bucket.is_greedy(Instant::now(), crowd.part()))
+    pub(super) fn is_greedy(&self, crowd: &Crowd) -> bool {
+        self.bucket.is_greedy(self.since.elapsed(), crowd.part())
     }
 
     /// On an SQL thread, for one task.
     pub(super) fn spend<'a>(&'a self, crowd: &'a Crowd) -> Spending<'a> {
         self.runs.fetch_add(1, Relaxed);
-        let before = thread_time();
-        crowd::begin_stints(before);
+        crowd::begin_stints();
         Spending {
             allowance: self,
             crowd,
-            before,
         }
     }
 
@@ -82,13 +89,12 @@ impl Allowance {
         if costs < STINT {
             return None;
         }
-        // Rather for nothing than after a wait for the lock.
-        let (mut bucket, now) = (self.bucket.try_lock()?, Instant::now());
-        bucket.fill(costs, now, crowd.part());
-        if !bucket.is_greedy(now, crowd.part()) {
+        let now = self.since.elapsed();
+        self.bucket.fill(costs, now, crowd.part());
+        if !self.bucket.is_greedy(now, crowd.part()) {
             return None;
         }
-        let wait = bucket.line_up(crowd.spacing(costs), most, now);
+        let wait = self.bucket.line_up(crowd.spacing(costs), most, now);
         crowd.note_rest(wait);
         (!wait.is_zero()).then_some(wait)
     }
@@ -101,53 +107,65 @@ impl Allowance {
     /// Greedy from now on, whatever the machine gives its tasks, until the next long one has ended.
     #[cfg(test)]
     pub(super) fn overdraw(&self) {
-        self.bucket.lock().empty_at = Some(Instant::now() + Duration::from_secs(3600));
+        let later = self.since.elapsed() + Duration::from_secs(3600);
+        self.bucket.empty_at.replace(|_| later);
     }
 }
 
 impl Drop for Spending<'_> {
     fn drop(&mut self) {
-        let used = thread_time().saturating_sub(self.before);
-        crowd::end_stints();
-        if let Some(costs) = costs_of_task(used) {
-            let bucket = &mut *self.allowance.bucket.lock();
-            bucket.fill(costs, Instant::now(), self.crowd.part());
+        let (Spending { allowance, crowd }, used) = (self, crowd::end_stints());
+        if !used.is_zero() {
+            // What it used beyond that, it used while it gave way.
+            let used = used.min(HEAVY);
+            allowance
+                .bucket
+                .fill(used, allowance.since.elapsed(), crowd.part());
         }
         if used < HEAVY {
-            self.allowance.note_served(self.crowd);
+            allowance.note_served(crowd);
         }
-        self.allowance.runs.fetch_sub(1, Relaxed);
+        allowance.runs.fetch_sub(1, Relaxed);
     }
 }
 
-/// What a task used beyond [`HEAVY`], it used while it gave way.
-fn costs_of_task(used: Duration) -> Option<Duration> {
-    (used >= STINT).then(|| used.min(HEAVY))
-}
-
-/// It leaks `part` seconds of CPU time a second.
 impl Bucket {
-    fn fill(&mut self, used: Duration, now: Instant, part: f64) {
-        let empty_at = self.empty_at.map_or(now, |at| at.max(now)) + used.div_f64(part);
-        self.empty_at = Some(empty_at.min(now + LEVEL_MAX.div_f64(part)));
+    fn fill(&self, used: Duration, now: Duration, part: f64) {
+        let (longer, longest) = (used.div_f64(part), LEVEL_MAX.div_f64(part));
+        self.empty_at
+            .replace(|at| (at.max(now) + longer).min(now + longest));
     }
 
     /// How long until it is one's turn, which lasts for `spacing`. Where nobody needs the cores that is zero, and so is the wait.
-    fn line_up(&mut self, spacing: Duration, most: Duration, now: Instant) -> Duration {
-        let next_at = self.next_at.filter(|_| !spacing.is_zero());
-        let wait = next_at.map_or(Duration::ZERO, |at| at.saturating_duration_since(now).min(most));
-        self.next_at = Some(now + wait + spacing);
-        wait
+    fn line_up(&self, spacing: Duration, most: Duration, now: Duration) -> Duration {
+        let most = if spacing.is_zero() { Duration::ZERO } else { most };
+        let wait = |next_at: Duration| next_at.saturating_sub(now).min(most);
+        wait(self.next_at.replace(|at| now + wait(at) + spacing))
     }
 
-    fn is_greedy(&self, now: Instant, part: f64) -> bool {
-        self.empty_at.is_some_and(|at| at > now + BURST.div_f64(part))
+    fn is_greedy(&self, now: Duration, part: f64) -> bool {
+        self.empty_at.get() > now + BURST.div_f64(part)
+    }
+}
+
+impl Moment {
+    fn get(&self) -> Duration {
+        Duration::from_nanos(self.0.load(Relaxed))
+    }
+
+    /// Answers what it was.
+    fn replace(&self, new: impl Fn(Duration) -> Duration) -> Duration {
+        let new = |nanos| u64::try_from(new(Duration::from_nanos(nanos)).as_nanos()).ok();
+        let (Ok(was) | Err(was)) = self.0.fetch_update(Relaxed, Relaxed, new);
+        Duration::from_nanos(was)
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::clock::thread_time;
+    use std::sync::Arc;
 
     const MS: Duration = Duration::from_millis(1);
 
@@ -158,17 +176,12 @@ mod tests {
             (2, 10 * MS, 70 * MS, true),
             (16, 10 * MS, 11 * MS, false),
             (16, 10 * MS, 5 * MS, true),
-            // Short ones, and heavy ones that have given way by themselves.
-            (2, STINT / 2, STINT / 2, false),
-            (2, 1000 * MS, 1000 * MS, false),
         ] {
-            let (mut bucket, mut now) = (Bucket::default(), Instant::now());
+            let (bucket, mut now) = (Bucket::default(), Duration::ZERO);
             let part = Crowd::new(cores).part();
             for _ in 0..1000 {
                 now += every;
-                if let Some(costs) = costs_of_task(each) {
-                    bucket.fill(costs, now, part);
-                }
+                bucket.fill(each, now, part);
             }
             let case = format!("{each:?} every {every:?} on {cores} cores");
             assert_eq!(bucket.is_greedy(now, part), expected, "{case}");
@@ -177,8 +190,29 @@ mod tests {
     }
 
     #[test]
+    fn short_tasks_cost_nothing_and_heavy_ones_only_their_beginning() {
+        let (allowance, crowd) = (Allowance::new(), Crowd::new(2));
+        crowd::enlist(Arc::default());
+        let spend = |time: Duration| {
+            let _spending = allowance.spend(&crowd);
+            let until = thread_time() + time;
+            while thread_time() < until {}
+            crowd::end_stint();
+        };
+        spend(Duration::ZERO);
+        assert_eq!(allowance.bucket.empty_at.get(), Duration::ZERO);
+        spend(2 * HEAVY);
+        let empty_at = allowance.bucket.empty_at.get();
+        let filled_at = empty_at.checked_sub(HEAVY.div_f64(crowd.part()));
+        assert!(
+            filled_at.is_some_and(|at| at <= allowance.since.elapsed()),
+            "{empty_at:?}"
+        );
+    }
+
+    #[test]
     fn a_burst_is_free_and_quiet_times_are_not_saved_up() {
-        let (mut bucket, mut now) = (Bucket::default(), Instant::now());
+        let (bucket, mut now) = (Bucket::default(), Duration::ZERO);
         let part = Crowd::new(2).part();
         for _ in 0..2 {
             for _ in 0..10 {
@@ -193,7 +227,7 @@ mod tests {
 
     #[test]
     fn large_bodies_go_one_after_the_other_but_never_wait_long() {
-        let (mut bucket, now) = (Bucket::default(), Instant::now());
+        let (bucket, now) = (Bucket::default(), 5 * MS);
         let waits =
             [400, 400, 400, 400, 400, 0, 400].map(|ms| bucket.line_up(ms * MS, 1000 * MS, now).as_millis());
         assert_eq!(waits, [0, 400, 800, 1000, 1000, 0, 0]);
@@ -206,7 +240,7 @@ mod tests {
             (8 << 20, false, false),
             (64 << 10, true, false),
         ] {
-            let (allowance, crowd) = (Allowance::default(), Crowd::new(2));
+            let (allowance, crowd) = (Allowance::new(), Crowd::new(2));
             crowd.stay_crowded(is_crowded);
             assert_eq!(allowance.pay_for(bytes, 1000 * MS, &crowd), None, "a burst");
             let waits = (0..10_000).any(|_| allowance.pay_for(bytes, 1000 * MS, &crowd).is_some());
@@ -217,7 +251,7 @@ mod tests {
     #[test]
     fn others_rest_for_a_task_on_an_sql_thread_unless_its_database_is_greedy() {
         for is_greedy in [false, true] {
-            let (allowance, crowd) = (Allowance::default(), Crowd::new(2));
+            let (allowance, crowd) = (Allowance::new(), Crowd::new(2));
             if is_greedy {
                 allowance.overdraw();
             }

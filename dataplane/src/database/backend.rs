@@ -1,6 +1,7 @@
 //! What a connection of a database reads and commits to: the published snapshot, or with the writer's turn
 //! the head.
 
+use super::crowd::{self, Task};
 use super::queue::Queue;
 use super::settings::Quotas;
 use crate::overlay::{Patience, SnapshotView};
@@ -9,12 +10,15 @@ use crate::vfs::{Backend, Batch, ReadError, Refusal, View};
 use orion_api::Version;
 use parking_lot::Mutex;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
 
 /// Backend of one connection.
 pub(super) struct ConnectionBackend {
     queue: Arc<Queue>,
     has_turn: AtomicBool,
+    /// In the present task; with the writer's turn, since it has that.
+    rested_micros: AtomicU64,
     /// Views must not wait for the object store.
     is_brief: AtomicBool,
     /// A write was refused because something came between where its transaction began and it.
@@ -40,6 +44,7 @@ impl ConnectionBackend {
         Arc::new(ConnectionBackend {
             queue,
             has_turn: AtomicBool::new(false),
+            rested_micros: AtomicU64::new(0),
             is_brief: AtomicBool::new(false),
             is_overtaken: AtomicBool::new(false),
             began: Mutex::new(Began::Nowhere),
@@ -55,6 +60,7 @@ impl ConnectionBackend {
     /// Gives or takes the writer's turn. Only while nothing runs on the connection.
     pub(super) fn set_turn(&self, has_turn: bool) {
         self.has_turn.store(has_turn, Ordering::Release);
+        self.rested_micros.store(0, Ordering::Relaxed);
     }
 
     /// Says whether transactions that begin from now on may wait for the object store.
@@ -107,14 +113,54 @@ impl ConnectionBackend {
 
     /// On an SQL thread: does work on the connection, out of the database's allowance.
     pub(super) fn spend<T>(&self, work: impl FnOnce() -> T) -> T {
-        if self.holds_turn() {
-            return work();
+        if !self.holds_turn() {
+            self.rested_micros.store(0, Ordering::Relaxed);
         }
         let _spending = self.queue.allowance.spend(&self.queue.counters.crowd);
         let done = work();
         // Within one operation, as a function of a large value is, SQLite calls nobody.
-        self.goes_on();
+        self.rest_after_stint();
         done
+    }
+
+    /// A long task of a greedy database steps aside where others need the cores, and what is set aside rests.
+    ///
+    /// INVARIANT: for half of a statement's time at most, so that rests alone end no query that needs less than the other half. Tested by
+    /// `rests_leave_a_query_half_of_its_time`.
+    /// INVARIANT: who has the writer's turn rests only while its database is greedy, and for a tenth of the time that other writes wait
+    /// for it at most. Tested by `a_turn_rests_only_for_a_greedy_database_and_not_for_long`.
+    fn rest_after_stint(&self) {
+        let Some(worked) = crowd::end_stint() else { return };
+        let Queue {
+            options,
+            database,
+            allowance,
+            threads,
+            ..
+        } = &*self.queue;
+        let is_spent = allowance.is_spent(threads.crowd());
+        // Only after a stint: it costs a new thread, which is more than a short task does.
+        if is_spent && !crowd::is_aside() {
+            threads.step_aside();
+        }
+        if !crowd::is_aside() {
+            return;
+        }
+        let most = options.sql_limits(&database.limits.load()).statement_time / 2;
+        let (task, most) = match (self.holds_turn(), is_spent) {
+            (false, _) => (
+                Task::Reads {
+                    runs: allowance.runs(),
+                },
+                most,
+            ),
+            (true, true) => (Task::Writes, most.min(options.commit_deadline / 10)),
+            (true, false) => return,
+        };
+        let rested = Duration::from_micros(self.rested_micros.load(Ordering::Relaxed));
+        let rest = threads.crowd().rest(worked, task, most.saturating_sub(rested));
+        self.rested_micros
+            .fetch_add(rest.as_micros() as u64, Ordering::Relaxed);
     }
 
     fn holds_turn(&self) -> bool {
@@ -169,25 +215,8 @@ impl Backend for ConnectionBackend {
 
     fn goes_on(&self) {
         if self.holds_turn() {
-            // It takes no rest: the database's other writes wait for it.
-            return self.queue.goes_on();
+            self.queue.goes_on();
         }
-        let Queue {
-            counters,
-            options,
-            database,
-            allowance,
-            threads,
-            ..
-        } = &*self.queue;
-        let step_aside = || {
-            if allowance.is_spent(&counters.crowd) {
-                threads.step_aside();
-            }
-        };
-        let time_limit = || options.sql_limits(&database.limits.load()).statement_time;
-        counters
-            .crowd
-            .rest_if_aside(step_aside, || allowance.runs(), time_limit);
+        self.rest_after_stint();
     }
 }

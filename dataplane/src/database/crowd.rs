@@ -2,7 +2,7 @@
 //! cores, or would if nobody rested. Large work has what the rest leaves of that half.
 //!
 //! A low priority is not enough for that. What runs at any priority uses up the CPU quota of a container or of a virtual machine, and then
-//! all threads stand still until the next period; and threads of one core share its execution units. So queries that were set aside (`threads.rs`)
+//! all threads stand still until the next period; and threads of one core share its execution units. So statements that were set aside (`threads.rs`)
 //! and large writes (`convoy.rs`) sleep, but only here: with cores to spare, or nobody to spare them for, they run at full speed.
 
 use crate::clock::{process_time, thread_time};
@@ -22,7 +22,7 @@ const LATELY: Duration = Duration::from_secs(1);
 /// network comes on top.
 const CROWDED_FROM: f64 = 0.5;
 
-/// A query that was set aside works for so long, and then may sleep.
+/// A task that was set aside works for so long, and then may sleep.
 pub(super) const STINT: Duration = Duration::from_micros(500);
 
 /// Where nothing is spare it has one of so many parts of a core, and those of one database together no more than one of so many parts of all cores.
@@ -88,51 +88,94 @@ impl Standing {
     }
 }
 
+/// What a thread that is set aside is at.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Task {
+    /// One of so many of its database that run at once.
+    Reads { runs: u32 },
+    /// It has the writer's turn, so the database's other writes wait.
+    Writes,
+}
+
 /// A thread that may come to be set aside.
 struct Worker {
     standing: Arc<Standing>,
-    /// Since when it works without a rest, and its CPU time then: waiting, for a core or a page, is no work. None outside of a task that may rest.
-    stint: Option<(Instant, Duration)>,
-    /// How long it has slept. The thread ends with its task.
-    rested: Duration,
+    /// The last look at its clock of CPU time, which is a system call of a microsecond.
+    looked: (Instant, Duration),
+    /// None outside of a task that may rest.
+    stints: Option<Stints>,
+}
+
+/// Of one task. They are of CPU time: waiting, for a core or a page, is no work, nor is a rest.
+#[derive(Clone, Copy)]
+struct Stints {
+    /// When the present one began, and the thread's CPU time then.
+    began: (Instant, Duration),
+    /// Of those that are over.
+    worked: Duration,
 }
 
 /// This thread takes rests once it is set aside.
 pub(super) fn enlist(standing: Arc<Standing>) {
     WORKER.set(Some(Worker {
         standing,
-        stint: None,
-        rested: Duration::ZERO,
+        looked: (Instant::now(), thread_time()),
+        stints: None,
     }));
 }
 
-/// A task begins that may have to rest; the thread has `used` so much CPU time until now.
-pub(super) fn begin_stints(used: Duration) {
-    set_stint(Some((Instant::now(), used)));
-}
-
-pub(super) fn end_stints() {
-    set_stint(None);
-}
-
-fn set_stint(stint: Option<(Instant, Duration)>) {
-    WORKER.with_borrow_mut(|worker| {
-        if let Some(worker) = worker {
-            worker.stint = stint;
+/// A task begins that may have to rest.
+pub(super) fn begin_stints() {
+    with_worker(|worker| {
+        let now = Instant::now();
+        if now > worker.looked.0 + STINT / 4 {
+            worker.looked = (now, thread_time());
         }
+        // Short tasks follow each other closely: as if it had worked since.
+        let (at, used) = worker.looked;
+        worker.stints = Some(Stints {
+            began: (now, used + (now - at)),
+            worked: Duration::ZERO,
+        });
+        Some(())
     });
 }
 
-impl Worker {
-    /// If it has worked for a [`STINT`]: for how long. The next one begins; a rest adds no CPU time to it.
-    fn end_stint(&mut self) -> Option<Duration> {
-        // The clock of CPU time is a system call.
-        let (_, before) = self.stint.filter(|(began, _)| began.elapsed() >= STINT)?;
-        let used = thread_time();
-        let worked = used.checked_sub(before).filter(|worked| *worked >= STINT)?;
-        self.stint = Some((Instant::now(), used));
+/// If this thread's task has worked for a [`STINT`]: for how long. The next one begins.
+pub(super) fn end_stint() -> Option<Duration> {
+    with_worker(|worker| {
+        let (stints, now) = (worker.stints.as_mut()?, Instant::now());
+        let (at, before) = stints.began;
+        if now < at + STINT {
+            return None;
+        }
+        worker.looked = (now, thread_time());
+        let worked = worker.looked.1.saturating_sub(before);
+        if worked < STINT {
+            return None;
+        }
+        (stints.began, stints.worked) = (worker.looked, stints.worked + worked);
         Some(worked)
-    }
+    })
+}
+
+/// The task is over. Answers how long its stints were together; what is left of the last one is not counted.
+pub(super) fn end_stints() -> Duration {
+    let stints = with_worker(|worker| worker.stints.take());
+    stints.map_or(Duration::ZERO, |stints| stints.worked)
+}
+
+/// Whether this thread is set aside.
+pub(super) fn is_aside() -> bool {
+    with_worker(|worker| Some(worker.standing.is_aside())) == Some(true)
+}
+
+fn gives_way() -> bool {
+    with_worker(|worker| Some(worker.standing.gives_way())) == Some(true)
+}
+
+fn with_worker<T>(work: impl FnOnce(&mut Worker) -> Option<T>) -> Option<T> {
+    WORKER.with_borrow_mut(|worker| worker.as_mut().and_then(work))
 }
 
 impl Found {
@@ -216,60 +259,45 @@ impl Crowd {
         self.has_heavy() || found.is_crowded || found.crowded_at.is_some_and(|at| now < at + LATELY)
     }
 
-    /// Called by a statement between its steps: after each stint it may step aside, and if its thread is set aside it sleeps, so that it takes
-    /// no more than is spare. Its database `runs` so many tasks, this one included.
-    ///
-    /// INVARIANT: for half of its `time_limit` at most, so that rests alone end no query that needs less than the other half. Tested by
-    /// `rests_leave_a_query_half_of_its_time`.
-    pub(super) fn rest_if_aside(
-        &self,
-        may_step_aside: impl FnOnce(),
-        runs: impl FnOnce() -> u32,
-        time_limit: impl FnOnce() -> Duration,
-    ) {
-        WORKER.with_borrow_mut(|worker| {
-            let Some(worker) = worker else { return };
-            let Some(worked) = worker.end_stint() else { return };
-            // Only now: it costs a new thread, which is more than a short task does.
-            if !worker.standing.is_aside() {
-                may_step_aside();
-            }
-            if !worker.standing.is_aside() {
-                return;
-            }
-            self.aside_micros.fetch_add(worked.as_micros() as u64, Relaxed);
-            let spare = self.spare(worker.standing.gives_way());
-            let left = (time_limit() / 2).saturating_sub(worker.rested);
-            let rest = self.rest_after(worked, spare, runs()).min(left);
-            worker.rested += rest;
-            self.note_rest(rest);
-            std::thread::sleep(rest);
-        });
+    /// This thread is set aside and has `worked` for a stint: it sleeps, so that it takes no more than is spare. Answers for how long; `most` at most.
+    pub(super) fn rest(&self, worked: Duration, task: Task, most: Duration) -> Duration {
+        self.aside_micros.fetch_add(worked.as_micros() as u64, Relaxed);
+        let spare = self.spare_for_each(self.aside(), gives_way());
+        let rest = self.rest_after(worked, spare, task).min(most);
+        self.note_rest(rest);
+        std::thread::sleep(rest);
+        rest
     }
 
-    /// Cores for work that may have to rest.
+    /// Cores for each of so many who may have to rest.
     ///
     /// INVARIANT: heavy queries are left half of the cores, also where nobody else is served: else one greedy database would starve all of them.
     /// Tested by `a_greedy_database_leaves_room_for_heavy_queries`.
-    fn spare(&self, is_heavy: bool) -> f64 {
-        let spare = self.look(Instant::now(), process_time).spare;
-        match !is_heavy && self.has_heavy() {
-            true => spare.min(f64::from(self.cores) * CROWDED_FROM),
-            false => spare,
+    fn spare_for_each(&self, all: usize, is_heavy: bool) -> f64 {
+        let spare = self.look(Instant::now(), process_time).spare / all.max(1) as f64;
+        let heavy = self.heavy.load(Relaxed);
+        match is_heavy || heavy == 0 {
+            true => spare,
+            false => {
+                spare.min(f64::from(self.cores) * CROWDED_FROM / all.saturating_sub(heavy).max(1) as f64)
+            }
         }
     }
 
     /// Evenly: at full speed until the node is crowded and slowly after that, they would take all cores in every other window.
-    fn rest_after(&self, worked: Duration, spare: f64, runs: u32) -> Duration {
-        let least = self.part() / f64::from(runs.max(self.cores));
-        let of_a_core = (spare / self.aside().max(1) as f64).clamp(least, 1.0);
+    fn rest_after(&self, worked: Duration, spare: f64, task: Task) -> Duration {
+        let least = match task {
+            Task::Reads { runs } => self.part() / f64::from(runs.max(self.cores)),
+            Task::Writes => self.part(),
+        };
+        let of_a_core = spare.max(least).min(1.0);
         REST_MOST.min(worked.mul_f64(1.0 / of_a_core - 1.0))
     }
 
     /// For large work on other threads, which `costs` so much CPU time: how long after it the next of its database may begin.
     pub(super) fn spacing(&self, costs: Duration) -> Duration {
         self.aside_micros.fetch_add(costs.as_micros() as u64, Relaxed);
-        costs.div_f64(self.spare(false).max(self.part()))
+        costs.div_f64(self.spare_for_each(1, false).max(self.part()))
     }
 
     pub(super) fn note_rest(&self, rest: Duration) {
@@ -379,24 +407,63 @@ mod tests {
     }
 
     #[test]
-    fn queries_share_what_is_spare_and_a_database_always_has_its_part() {
-        for (cores, spare, runs, aside, expected) in [
-            (2, f64::INFINITY, 8, 8, 0),
-            (16, 4.0, 1, 2, 0),
-            (2, 1.0, 1, 4, 3),
-            (2, 0.0, 1, 8, 15),
-            (2, 0.0, 8, 8, 63),
-            (16, 0.0, 8, 8, 15),
-            (2, 0.0, 16, 16, REST_MOST.as_millis()),
+    fn a_task_takes_what_is_spare_and_a_database_always_has_its_part() {
+        let reads = |runs| Task::Reads { runs };
+        for (cores, spare, task, expected) in [
+            (2, f64::INFINITY, reads(8), 0),
+            (16, 2.0, reads(1), 0),
+            (2, 0.25, reads(1), 3),
+            (2, 0.0, reads(1), 15),
+            (2, 0.0, reads(8), 63),
+            (16, 0.0, reads(8), 15),
+            (2, 0.0, reads(16), REST_MOST.as_millis()),
+            (2, 0.0, Task::Writes, 7),
+            (32, 0.0, Task::Writes, 0),
         ] {
-            let crowd = Crowd::new(cores);
-            crowd.aside.store(aside, Relaxed);
-            let rest = crowd.rest_after(Duration::from_millis(1), spare, runs);
-            assert_eq!(
-                rest.as_millis(),
-                expected,
-                "{spare} of {cores} cores, {runs} of its database, {aside} aside"
-            );
+            let rest = Crowd::new(cores).rest_after(Duration::from_millis(1), spare, task);
+            assert_eq!(rest.as_millis(), expected, "{spare} of {cores} cores, {task:?}");
         }
+    }
+
+    #[test]
+    fn all_share_what_is_spare_and_those_that_are_not_heavy_half_of_the_cores() {
+        for (spare, all, heavy, is_heavy, expected) in [
+            (1.0, 4, 0, false, 0.25),
+            (1.0, 4, 3, false, 0.25),
+            (f64::INFINITY, 4, 0, false, f64::INFINITY),
+            (f64::INFINITY, 4, 2, true, f64::INFINITY),
+            (f64::INFINITY, 4, 2, false, 0.5),
+            (f64::INFINITY, 9, 8, false, 1.0),
+        ] {
+            let crowd = Crowd::new(2);
+            crowd.stay_crowded(false);
+            crowd.last.lock().found.spare = spare;
+            crowd.heavy.store(heavy, Relaxed);
+            let case = format!("{spare} for {all}, {heavy} of them heavy");
+            assert_eq!(crowd.spare_for_each(all, is_heavy), expected, "{case}");
+        }
+    }
+
+    #[test]
+    fn only_the_work_of_a_task_is_counted() {
+        let work_for = |time: Duration| {
+            let until = thread_time() + time;
+            while thread_time() < until {}
+        };
+        enlist(Arc::default());
+        work_for(STINT * 4);
+        assert_eq!(end_stint(), None, "there is no task");
+        let before = thread_time();
+        begin_stints();
+        let mut stints = Duration::ZERO;
+        for _ in 0..3 {
+            work_for(STINT * 2);
+            stints += end_stint().expect("it has worked");
+        }
+        assert_eq!(end_stints(), stints);
+        assert!(
+            (STINT * 5..=thread_time() - before).contains(&stints),
+            "{stints:?}"
+        );
     }
 }

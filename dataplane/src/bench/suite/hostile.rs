@@ -1,4 +1,4 @@
-//! Tenants that want everything, each in its own way, in another database than the measured one. What others notice of them is measured.
+//! Tenants that want everything, each in its own way, in other databases than the measured one. What others notice of them is measured.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -9,8 +9,6 @@ use crate::bench::runtime;
 use crate::bench::session::{Session, request_of};
 use crate::bench::target::Target;
 
-const DATABASE: &str = "bench-hostile";
-
 /// What one does, on several connections at once and again.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Tenant {
@@ -18,22 +16,35 @@ pub(super) enum Tenant {
     Heavy,
     /// Queries of 5 to 10 ms.
     Busy,
+    /// Writes of as long, in four databases: each has one writer.
+    Writing,
     /// Large results and large bodies.
     Bulky,
 }
 
 impl Tenant {
-    pub(super) const ALL: [Tenant; 3] = [Tenant::Heavy, Tenant::Busy, Tenant::Bulky];
+    pub(super) const ALL: [Tenant; 4] = [Tenant::Heavy, Tenant::Busy, Tenant::Writing, Tenant::Bulky];
 
     pub(super) fn name(self) -> &'static str {
         match self {
             Tenant::Heavy => "a hostile tenant",
             Tenant::Busy => "one with many queries of some ms",
+            Tenant::Writing => "four with many writes of some ms",
             Tenant::Bulky => "one with large results and bodies",
         }
     }
 
-    /// A connection each.
+    fn databases(self) -> Vec<String> {
+        let count = match self {
+            Tenant::Writing => 4,
+            Tenant::Heavy | Tenant::Busy | Tenant::Bulky => 1,
+        };
+        (0..count)
+            .map(|number| format!("bench-hostile-{number}"))
+            .collect()
+    }
+
+    /// A connection each, to each database.
     fn statements(self) -> Vec<String> {
         let count =
             |limit: &str| format!("WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n{limit})");
@@ -45,6 +56,7 @@ impl Tenant {
                 "DELETE FROM big".into(),
             ],
             Tenant::Busy => vec![count(" LIMIT 40000") + " SELECT max(i) FROM n"; 8],
+            Tenant::Writing => vec![count(" LIMIT 40000") + " INSERT INTO big SELECT max(i) FROM n"; 2],
             Tenant::Bulky => {
                 let results = vec!["SELECT zeroblob(2000000)".to_owned(); 4];
                 let bodies = vec![format!("SELECT length('{}')", "a".repeat(900_000)); 4];
@@ -63,21 +75,21 @@ pub(super) struct Hostile {
 impl Hostile {
     /// Begins at once.
     pub(super) fn start(target: &Target, tenant: Tenant) -> anyhow::Result<Hostile> {
-        let runtime = runtime()?;
-        runtime.block_on(async {
-            let mut session = Session::new(target);
-            session.create_database(DATABASE).await?;
-            session
-                .execute(Some(DATABASE), "CREATE TABLE IF NOT EXISTS big (b BLOB)")
-                .await
-        })?;
+        let (runtime, mut session) = (runtime()?, Session::new(target));
+        let mut requests = Vec::new();
+        for database in tenant.databases() {
+            runtime.block_on(session.create_database(&database))?;
+            runtime.block_on(session.execute(Some(&database), "CREATE TABLE IF NOT EXISTS big (b BLOB)"))?;
+            for sql in tenant.statements() {
+                requests.push(request_of(target, Some(&database), &sql));
+            }
+        }
         let stop = Arc::new(AtomicBool::new(false));
-        let threads = tenant
-            .statements()
+        let threads = requests
             .into_iter()
-            .map(|sql| {
-                let (target, stop) = (target.clone(), stop.clone());
-                std::thread::spawn(move || repeat(&target, &sql, &stop))
+            .map(|request| {
+                let (connection, stop) = (Connection::new(&target.address), stop.clone());
+                std::thread::spawn(move || repeat(connection, &request, &stop))
             })
             .collect();
         Ok(Hostile { stop, threads })
@@ -92,14 +104,12 @@ impl Hostile {
     }
 }
 
-fn repeat(target: &Target, sql: &str, stop: &AtomicBool) {
+fn repeat(mut connection: Connection, request: &[u8], stop: &AtomicBool) {
     let Ok(runtime) = runtime() else {
         return;
     };
-    let mut connection = Connection::new(&target.address);
-    let request = request_of(target, Some(DATABASE), sql);
     while !stop.load(Ordering::Relaxed) {
         // Refusals are what a hostile tenant is to get. Nothing is parsed: that is as much work as the server's, on the same cores.
-        let _ = runtime.block_on(connection.request(&request));
+        let _ = runtime.block_on(connection.request(request));
     }
 }

@@ -163,7 +163,7 @@ impl Queue {
             groups,
             options,
             counters,
-            allowance: Allowance::default(),
+            allowance: Allowance::new(),
             threads,
             lane: Lane::new(1, usize::MAX),
             state: Mutex::new(State {

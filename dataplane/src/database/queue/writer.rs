@@ -32,7 +32,7 @@ impl Writer {
     /// Runs what is left of a request, and leaves no transaction behind.
     fn resume(&mut self, request: &mut dyn Erased, pace: Pace) -> Progress {
         let progress = match pace {
-            Pace::Patient(_) => request.resume(&mut self.connection),
+            Pace::Patient(_) => self.backend.spend(|| request.resume(&mut self.connection)),
             Pace::Brief(until) => briefly(&mut self.connection, &self.backend, until, |connection| {
                 request.resume(connection)
             }),

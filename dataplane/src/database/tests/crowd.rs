@@ -1,11 +1,17 @@
 //! What large work does while the node is crowded.
 
-use super::Setup;
+use super::{Setup, on};
 use crate::database::convoy::pause_after;
 use crate::database::counters::Counters;
 use futures::FutureExt;
+use futures::future::join_all;
 use std::sync::{Arc, mpsc};
 use std::time::Duration;
+
+/// A millisecond or a few.
+const LONG: &str =
+    "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 8000) SELECT max(i) FROM n";
+const ENDLESS: &str = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT max(i) FROM n";
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_heavy_query_rests_only_on_a_crowded_node_and_still_ends() {
@@ -33,9 +39,6 @@ async fn a_heavy_query_rests_only_on_a_crowded_node_and_still_ends() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn queries_that_are_not_heavy_rest_only_for_a_greedy_database_on_a_crowded_node() {
-    /// A millisecond or a few.
-    const LONG: &str =
-        "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 8000) SELECT max(i) FROM n";
     let dir = tempfile::tempdir().expect("a folder");
     let setup = Setup::start(dir.path(), |_| {}).await;
     let (crowd, allowance) = (
@@ -56,7 +59,7 @@ async fn queries_that_are_not_heavy_rest_only_for_a_greedy_database_on_a_crowded
         allowance.overdraw();
         assert!(rests(sql).await, "{sql}");
     }
-    super::until("it is forgiven", || allowance.is_greedy(crowd) == Some(false)).await;
+    super::until("it is forgiven", || !allowance.is_greedy(crowd)).await;
     assert!(!rests(LONG).await, "it is within its allowance");
     assert_eq!(allowance.runs(), 0);
     setup.node.stop().await;
@@ -98,29 +101,72 @@ async fn a_greedy_database_leaves_room_for_heavy_queries() {
 #[tokio::test(flavor = "multi_thread")]
 async fn rests_leave_a_query_half_of_its_time() {
     const LIMIT: Duration = Duration::from_secs(1);
-    const ENDLESS: &str =
-        "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT max(i) FROM n";
     let dir = tempfile::tempdir().expect("a folder");
     let setup = Setup::start(dir.path(), |options| options.database.sql.statement_time = LIMIT).await;
     let crowd = &setup.node.databases.counters().crowd;
     crowd.stay_crowded(true);
-    let write = format!("INSERT INTO t (v) {ENDLESS}");
-    setup
-        .run(&[&write])
-        .await
-        .remove(0)
-        .expect_err("its time ends it");
-    assert_eq!(
-        crowd.rested_micros(),
-        0,
-        "who has the writer's turn takes no rest"
-    );
     setup
         .run(&[ENDLESS])
         .await
         .remove(0)
         .expect_err("its time ends it");
     assert!(Duration::from_micros(crowd.rested_micros()) <= LIMIT / 2);
+    setup.node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn long_writes_make_their_database_greedy() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let setup = Setup::start(dir.path(), |_| {}).await;
+    let crowd = setup.node.threads.crowd();
+    crowd.stay_crowded(true);
+    // All at once: the writer is busy however slow the disk is.
+    let write = format!("INSERT INTO t (v) {LONG}");
+    let writes = async || setup.run(&[&write]).await.remove(0).expect("it runs");
+    let mut rows = 0;
+    while crowd.rested_micros() == 0 {
+        assert!(rows < 10_000, "none has rested");
+        rows += join_all((0..50).map(|_| writes())).await.len() as i64;
+    }
+    assert_eq!(setup.number("SELECT count(*) FROM t").await, rows);
+    setup.node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_turn_rests_only_for_a_greedy_database_and_not_for_long() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let setup = Setup::start(dir.path(), |options| {
+        options.database.sql.statement_time = Duration::from_secs(2)
+    })
+    .await;
+    let (crowd, allowance) = (setup.node.threads.crowd(), &setup.database.queue.allowance);
+    let rested = || Duration::from_micros(crowd.rested_micros());
+    let most = setup.database.options.commit_deadline / 10;
+    crowd.stay_crowded(true);
+    let endless = format!("INSERT INTO t (v) {ENDLESS}");
+    setup
+        .run(&[&endless])
+        .await
+        .remove(0)
+        .expect_err("its time ends it");
+    assert_eq!(rested(), Duration::ZERO, "one heavy write is no greed");
+
+    let (stream, write) = (setup.stream(), format!("INSERT INTO t (v) {LONG}"));
+    on(&stream, &["BEGIN IMMEDIATE"]).await.expect("it runs");
+    for requests in 0.. {
+        assert!(requests < 1000, "it has rested for {:?}", rested());
+        let before = rested();
+        allowance.overdraw();
+        on(&stream, &[&write]).await.expect("it runs");
+        if before >= most {
+            break;
+        }
+    }
+    assert_eq!(rested(), most, "its requests together");
+    on(&stream, &["COMMIT"]).await.expect("it runs");
+    allowance.overdraw();
+    on(&stream, &[&write]).await.expect("it runs");
+    assert!(rested() > most, "each turn anew");
     setup.node.stop().await;
 }
 
