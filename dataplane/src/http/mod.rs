@@ -15,6 +15,7 @@ pub mod connections;
 mod cursor;
 mod dump;
 mod elsewhere;
+mod fair;
 mod front;
 mod headers;
 mod health;

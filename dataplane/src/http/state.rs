@@ -2,6 +2,7 @@
 
 use super::body::{Arrival, Reading};
 use super::browsers;
+use super::fair;
 use super::headers::{self, Asked};
 use super::health::Readiness;
 use super::resolve::{self, Meant};
@@ -222,6 +223,7 @@ impl<D: Databases> Http<D> {
         understand: impl FnOnce(&mut Asked, &[u8]) -> Result<T, HttpError>,
     ) -> Result<(Admitted<D::Database>, T), HttpError> {
         let mut admitted = self.admit(parts, path).await?;
+        fair::take_turn(admitted.database.id()).await;
         let reading = Reading {
             bytes_max: self.settings.body_bytes_max as u64,
             pace: self.settings.body_pace,

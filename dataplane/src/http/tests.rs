@@ -4,6 +4,7 @@ mod bad_input;
 mod bodies;
 mod client;
 mod connections;
+mod fair;
 mod fixture;
 mod lost_replies;
 mod on_a_node;

@@ -14,6 +14,8 @@ use crate::bench::target::Target;
 pub(super) enum Tenant {
     /// Endless queries, sorts that need space, large writes.
     Heavy,
+    /// Queries of about 0.1 ms, on as many connections as the measured database has.
+    Chatty,
     /// Queries of 5 to 10 ms.
     Busy,
     /// Writes of as long, in four databases: each has one writer.
@@ -23,11 +25,18 @@ pub(super) enum Tenant {
 }
 
 impl Tenant {
-    pub(super) const ALL: [Tenant; 4] = [Tenant::Heavy, Tenant::Busy, Tenant::Writing, Tenant::Bulky];
+    pub(super) const ALL: [Tenant; 5] = [
+        Tenant::Heavy,
+        Tenant::Chatty,
+        Tenant::Busy,
+        Tenant::Writing,
+        Tenant::Bulky,
+    ];
 
     pub(super) fn name(self) -> &'static str {
         match self {
             Tenant::Heavy => "a hostile tenant",
+            Tenant::Chatty => "one with short queries on 64 connections",
             Tenant::Busy => "one with many queries of some ms",
             Tenant::Writing => "four with many writes of some ms",
             Tenant::Bulky => "one with large results and bodies",
@@ -37,7 +46,7 @@ impl Tenant {
     fn databases(self) -> Vec<String> {
         let count = match self {
             Tenant::Writing => 4,
-            Tenant::Heavy | Tenant::Busy | Tenant::Bulky => 1,
+            Tenant::Heavy | Tenant::Chatty | Tenant::Busy | Tenant::Bulky => 1,
         };
         (0..count)
             .map(|number| format!("bench-hostile-{number}"))
@@ -55,6 +64,7 @@ impl Tenant {
                 "INSERT INTO big SELECT randomblob(1000000) FROM (VALUES (1), (2), (3), (4), (5), (6), (7), (8))".into(),
                 "DELETE FROM big".into(),
             ],
+            Tenant::Chatty => vec![count(" LIMIT 400") + " SELECT max(i) FROM n"; 64],
             Tenant::Busy => vec![count(" LIMIT 40000") + " SELECT max(i) FROM n"; 8],
             Tenant::Writing => vec![count(" LIMIT 40000") + " INSERT INTO big SELECT max(i) FROM n"; 2],
             Tenant::Bulky => {
