@@ -5,10 +5,11 @@
 //! it is held back only for those that are not, and for heavy queries: alone it has all cores, and two of them do not wait for
 //! each other.
 //!
-//! LIMIT: what is short is not counted. Such requests share the cores by connection, not by database.
+//! What is short is not counted: such requests take turns where they are served (`http/fair.rs`).
 
-use super::crowd::{self, Crowd, STINT};
+use super::crowd::{self, Crowd};
 use super::threads::HEAVY;
+use crate::pause;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
@@ -85,10 +86,10 @@ impl Allowance {
 
     /// Charges for a body or for results of so many bytes. Answers how long they are to wait, if at all; `most` at most.
     pub(super) fn pay_for(&self, bytes: u64, most: Duration, crowd: &Crowd) -> Option<Duration> {
-        let costs = (COST_OF_MIB / 1024).saturating_mul(u32::try_from(bytes >> 10).unwrap_or(u32::MAX));
-        if costs < STINT {
+        if bytes < pause::LARGE as u64 {
             return None;
         }
+        let costs = (COST_OF_MIB / 1024).saturating_mul(u32::try_from(bytes >> 10).unwrap_or(u32::MAX));
         let now = self.since.elapsed();
         self.bucket.fill(costs, now, crowd.part());
         if !self.bucket.is_greedy(now, crowd.part()) {
@@ -238,7 +239,7 @@ mod tests {
         for (bytes, is_crowded, expected) in [
             (8 << 20, true, true),
             (8 << 20, false, false),
-            (64 << 10, true, false),
+            (63 << 10, true, false),
         ] {
             let (allowance, crowd) = (Allowance::new(), Crowd::new(2));
             crowd.stay_crowded(is_crowded);

@@ -1,11 +1,12 @@
 //! What a connection of a database reads and commits to: the published snapshot, or with the writer's turn
 //! the head.
 
+use super::Error;
 use super::crowd::{self, Task};
 use super::queue::Queue;
 use super::settings::Quotas;
 use crate::overlay::{Patience, SnapshotView};
-use crate::sql::Observer;
+use crate::sql::{self, Connection};
 use crate::vfs::{Backend, Batch, ReadError, Refusal, View};
 use orion_api::Version;
 use parking_lot::Mutex;
@@ -106,9 +107,11 @@ impl ConnectionBackend {
         }
     }
 
-    /// Who counts what runs on the connection.
-    pub(super) fn observer(&self) -> Observer {
-        self.queue.observer()
+    /// On an SQL thread: opens its connection. That reads the schema, which may be long.
+    pub(super) fn open(self: &Arc<Self>, mut options: sql::Options) -> Result<Connection, Error> {
+        options.observer = Some(self.queue.observer());
+        let opened = self.spend(|| Connection::open(Arc::clone(self) as _, options));
+        opened.map_err(|error| Error::sql(&error))
     }
 
     /// On an SQL thread: does work on the connection, out of the database's allowance.

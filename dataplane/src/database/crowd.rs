@@ -1,5 +1,5 @@
 //! Whether the node is crowded: it serves short requests of databases that are not greedy (`allowance.rs`), and the process uses half of its
-//! cores, or would if nobody rested. Large work has what the rest leaves of that half.
+//! cores, or would if nobody rested. Large work then has what is *spare*: the less, the more the rest takes.
 //!
 //! A low priority is not enough for that. What runs at any priority uses up the CPU quota of a container or of a virtual machine, and then
 //! all threads stand still until the next period; and threads of one core share its execution units. So statements that were set aside (`threads.rs`)
@@ -22,8 +22,11 @@ const LATELY: Duration = Duration::from_secs(1);
 /// network comes on top.
 const CROWDED_FROM: f64 = 0.5;
 
-/// A task that was set aside works for so long, and then may sleep.
-pub(super) const STINT: Duration = Duration::from_micros(500);
+/// Share of the cores that is spare beside hardly any other work. It falls evenly, to nothing where that work alone crowds the node.
+const SPARE_MOST: f64 = 0.75;
+
+/// A task that was set aside works for so long, and then may sleep. Less than `BRIEF`: what is too long for an event loop counts.
+pub(super) const STINT: Duration = Duration::from_micros(250);
 
 /// Where nothing is spare it has one of so many parts of a core, and those of one database together no more than one of so many parts of all cores.
 const PARTS: u32 = 16;
@@ -65,7 +68,7 @@ struct Look {
 struct Found {
     is_crowded: bool,
     crowded_at: Option<Instant>,
-    /// Cores that all other work leaves to what is set aside, before the node is crowded. Infinite if nobody is served.
+    /// Cores that all other work leaves to what is set aside. Infinite if nobody is served.
     spare: f64,
 }
 
@@ -252,11 +255,12 @@ impl Crowd {
         self.look(Instant::now(), process_time).is_crowded
     }
 
-    /// Whether greedy databases are to rest: for short requests lately, or for heavy queries.
+    /// Whether greedy databases are to rest: for short requests on a node that was crowded lately, or for heavy queries.
     pub(super) fn needs_room(&self) -> bool {
         let now = Instant::now();
         let found = self.look(now, process_time);
-        self.has_heavy() || found.is_crowded || found.crowded_at.is_some_and(|at| now < at + LATELY)
+        let was_crowded = found.crowded_at.is_some_and(|at| now < at + LATELY);
+        self.has_heavy() || found.is_crowded || (was_crowded && found.spare.is_finite())
     }
 
     /// This thread is set aside and has `worked` for a stint: it sleeps, so that it takes no more than is spare. Answers for how long; `most` at most.
@@ -332,14 +336,14 @@ impl Crowd {
         let has_served = self.has_served.swap(false, Relaxed);
         let busy = used.saturating_sub(last.used).div_duration_f64(passed);
         let aside = Duration::from_micros(self.aside_micros.swap(0, Relaxed)).div_duration_f64(passed);
-        let free = f64::from(self.cores) * CROWDED_FROM - busy;
+        let (crowded_from, others) = (f64::from(self.cores) * CROWDED_FROM, (busy - aside).max(0.0));
         // Or it would be, had nobody rested.
-        let is_crowded = has_served && (free <= 0.0 || rested_micros > last.rested_micros);
+        let is_crowded = has_served && (busy >= crowded_from || rested_micros > last.rested_micros);
         let found = Found {
             is_crowded,
             crowded_at: is_crowded.then_some(now).or(last.found.crowded_at),
             spare: match has_served {
-                true => (free + aside.min(busy)).max(0.0),
+                true => (crowded_from - others).max(0.0) * (SPARE_MOST / CROWDED_FROM),
                 false => f64::INFINITY,
             },
         };
@@ -382,13 +386,14 @@ mod tests {
     }
 
     #[test]
-    fn what_other_work_leaves_of_half_of_the_cores_is_spare() {
+    fn the_more_other_work_there_is_the_less_is_spare() {
         for (busy_cores, aside_cores, serves, expected) in [
-            (3, 2, true, 3.0),
-            (8, 7, true, 3.0),
+            (3, 2, true, 4.5),
+            (8, 7, true, 4.5),
+            (8, 5, true, 1.5),
             (8, 1, true, 0.0),
             // A long operation is counted when it ends.
-            (1, 5, true, 4.0),
+            (1, 5, true, 6.0),
             (8, 1, false, f64::INFINITY),
         ] {
             let crowd = Crowd::new(8);

@@ -96,10 +96,7 @@ pub(in crate::database) fn connect(
 ) -> Result<Connection, Error> {
     // A stream's role without a turn: a write is refused, and the refusal says that a turn would help.
     let role = tables.map_or(Role::Stream, |_| Role::Reader);
-    let mut sql = options.connection(role, limits, backend.quotas());
-    sql.observer = Some(backend.observer());
-    let mut connection =
-        Connection::open(Arc::clone(backend) as _, sql).map_err(|error| Error::sql(&error))?;
+    let mut connection = backend.open(options.connection(role, limits, backend.quotas()))?;
     if let Some(tables) = tables {
         connection
             .add_tables(tables)

@@ -137,10 +137,7 @@ impl Queue {
         if slot.is_none() {
             let backend = ConnectionBackend::new(Arc::clone(self));
             backend.set_turn(true);
-            let mut options = self.options.connection(Role::Writer, &limits, &self.quotas);
-            options.observer = Some(self.observer());
-            let connection =
-                Connection::open(Arc::clone(&backend) as _, options).map_err(|error| Error::sql(&error))?;
+            let connection = backend.open(self.options.connection(Role::Writer, &limits, &self.quotas))?;
             *slot = Some(Writer {
                 connection,
                 backend,

@@ -1,12 +1,16 @@
 //! What large work does while the node is crowded.
 
 use super::{Setup, on};
+use crate::database::backend::ConnectionBackend;
 use crate::database::convoy::pause_after;
 use crate::database::counters::Counters;
+use crate::entry::Limits;
+use crate::sql::Role;
 use futures::FutureExt;
 use futures::future::join_all;
 use std::sync::{Arc, mpsc};
 use std::time::Duration;
+use tokio::sync::oneshot;
 
 /// A millisecond or a few.
 const LONG: &str =
@@ -129,6 +133,36 @@ async fn long_writes_make_their_database_greedy() {
         rows += join_all((0..50).map(|_| writes())).await.len() as i64;
     }
     assert_eq!(setup.number("SELECT count(*) FROM t").await, rows);
+    setup.node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn opening_a_connection_to_a_long_schema_is_work_like_any_other() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let setup = Setup::start(dir.path(), |_| {}).await;
+    let tables: Vec<String> = (0..500)
+        .map(|number| format!("CREATE TABLE t{number} (a, b, c)"))
+        .collect();
+    setup
+        .run(&tables.iter().map(String::as_str).collect::<Vec<_>>())
+        .await;
+    let (crowd, queue) = (setup.node.threads.crowd(), Arc::clone(&setup.database.queue));
+    crowd.stay_crowded(true);
+    queue.allowance.overdraw();
+    let (done, opened) = oneshot::channel();
+    let open = move || {
+        let options = queue
+            .options
+            .connection(Role::Stream, &Limits::default(), &queue.quotas);
+        let _ = done.send(ConnectionBackend::new(queue).open(options).map(drop));
+    };
+    setup
+        .node
+        .threads
+        .submit(&setup.database.read_lane, open)
+        .expect("queued");
+    opened.await.expect("it runs").expect("it opens");
+    assert!(crowd.rested_micros() > 0);
     setup.node.stop().await;
 }
 
