@@ -49,6 +49,7 @@ struct Moment(AtomicU64);
 pub(super) struct Spending<'a> {
     allowance: &'a Allowance,
     crowd: &'a Crowd,
+    charged_most: Duration,
 }
 
 impl Allowance {
@@ -74,13 +75,15 @@ impl Allowance {
         self.bucket.is_greedy(self.since.elapsed(), crowd.part())
     }
 
-    /// On an SQL thread, for one task.
-    pub(super) fn spend<'a>(&'a self, crowd: &'a Crowd) -> Spending<'a> {
+    /// On an SQL thread, for one task; with the writer's turn or without.
+    pub(super) fn spend<'a>(&'a self, crowd: &'a Crowd, holds_turn: bool) -> Spending<'a> {
         self.runs.fetch_add(1, Relaxed);
         crowd::begin_stints();
         Spending {
             allowance: self,
             crowd,
+            // Beyond that a read rests by itself.
+            charged_most: if holds_turn { LEVEL_MAX } else { HEAVY },
         }
     }
 
@@ -115,10 +118,9 @@ impl Allowance {
 
 impl Drop for Spending<'_> {
     fn drop(&mut self) {
-        let (Spending { allowance, crowd }, used) = (self, crowd::end_stints());
+        let (allowance, crowd, used) = (self.allowance, self.crowd, crowd::end_stints());
         if !used.is_zero() {
-            // What it used beyond that, it used while it gave way.
-            let used = used.min(HEAVY);
+            let used = used.min(self.charged_most);
             allowance
                 .bucket
                 .fill(used, allowance.since.elapsed(), crowd.part());
@@ -131,10 +133,15 @@ impl Drop for Spending<'_> {
 }
 
 impl Bucket {
+    /// INVARIANT: a database that becomes greedy stays so for a while. At the edge its own short requests would count every other moment,
+    /// and it would rest for them, and so stay at the edge. Tested by `a_burst_is_free_and_who_exceeds_it_is_greedy_for_a_while`.
     fn fill(&self, used: Duration, now: Duration, part: f64) {
-        let (longer, longest) = (used.div_f64(part), LEVEL_MAX.div_f64(part));
+        let (edge, full) = (now + BURST.div_f64(part), now + LEVEL_MAX.div_f64(part));
         self.empty_at
-            .replace(|at| (at.max(now) + longer).min(now + longest));
+            .replace(|was| match was.max(now) + used.div_f64(part) {
+                at if was <= edge && at > edge => full,
+                at => at.min(full),
+            });
     }
 
     /// How long until it is one's turn, which lasts for `spacing`. Where nobody needs the cores that is zero, and so is the wait.
@@ -191,28 +198,35 @@ mod tests {
     }
 
     #[test]
-    fn short_tasks_cost_nothing_and_heavy_ones_only_their_beginning() {
-        let (allowance, crowd) = (Allowance::new(), Crowd::new(2));
+    fn short_tasks_cost_nothing_and_heavy_reads_only_their_beginning() {
         crowd::enlist(Arc::default());
-        let spend = |time: Duration| {
-            let _spending = allowance.spend(&crowd);
-            let until = thread_time() + time;
+        for (works, holds_turn, costs) in [
+            (Duration::ZERO, true, Duration::ZERO),
+            (BURST + HEAVY, false, HEAVY),
+            (BURST + HEAVY, true, LEVEL_MAX),
+        ] {
+            let (allowance, crowd) = (Allowance::new(), Crowd::new(2));
+            let spending = allowance.spend(&crowd, holds_turn);
+            let until = thread_time() + works;
             while thread_time() < until {}
             crowd::end_stint();
-        };
-        spend(Duration::ZERO);
-        assert_eq!(allowance.bucket.empty_at.get(), Duration::ZERO);
-        spend(2 * HEAVY);
-        let empty_at = allowance.bucket.empty_at.get();
-        let filled_at = empty_at.checked_sub(HEAVY.div_f64(crowd.part()));
-        assert!(
-            filled_at.is_some_and(|at| at <= allowance.since.elapsed()),
-            "{empty_at:?}"
-        );
+            let before = allowance.since.elapsed();
+            drop(spending);
+            let level = |now| {
+                allowance
+                    .bucket
+                    .empty_at
+                    .get()
+                    .saturating_sub(now)
+                    .mul_f64(crowd.part())
+            };
+            let about = level(allowance.since.elapsed())..=level(before);
+            assert!(about.contains(&costs), "{works:?}, {holds_turn}: {about:?}");
+        }
     }
 
     #[test]
-    fn a_burst_is_free_and_quiet_times_are_not_saved_up() {
+    fn a_burst_is_free_and_who_exceeds_it_is_greedy_for_a_while() {
         let (bucket, mut now) = (Bucket::default(), Duration::ZERO);
         let part = Crowd::new(2).part();
         for _ in 0..2 {
@@ -221,7 +235,8 @@ mod tests {
             }
             assert!(!bucket.is_greedy(now, part));
             bucket.fill(MS, now, part);
-            assert!(bucket.is_greedy(now, part));
+            assert!(bucket.is_greedy(now + 700 * MS, part));
+            // Quiet times are not saved up.
             now += Duration::from_secs(3600);
         }
     }
@@ -256,7 +271,7 @@ mod tests {
             if is_greedy {
                 allowance.overdraw();
             }
-            drop(allowance.spend(&crowd));
+            drop(allowance.spend(&crowd, false));
             let mut is_first = false;
             crowd.note_served(|| std::mem::replace(&mut is_first, true));
             assert_eq!(is_first, is_greedy);

@@ -119,7 +119,10 @@ impl ConnectionBackend {
         if !self.holds_turn() {
             self.rested_micros.store(0, Ordering::Relaxed);
         }
-        let _spending = self.queue.allowance.spend(&self.queue.counters.crowd);
+        let _spending = self
+            .queue
+            .allowance
+            .spend(&self.queue.counters.crowd, self.holds_turn());
         let done = work();
         // Within one operation, as a function of a large value is, SQLite calls nobody.
         self.rest_after_stint();
@@ -131,17 +134,20 @@ impl ConnectionBackend {
     /// INVARIANT: for half of a statement's time at most, so that rests alone end no query that needs less than the other half. Tested by
     /// `rests_leave_a_query_half_of_its_time`.
     /// INVARIANT: who has the writer's turn rests only while its database is greedy, and for a tenth of the time that other writes wait
-    /// for it at most. Tested by `a_turn_rests_only_for_a_greedy_database_and_not_for_long`.
+    /// for it at most. Tested by `one_heavy_write_takes_no_rest` and `the_rests_of_a_turn_are_bounded`.
+    ///
+    /// LIMIT: that is each turn's. Where many wait, the last are told that the database is busy: else many connections would escape all rests.
     fn rest_after_stint(&self) {
         let Some(worked) = crowd::end_stint() else { return };
         let Queue {
+            counters,
             options,
             database,
             allowance,
             threads,
             ..
         } = &*self.queue;
-        let is_spent = allowance.is_spent(threads.crowd());
+        let is_spent = allowance.is_spent(&counters.crowd);
         // Only after a stint: it costs a new thread, which is more than a short task does.
         if is_spent && !crowd::is_aside() {
             threads.step_aside();
@@ -161,7 +167,7 @@ impl ConnectionBackend {
             (true, false) => return,
         };
         let rested = Duration::from_micros(self.rested_micros.load(Ordering::Relaxed));
-        let rest = threads.crowd().rest(worked, task, most.saturating_sub(rested));
+        let rest = counters.crowd.rest(worked, task, most.saturating_sub(rested));
         self.rested_micros
             .fetch_add(rest.as_micros() as u64, Ordering::Relaxed);
     }

@@ -93,15 +93,22 @@ impl Drop for Counted {
     }
 }
 
+#[cfg(test)]
 impl Default for Counters {
     fn default() -> Counters {
+        Counters::new(Arc::new(Crowd::new(2)))
+    }
+}
+
+impl Counters {
+    pub(super) fn new(crowd: Arc<Crowd>) -> Counters {
         Counters {
             units: AtomicU64::new(0),
             reads: AtomicU64::new(0),
             given_up: AtomicU64::new(0),
             small: AtomicU64::new(0),
             pauses_micros: AtomicU64::new(0),
-            crowd: Arc::new(Crowd::new(crate::cores::count())),
+            crowd,
             // 50 µs to 26 s.
             commit_seconds: Histogram::new(exponential_buckets(0.000_05, 2.0, 20)),
             entry_requests: Histogram::new(exponential_buckets(1.0, 2.0, 10)),

@@ -9,7 +9,7 @@ use crate::clock::{process_time, thread_time};
 use parking_lot::Mutex;
 use std::cell::RefCell;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, AtomicUsize, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 /// Use is measured over so long, and what was found holds as long. A fifth of the period of a CPU quota (cgroups(7)).
@@ -43,7 +43,7 @@ thread_local! {
 #[derive(Debug)]
 pub(crate) struct Crowd {
     /// Within the CPU quota, if there is one.
-    cores: u32,
+    cores: AtomicU32,
     /// A short request was served since the last look.
     has_served: AtomicBool,
     /// CPU time of what may have to rest, since the last look.
@@ -195,7 +195,7 @@ impl Found {
 impl Crowd {
     pub(super) fn new(cores: usize) -> Crowd {
         Crowd {
-            cores: u32::try_from(cores).unwrap_or(u32::MAX),
+            cores: AtomicU32::new(u32::try_from(cores).unwrap_or(u32::MAX)),
             has_served: AtomicBool::new(false),
             aside_micros: AtomicU64::new(0),
             aside: AtomicUsize::new(0),
@@ -210,9 +210,13 @@ impl Crowd {
         }
     }
 
+    fn cores(&self) -> u32 {
+        self.cores.load(Relaxed)
+    }
+
     /// Cores that a database's large work has in any case.
     pub(super) fn part(&self) -> f64 {
-        f64::from(self.cores) / f64::from(PARTS)
+        f64::from(self.cores()) / f64::from(PARTS)
     }
 
     /// Threads that are set aside.
@@ -283,7 +287,7 @@ impl Crowd {
         match is_heavy || heavy == 0 {
             true => spare,
             false => {
-                spare.min(f64::from(self.cores) * CROWDED_FROM / all.saturating_sub(heavy).max(1) as f64)
+                spare.min(f64::from(self.cores()) * CROWDED_FROM / all.saturating_sub(heavy).max(1) as f64)
             }
         }
     }
@@ -291,7 +295,7 @@ impl Crowd {
     /// Evenly: at full speed until the node is crowded and slowly after that, they would take all cores in every other window.
     fn rest_after(&self, worked: Duration, spare: f64, task: Task) -> Duration {
         let least = match task {
-            Task::Reads { runs } => self.part() / f64::from(runs.max(self.cores)),
+            Task::Reads { runs } => self.part() / f64::from(runs.max(self.cores())),
             Task::Writes => self.part(),
         };
         let of_a_core = spare.max(least).min(1.0);
@@ -313,9 +317,10 @@ impl Crowd {
         self.rested_micros.load(Relaxed)
     }
 
-    /// Crowded from now on, or not, whatever the process uses.
+    /// Crowded from now on, or not, whatever the process uses; and of two cores, whatever it has.
     #[cfg(test)]
     pub(super) fn stay_crowded(&self, is_crowded: bool) {
+        self.cores.store(2, Relaxed);
         let mut last = self.last.lock();
         (last.at, last.found) = (
             Instant::now() + Duration::from_secs(3600),
@@ -336,7 +341,7 @@ impl Crowd {
         let has_served = self.has_served.swap(false, Relaxed);
         let busy = used.saturating_sub(last.used).div_duration_f64(passed);
         let aside = Duration::from_micros(self.aside_micros.swap(0, Relaxed)).div_duration_f64(passed);
-        let (crowded_from, others) = (f64::from(self.cores) * CROWDED_FROM, (busy - aside).max(0.0));
+        let (crowded_from, others) = (f64::from(self.cores()) * CROWDED_FROM, (busy - aside).max(0.0));
         // Or it would be, had nobody rested.
         let is_crowded = has_served && (busy >= crowded_from || rested_micros > last.rested_micros);
         let found = Found {

@@ -47,10 +47,7 @@ impl Databases {
         options: Options,
         tasks: TaskTracker,
     ) -> Arc<Databases> {
-        let counters = Counters {
-            crowd: Arc::clone(threads.crowd()),
-            ..Counters::default()
-        };
+        let counters = Counters::new(Arc::clone(threads.crowd()));
         Arc::new(Databases {
             groups,
             threads,

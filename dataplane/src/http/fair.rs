@@ -5,18 +5,18 @@
 //! [`QUANTUM`] by what its last ones cost. The others wait for the next round, which begins at once if there is nothing else to do: no
 //! core is left idle. What is not short is the allowance's matter (`database/allowance.rs`).
 //!
-//! LIMIT: 256 lines a loop; databases whose ids fall together share one (McKenney, "Stochastic fairness queueing", 1990). Connections bound
-//! those who wait.
+//! LIMIT: a line for each database that asked lately; a connection has one request in them. What a peer has passed on was in line there.
 
 use crate::alone;
 use orion_api::DatabaseId;
 use parking_lot::Mutex;
-use std::cell::RefCell;
-use std::collections::{BTreeMap, VecDeque};
+use std::cell::Cell;
+use std::collections::{HashMap, VecDeque};
+use std::future::poll_fn;
+use std::pin::Pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
-use xxhash_rust::xxh3::xxh3_64;
 
 /// Of a loop's time, for one database in one round. A round costs a system call.
 const QUANTUM: Duration = Duration::from_micros(250);
@@ -30,104 +30,151 @@ const PAUSE: Duration = Duration::from_millis(1);
 /// Nobody waits where one database was alone for so long: each who waits is run once more.
 const SHARED_FOR: Duration = Duration::from_secs(10);
 
-thread_local! {
-    static LINES: RefCell<Lines> = RefCell::default();
+/// The line of a database that did not ask for so long is let go.
+const KEPT_FOR: Duration = Duration::from_secs(1);
+
+tokio::task_local! {
+    static CONNECTION: Connection;
 }
 
-/// Of one loop.
-#[derive(Default)]
-struct Lines {
-    by_hash: BTreeMap<u8, Arc<Mutex<Line>>>,
+/// The lines of one loop.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Lines(Arc<Mutex<State>>);
+
+#[derive(Debug, Default)]
+struct State {
+    lines: HashMap<DatabaseId, Line, foldhash::fast::RandomState>,
     /// Whose request came last, and until when the loop counts as shared.
     last: Option<(DatabaseId, Instant)>,
-    /// Whose request the thread is at, and since when.
-    running: Option<(Arc<Mutex<Line>>, Instant)>,
+    swept_at: Option<Instant>,
 }
 
+#[derive(Debug)]
 struct Line {
     /// Of a request, as a moving average.
     cost: Duration,
     /// In this round.
     used: Duration,
     asked_at: Instant,
-    /// While there is anybody, [`usher`] runs.
+    /// While there is anybody, [`Lines::usher`] runs.
     waiting: VecDeque<oneshot::Sender<()>>,
 }
 
-/// Waits until it is the turn of this request. What the thread does from then until [`poll_ended`] is taken for its cost.
-pub(super) async fn take_turn(database: DatabaseId) {
-    if alone::is_alone() {
-        return;
-    }
-    let now = Instant::now();
-    let Some(line) = LINES.with_borrow_mut(|lines| lines.of(database, now)) else {
-        return;
-    };
-    let mut began = now;
-    if let Some(turn) = join(&line, now) {
+/// A request costs what its connection's task takes of the loop until the next one: the socket's work too, and in however many parts.
+struct Connection {
+    lines: Lines,
+    /// The last one, if the loop was shared then.
+    request: Cell<Option<Request>>,
+}
+
+#[derive(Clone, Copy)]
+struct Request {
+    database: DatabaseId,
+    took: Duration,
+    /// Of the task's present run.
+    since: Instant,
+}
+
+/// What a request is to do.
+enum Admission {
+    /// Go on: its database has the loop to itself.
+    Alone,
+    GoOn,
+    Wait(oneshot::Receiver<()>),
+}
+
+/// Waits until the present connection's request may go on.
+pub(super) async fn line_up(database: DatabaseId) {
+    if let Ok(Admission::Wait(call)) = CONNECTION.try_with(|connection| connection.begin(database)) {
         // Without an answer the loop stops.
-        let _ = turn.await;
-        began = Instant::now();
-    }
-    LINES.with_borrow_mut(|lines| lines.running = Some((line, began)));
-}
-
-/// A connection's task has nothing more to do for now.
-pub(super) fn poll_ended() {
-    if let Some((line, began)) = LINES.with_borrow_mut(|lines| lines.running.take()) {
-        line.lock().note_cost(began.elapsed());
-    }
-}
-
-/// What to wait for, unless it may go on at once.
-fn join(line: &Arc<Mutex<Line>>, now: Instant) -> Option<oneshot::Receiver<()>> {
-    let mut locked = line.lock();
-    if locked.waiting.is_empty() {
-        if locked.admits_at(now) {
-            return None;
-        }
-        tokio::spawn(usher(Arc::clone(line)));
-    }
-    let (call, turn) = oneshot::channel();
-    locked.waiting.push_back(call);
-    Some(turn)
-}
-
-/// Calls those who wait, round by round.
-///
-/// INVARIANT: it waits for none of them: a connection whose client does not read may not be run for long. Tested by
-/// `who_is_called_and_does_not_come_holds_up_nobody`.
-async fn usher(line: Arc<Mutex<Line>>) {
-    loop {
-        // Goes on after the runtime has polled for events.
-        tokio::task::yield_now().await;
-        let line = &mut *line.lock();
-        line.used = Duration::ZERO;
-        while !line.waiting.is_empty() && line.admits() {
-            if let Some(call) = line.waiting.pop_front() {
-                let _ = call.send(());
-            }
-        }
-        if line.waiting.is_empty() {
-            return;
-        }
+        let _ = call.await;
     }
 }
 
 impl Lines {
-    /// None while the database has the loop to itself.
-    fn of(&mut self, database: DatabaseId, now: Instant) -> Option<Arc<Mutex<Line>>> {
+    /// Runs a connection whose requests are in these lines.
+    pub(super) async fn serve(self, mut serving: Pin<&mut impl Future<Output = ()>>) {
+        let timed = poll_fn(|context| {
+            CONNECTION.with(|connection| {
+                connection.note(|request| request.since = Instant::now());
+                let ended = serving.as_mut().poll(context);
+                connection.note(|request| request.took += request.since.elapsed());
+                ended
+            })
+        });
+        let connection = Connection {
+            lines: self,
+            request: Cell::new(None),
+        };
+        CONNECTION.scope(connection, timed).await;
+    }
+
+    fn admit(&self, database: DatabaseId, now: Instant) -> Admission {
+        let state = &mut *self.0.lock();
+        if !state.is_shared(database, now) {
+            return Admission::Alone;
+        }
+        state.sweep(now);
+        let line = state.lines.entry(database).or_insert_with(|| Line::new(now));
+        if now > std::mem::replace(&mut line.asked_at, now) + PAUSE {
+            line.used = Duration::ZERO;
+        }
+        if line.waiting.is_empty() {
+            if line.used < QUANTUM {
+                line.used += line.cost;
+                return Admission::GoOn;
+            }
+            tokio::spawn(self.clone().usher(database));
+        }
+        let (calls, call) = oneshot::channel();
+        line.waiting.push_back(calls);
+        Admission::Wait(call)
+    }
+
+    /// Calls those who wait, round by round.
+    ///
+    /// INVARIANT: it waits for none of them: a connection whose client does not read may not be run for long. Tested by
+    /// `who_is_called_and_does_not_come_holds_up_nobody`.
+    async fn usher(self, database: DatabaseId) {
+        loop {
+            // Goes on after the runtime has polled for events.
+            tokio::task::yield_now().await;
+            if !self
+                .0
+                .lock()
+                .lines
+                .get_mut(&database)
+                .is_some_and(Line::begin_round)
+            {
+                return;
+            }
+        }
+    }
+
+    fn note_cost(&self, database: DatabaseId, took: Duration) {
+        if let Some(line) = self.0.lock().lines.get_mut(&database) {
+            // A thread that loses its core makes any request look long.
+            line.cost = (line.cost * 7 + took.min(QUANTUM * 2)) / 8;
+        }
+    }
+}
+
+impl State {
+    /// A request of this database comes.
+    fn is_shared(&mut self, database: DatabaseId, now: Instant) -> bool {
         let (last, shared_until) = self.last.get_or_insert((database, now));
         if *last != database {
             (*last, *shared_until) = (database, now + SHARED_FOR);
         }
-        if now >= *shared_until {
-            return None;
+        now < *shared_until
+    }
+
+    fn sweep(&mut self, now: Instant) {
+        if self.swept_at.is_none_or(|at| now > at + KEPT_FOR) {
+            self.swept_at = Some(now);
+            self.lines
+                .retain(|_, line| !line.waiting.is_empty() || now < line.asked_at + KEPT_FOR);
         }
-        let line = self.by_hash.entry(xxh3_64(database.as_bytes()) as u8);
-        Some(Arc::clone(
-            line.or_insert_with(|| Arc::new(Mutex::new(Line::new(now)))),
-        ))
     }
 }
 
@@ -141,88 +188,164 @@ impl Line {
         }
     }
 
-    fn admits_at(&mut self, now: Instant) -> bool {
-        if now > std::mem::replace(&mut self.asked_at, now) + PAUSE {
-            self.used = Duration::ZERO;
+    /// Calls as many as fit into it. True if others still wait.
+    fn begin_round(&mut self) -> bool {
+        self.used = Duration::ZERO;
+        while self.used < QUANTUM
+            && let Some(calls) = self.waiting.pop_front()
+        {
+            // Who has left costs nothing.
+            if calls.send(()).is_ok() {
+                self.used += self.cost;
+            }
         }
-        self.admits()
+        !self.waiting.is_empty()
+    }
+}
+
+impl Connection {
+    fn begin(&self, database: DatabaseId) -> Admission {
+        let now = Instant::now();
+        if let Some(last) = self.request.take() {
+            self.lines
+                .note_cost(last.database, last.took + (now - last.since));
+        }
+        let admission = match alone::is_alone() {
+            true => Admission::Alone,
+            false => self.lines.admit(database, now),
+        };
+        if !matches!(admission, Admission::Alone) {
+            self.request.set(Some(Request {
+                database,
+                took: Duration::ZERO,
+                since: now,
+            }));
+        }
+        admission
     }
 
-    /// Counts one more in this round, if there is room.
-    fn admits(&mut self) -> bool {
-        let has_room = self.used < QUANTUM;
-        if has_room {
-            self.used += self.cost;
+    fn note(&self, change: impl FnOnce(&mut Request)) {
+        if let Some(mut request) = self.request.get() {
+            change(&mut request);
+            self.request.set(Some(request));
         }
-        has_room
     }
+}
 
-    fn note_cost(&mut self, took: Duration) {
-        // A thread that loses its core makes any request look long.
-        self.cost = (self.cost * 7 + took.min(QUANTUM * 2)) / 8;
+impl Drop for Connection {
+    fn drop(&mut self) {
+        if let Some(last) = self.request.take() {
+            self.lines.note_cost(last.database, last.took);
+        }
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::pin::pin;
 
-    /// So many requests of this cost come at once. Answers how many go on, and the others.
-    fn arrive(count: usize, cost: Duration) -> (usize, Vec<oneshot::Receiver<()>>) {
+    /// A database on a loop that it shares, whose requests cost so much.
+    fn sharing(cost: Duration, now: Instant) -> (Lines, DatabaseId) {
+        let (lines, database) = (Lines::default(), DatabaseId::random());
+        let mut state = lines.0.lock();
+        (state.last, state.swept_at) = (Some((database, now + SHARED_FOR)), Some(now));
+        state.lines.insert(
+            database,
+            Line {
+                cost,
+                ..Line::new(now)
+            },
+        );
+        drop(state);
+        (lines, database)
+    }
+
+    /// So many requests of this cost come at once. Answers those that wait.
+    fn arrive(count: usize, cost: Duration) -> Vec<oneshot::Receiver<()>> {
         let now = Instant::now();
-        let line = Arc::new(Mutex::new(Line {
-            cost,
-            ..Line::new(now)
-        }));
-        let waiting: Vec<_> = (0..count).filter_map(|_| join(&line, now)).collect();
-        (count - waiting.len(), waiting)
+        let (lines, database) = sharing(cost, now);
+        let waits = |_| match lines.admit(database, now) {
+            Admission::Wait(call) => Some(call),
+            Admission::Alone | Admission::GoOn => None,
+        };
+        (0..count).filter_map(waits).collect()
     }
 
     #[tokio::test]
     async fn each_round_has_a_quantum_of_requests_in_their_order_and_one_at_least() {
         for (cost, of_round) in [(QUANTUM / 10, 10), (QUANTUM / 2, 2), (QUANTUM * 2, 1)] {
-            let (at_once, mut waiting) = arrive(of_round * 5, cost);
-            assert_eq!(at_once, of_round, "{cost:?}");
+            let mut waiting = arrive(of_round * 5, cost);
+            assert_eq!(waiting.len(), of_round * 4, "{cost:?}");
             while !waiting.is_empty() {
                 waiting.remove(0).await.expect("it is called");
-                for mut turn in waiting.drain(..of_round - 1) {
-                    assert_eq!(turn.try_recv(), Ok(()), "{cost:?}");
+                for mut call in waiting.drain(..of_round - 1) {
+                    assert_eq!(call.try_recv(), Ok(()), "{cost:?}");
                 }
-                assert!(waiting.iter().all(|turn| turn.is_empty()), "{cost:?}");
+                assert!(waiting.iter().all(|call| call.is_empty()), "{cost:?}");
             }
         }
     }
 
     #[tokio::test]
     async fn who_is_called_and_does_not_come_holds_up_nobody() {
-        let (_, mut waiting) = arrive(100, QUANTUM);
+        let mut waiting = arrive(100, QUANTUM);
         let last = waiting.pop().expect("it waits");
-        // Some have left, and the others are never run.
-        waiting.truncate(50);
         assert_eq!(last.await, Ok(()));
+    }
+
+    #[tokio::test]
+    async fn who_has_left_takes_nothing_of_a_round() {
+        let mut waiting = arrive(100, QUANTUM / 2);
+        let mut last = waiting.pop().expect("it waits");
+        waiting.truncate(1);
+        waiting.remove(0).await.expect("it is called");
+        assert_eq!(last.try_recv(), Ok(()));
     }
 
     #[test]
     fn a_database_that_asks_now_and_then_never_waits() {
         let mut now = Instant::now();
-        let mut line = Line::new(now);
+        let (lines, database) = sharing(QUANTUM * 2, now);
         for _ in 0..100 {
             now += PAUSE * 2;
-            assert!(line.admits_at(now));
-            line.note_cost(Duration::from_secs(1));
+            assert!(matches!(lines.admit(database, now), Admission::GoOn));
         }
-        assert!((QUANTUM..=QUANTUM * 2).contains(&line.cost), "{:?}", line.cost);
-        assert!(!line.admits_at(now));
     }
 
     #[test]
-    fn there_is_a_line_only_while_the_loop_is_shared() {
-        let (mut lines, now) = (Lines::default(), Instant::now());
+    fn there_are_lines_only_on_a_shared_loop_and_for_who_asked_lately() {
+        let (lines, now) = (Lines::default(), Instant::now());
         let (one, other) = (DatabaseId::random(), DatabaseId::random());
-        assert!(lines.of(one, now).is_none());
-        assert!(lines.of(other, now).is_some());
-        assert!(lines.of(one, now).is_some());
-        assert!(lines.of(one, now + SHARED_FOR / 2).is_some());
-        assert!(lines.of(one, now + SHARED_FOR).is_none());
+        let is_alone = |database, after| matches!(lines.admit(database, now + after), Admission::Alone);
+        assert!(is_alone(one, Duration::ZERO));
+        assert!(!is_alone(other, Duration::ZERO));
+        assert!(!is_alone(one, Duration::ZERO));
+        assert!(!is_alone(one, SHARED_FOR / 2));
+        assert_eq!(lines.0.lock().lines.keys().collect::<Vec<_>>(), [&one]);
+        assert!(is_alone(one, SHARED_FOR));
+    }
+
+    #[tokio::test]
+    async fn a_request_costs_all_runs_of_its_task_up_to_a_bound() {
+        // The last request of a connection, or one before another; with less than the bound, or far more.
+        for (requests, work) in [(1, QUANTUM), (2, QUANTUM), (1, QUANTUM * 100)] {
+            let (lines, database) = sharing(Duration::ZERO, Instant::now());
+            let serving = async {
+                line_up(database).await;
+                tokio::task::yield_now().await;
+                let until = Instant::now() + work;
+                while Instant::now() < until {}
+                for _ in 1..requests {
+                    line_up(database).await;
+                }
+            };
+            lines.clone().serve(pin!(serving)).await;
+            let cost = lines.0.lock().lines[&database].cost;
+            assert!(
+                (QUANTUM / 10..=QUANTUM / 2).contains(&cost),
+                "{requests}, {work:?}: {cost:?}"
+            );
+        }
     }
 }

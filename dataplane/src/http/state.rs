@@ -223,7 +223,6 @@ impl<D: Databases> Http<D> {
         understand: impl FnOnce(&mut Asked, &[u8]) -> Result<T, HttpError>,
     ) -> Result<(Admitted<D::Database>, T), HttpError> {
         let mut admitted = self.admit(parts, path).await?;
-        fair::take_turn(admitted.database.id()).await;
         let reading = Reading {
             bytes_max: self.settings.body_bytes_max as u64,
             pace: self.settings.body_pace,
@@ -232,6 +231,8 @@ impl<D: Databases> Http<D> {
         };
         let (bytes, share) = reading.read(&parts.headers, body.read()).await?;
         (admitted.body_share, admitted.asked.options.body_bytes) = (share, bytes.len() as u64);
+        // Only now: of those whose body comes later all would go on at once.
+        fair::line_up(admitted.database.id()).await;
         let understand = || understand(&mut admitted.asked, &bytes);
         match alone::aside_if(bytes.len() > LARGE_BYTES, understand) {
             Ok(understood) => {

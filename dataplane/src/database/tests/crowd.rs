@@ -167,15 +167,11 @@ async fn opening_a_connection_to_a_long_schema_is_work_like_any_other() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_turn_rests_only_for_a_greedy_database_and_not_for_long() {
+async fn one_heavy_write_takes_no_rest() {
     let dir = tempfile::tempdir().expect("a folder");
-    let setup = Setup::start(dir.path(), |options| {
-        options.database.sql.statement_time = Duration::from_secs(2)
-    })
-    .await;
-    let (crowd, allowance) = (setup.node.threads.crowd(), &setup.database.queue.allowance);
-    let rested = || Duration::from_micros(crowd.rested_micros());
-    let most = setup.database.options.commit_deadline / 10;
+    let limit = Duration::from_secs(1);
+    let setup = Setup::start(dir.path(), |options| options.database.sql.statement_time = limit).await;
+    let crowd = setup.node.threads.crowd();
     crowd.stay_crowded(true);
     let endless = format!("INSERT INTO t (v) {ENDLESS}");
     setup
@@ -183,8 +179,18 @@ async fn a_turn_rests_only_for_a_greedy_database_and_not_for_long() {
         .await
         .remove(0)
         .expect_err("its time ends it");
-    assert_eq!(rested(), Duration::ZERO, "one heavy write is no greed");
+    assert_eq!(crowd.rested_micros(), 0);
+    setup.node.stop().await;
+}
 
+#[tokio::test(flavor = "multi_thread")]
+async fn the_rests_of_a_turn_are_bounded() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let setup = Setup::start(dir.path(), |_| {}).await;
+    let (crowd, allowance) = (setup.node.threads.crowd(), &setup.database.queue.allowance);
+    let rested = || Duration::from_micros(crowd.rested_micros());
+    let most = setup.database.options.commit_deadline / 10;
+    crowd.stay_crowded(true);
     let (stream, write) = (setup.stream(), format!("INSERT INTO t (v) {LONG}"));
     on(&stream, &["BEGIN IMMEDIATE"]).await.expect("it runs");
     for requests in 0.. {
@@ -198,9 +204,18 @@ async fn a_turn_rests_only_for_a_greedy_database_and_not_for_long() {
     }
     assert_eq!(rested(), most, "its requests together");
     on(&stream, &["COMMIT"]).await.expect("it runs");
-    allowance.overdraw();
-    on(&stream, &[&write]).await.expect("it runs");
-    assert!(rested() > most, "each turn anew");
+    for turns in 0.. {
+        assert!(
+            turns < 1000,
+            "each turn of the shared writer anew: {:?}",
+            rested()
+        );
+        allowance.overdraw();
+        setup.run(&[&write]).await.remove(0).expect("it runs");
+        if rested() > most * 2 {
+            break;
+        }
+    }
     setup.node.stop().await;
 }
 

@@ -11,9 +11,11 @@
 
 use crate::clock::thread_time;
 use crate::cores;
+use crate::http::fair::Lines;
 use std::cell::Cell;
 use std::future::Future;
 use std::io;
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::{Duration, Instant};
@@ -30,11 +32,12 @@ const BOUND_FROM: (f64, usize) = (0.2, 16);
 #[derive(Debug)]
 pub struct Loops(Vec<Loop>);
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Loop {
     /// With one thread. tokio's runtime for one thread alone makes a system call for each wake-up from elsewhere, also while it is awake.
     runtime: Option<Runtime>,
     connections: Arc<AtomicUsize>,
+    lines: Lines,
 }
 
 /// A connection on a loop.
@@ -55,26 +58,26 @@ impl Loops {
             .map(Loops)
     }
 
-    /// None: connections live on the runtime that lets them in.
+    /// No thread of their own: connections live on the runtime that lets them in.
     pub fn none() -> Loops {
-        Loops(Vec::new())
+        Loops(vec![Loop::default()])
     }
 
     /// Runs a connection on the loop that has the fewest.
     pub(super) fn spawn(&self, tasks: &TaskTracker, connection: impl Future<Output = ()> + Send + 'static) {
-        let Some(home) = self.0.iter().min_by_key(|home| home.connections.load(Relaxed)) else {
-            tasks.spawn(connection);
-            return;
-        };
+        let home = self.0.iter().min_by_key(|home| home.connections.load(Relaxed));
+        let home = home.expect("there is one at least");
         home.connections.fetch_add(1, Relaxed);
         let guest = Guest(Arc::clone(&home.connections));
+        let lines = home.lines.clone();
         let stay = async move {
             let _guest = guest;
-            connection.await;
+            lines.serve(pin!(connection)).await;
         };
-        if let Some(runtime) = &home.runtime {
-            tasks.spawn_on(stay, runtime.handle());
-        }
+        match &home.runtime {
+            Some(runtime) => tasks.spawn_on(stay, runtime.handle()),
+            None => tasks.spawn(stay),
+        };
     }
 }
 
@@ -88,6 +91,7 @@ impl Loop {
         Ok(Loop {
             runtime: Some(builder.build()?),
             connections,
+            lines: Lines::default(),
         })
     }
 }

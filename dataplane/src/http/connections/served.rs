@@ -5,7 +5,6 @@ use super::linger::Linger;
 use super::slot::{Phase, Slot};
 use super::stream::Stream;
 use crate::alone;
-use crate::http::fair;
 use axum::Router;
 use axum::body::{Body, HttpBody};
 use bytes::Bytes;
@@ -67,7 +66,6 @@ where
         linger.wakes(slot.stay());
         // What has come is read first: it may be a request, and then the connection is not idle.
         let ended = alone::during(linger.is_alone(), || connection.as_mut().poll(context));
-        fair::poll_ended();
         if ended.is_pending() {
             match slot.ended() {
                 Some(Phase::Head | Phase::Reply) => return Poll::Ready(End::Slow),

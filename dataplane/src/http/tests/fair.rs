@@ -17,10 +17,18 @@ async fn a_request_is_not_behind_all_connections_of_another_database() {
     }
     let (other, many) = clients.split_first_mut().expect("there are some");
     let ran = || server.http.databases.app().counts().0 as usize - CONNECTIONS;
+    let (head, body) = to_app.split_at(to_app.find('{').expect("a body"));
+    for client in &mut *many {
+        client.0.set_nodelay(true).expect("it is TCP");
+        client.send(head).await;
+    }
+    // The heads are read meanwhile.
+    other.send(&to_other).await;
+    other.reply().await;
     // The server runs only when all is sent.
     let send = async {
         for client in &mut *many {
-            client.send(&to_app).await;
+            client.send(body).await;
         }
         other.send(&to_other).await;
     };
