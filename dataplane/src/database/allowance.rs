@@ -1,4 +1,4 @@
-//! How much of the cores a database may have for long statements, large bodies and large results before they rest for others.
+//! How much of the cores a database may have for long statements and for large bodies, results and commits before they rest for others.
 //!
 //! A heavy statement gives way by itself (`threads.rs`). But many things of a few milliseconds each fill the cores just as well, so what they
 //! use is summed up by database, in a leaky bucket (Turner, "New directions in communications", 1986). A database that is *greedy* by
@@ -21,6 +21,12 @@ const LEVEL_MAX: Duration = BURST.saturating_mul(2);
 
 /// About what a MiB of a body or of results costs on its way between the socket and SQLite. Measured: 2 to 4 ms.
 const COST_OF_MIB: Duration = Duration::from_millis(3);
+
+/// About what a MiB of a commit costs until it is merged into the base.
+const COST_OF_MIB_WRITTEN: Duration = Duration::from_millis(20);
+
+/// Bytes of a request's commit from which it is charged: as much work as a task that counts.
+pub(super) const WRITTEN_FROM: usize = 16 << 10;
 
 /// Of one database.
 ///
@@ -92,7 +98,16 @@ impl Allowance {
         if bytes < pause::LARGE as u64 {
             return None;
         }
-        let costs = (COST_OF_MIB / 1024).saturating_mul(u32::try_from(bytes >> 10).unwrap_or(u32::MAX));
+        self.pay(bytes, COST_OF_MIB, most, crowd)
+    }
+
+    /// The same for an entry of so many bytes, and how long the next one is to wait.
+    pub(super) fn pay_for_written(&self, bytes: usize, most: Duration, crowd: &Crowd) -> Option<Duration> {
+        self.pay(bytes as u64, COST_OF_MIB_WRITTEN, most, crowd)
+    }
+
+    fn pay(&self, bytes: u64, of_mib: Duration, most: Duration, crowd: &Crowd) -> Option<Duration> {
+        let costs = (of_mib / 1024).saturating_mul(u32::try_from(bytes >> 10).unwrap_or(u32::MAX));
         let now = self.since.elapsed();
         self.bucket.fill(costs, now, crowd.part());
         if !self.bucket.is_greedy(now, crowd.part()) {

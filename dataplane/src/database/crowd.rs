@@ -15,6 +15,9 @@ use std::time::{Duration, Instant};
 /// Use is measured over so long, and what was found holds as long. A fifth of the period of a CPU quota (cgroups(7)).
 const WINDOW: Duration = Duration::from_millis(20);
 
+/// What is spare goes by about so long: bytes are charged before their work, and a long operation when it ends.
+const AVERAGED: Duration = Duration::from_millis(100);
+
 /// Long queries come one after the other: a window between two of them says little.
 const LATELY: Duration = Duration::from_secs(1);
 
@@ -22,7 +25,8 @@ const LATELY: Duration = Duration::from_secs(1);
 /// network comes on top.
 const CROWDED_FROM: f64 = 0.5;
 
-/// Share of the cores that is spare beside hardly any other work. It falls evenly, to nothing where that work alone crowds the node.
+/// Share of the cores that is spare beside hardly any other work. It falls by a square, to nothing where that work alone crowds the node:
+/// writers that are pressed merge more and so use less, which must not make room for more pressure.
 const SPARE_MOST: f64 = 0.75;
 
 /// A task that was set aside works for so long, and then may sleep. Less than `BRIEF`: what is too long for an event loop counts.
@@ -42,7 +46,7 @@ thread_local! {
 /// Of one node.
 #[derive(Debug)]
 pub(crate) struct Crowd {
-    /// Within the CPU quota, if there is one.
+    /// Within the CPU quota, if there is one. Only tests change it.
     cores: AtomicU32,
     /// A short request was served since the last look.
     has_served: AtomicBool,
@@ -61,6 +65,8 @@ struct Look {
     /// CPU time of the process, and rests, until then.
     used: Duration,
     rested_micros: u64,
+    /// Cores that all other work has taken, as a moving average.
+    others: f64,
     found: Found,
 }
 
@@ -205,6 +211,7 @@ impl Crowd {
                 at: Instant::now(),
                 used: process_time(),
                 rested_micros: 0,
+                others: 0.0,
                 found: Found::plainly(false),
             }),
         }
@@ -341,14 +348,16 @@ impl Crowd {
         let has_served = self.has_served.swap(false, Relaxed);
         let busy = used.saturating_sub(last.used).div_duration_f64(passed);
         let aside = Duration::from_micros(self.aside_micros.swap(0, Relaxed)).div_duration_f64(passed);
-        let (crowded_from, others) = (f64::from(self.cores()) * CROWDED_FROM, (busy - aside).max(0.0));
+        let others = last.others + (busy - aside - last.others) * passed.div_duration_f64(AVERAGED).min(1.0);
+        let cores = f64::from(self.cores());
+        let left = (1.0 - others / (cores * CROWDED_FROM)).clamp(0.0, 1.0);
         // Or it would be, had nobody rested.
-        let is_crowded = has_served && (busy >= crowded_from || rested_micros > last.rested_micros);
+        let is_crowded = has_served && (busy >= cores * CROWDED_FROM || rested_micros > last.rested_micros);
         let found = Found {
             is_crowded,
             crowded_at: is_crowded.then_some(now).or(last.found.crowded_at),
             spare: match has_served {
-                true => (crowded_from - others).max(0.0) * (SPARE_MOST / CROWDED_FROM),
+                true => cores * SPARE_MOST * left * left,
                 false => f64::INFINITY,
             },
         };
@@ -356,6 +365,7 @@ impl Crowd {
             at: now,
             used,
             rested_micros,
+            others,
             found,
         };
         found
@@ -393,9 +403,9 @@ mod tests {
     #[test]
     fn the_more_other_work_there_is_the_less_is_spare() {
         for (busy_cores, aside_cores, serves, expected) in [
-            (3, 2, true, 4.5),
-            (8, 7, true, 4.5),
-            (8, 5, true, 1.5),
+            (3, 2, true, 3.375),
+            (8, 7, true, 3.375),
+            (8, 5, true, 0.375),
             (8, 1, true, 0.0),
             // A long operation is counted when it ends.
             (1, 5, true, 6.0),
@@ -404,16 +414,29 @@ mod tests {
             let crowd = Crowd::new(8);
             let Look { at, used, .. } = *crowd.last.lock();
             crowd.note_served(|| serves);
-            let aside = WINDOW * aside_cores;
+            let aside = AVERAGED * aside_cores;
             crowd.aside_micros.store(aside.as_micros() as u64, Relaxed);
             crowd.rested_micros.store(1, Relaxed);
-            let found = crowd.look(at + WINDOW, || used + WINDOW * busy_cores);
+            let found = crowd.look(at + AVERAGED, || used + AVERAGED * busy_cores);
             assert_eq!(
                 found.spare, expected,
                 "{busy_cores} busy, {aside_cores} of them aside"
             );
             assert_eq!(found.is_crowded, serves, "somebody has rested");
         }
+    }
+
+    #[test]
+    fn one_window_with_a_large_charge_does_not_make_the_cores_look_spare() {
+        let crowd = Crowd::new(2);
+        let Look { at, used, .. } = *crowd.last.lock();
+        let spare_after = |passed: Duration| {
+            crowd.note_served(|| true);
+            crowd.look(at + passed, || used + passed).spare
+        };
+        assert_eq!(spare_after(AVERAGED), 0.0);
+        crowd.spacing(WINDOW);
+        assert!(spare_after(AVERAGED + WINDOW) < crowd.part());
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! Databases take turns on an event loop, however many connections each has (fair queuing: Nagle, RFC 970).
+//! Databases take turns on an event loop, however many connections each has (deficit round robin: Shreedhar and Varghese, 1996).
 //!
 //! A loop runs its tasks in the order in which they became ready, so a database with a hundred connections would have a hundred short
 //! requests before each step of another one's. In a *round*, from one look at the sockets to the next, it has as many as fit into
@@ -53,7 +53,7 @@ struct State {
 struct Line {
     /// Of a request, as a moving average.
     cost: Duration,
-    /// In this round.
+    /// In this round, with what it had too much in the one before.
     used: Duration,
     asked_at: Instant,
     /// While there is anybody, [`Lines::usher`] runs.
@@ -190,7 +190,7 @@ impl Line {
 
     /// Calls as many as fit into it. True if others still wait.
     fn begin_round(&mut self) -> bool {
-        self.used = Duration::ZERO;
+        self.used = self.used.saturating_sub(QUANTUM);
         while self.used < QUANTUM
             && let Some(calls) = self.waiting.pop_front()
         {
@@ -273,7 +273,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn each_round_has_a_quantum_of_requests_in_their_order_and_one_at_least() {
+    async fn each_round_has_a_quantum_of_requests_in_their_order() {
         for (cost, of_round) in [(QUANTUM / 10, 10), (QUANTUM / 2, 2), (QUANTUM * 2, 1)] {
             let mut waiting = arrive(of_round * 5, cost);
             assert_eq!(waiting.len(), of_round * 4, "{cost:?}");
@@ -285,6 +285,16 @@ mod tests {
                 assert!(waiting.iter().all(|call| call.is_empty()), "{cost:?}");
             }
         }
+    }
+
+    #[test]
+    fn what_a_round_had_too_much_the_next_ones_have_less() {
+        let mut line = Line::new(Instant::now());
+        line.cost = QUANTUM * 3 / 4;
+        let (calls, _waiting): (VecDeque<_>, Vec<_>) = (0..100).map(|_| oneshot::channel()).unzip();
+        line.waiting = calls;
+        assert!((0..30).all(|_| line.begin_round()));
+        assert_eq!(line.waiting.len(), 60);
     }
 
     #[tokio::test]

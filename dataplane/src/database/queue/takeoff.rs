@@ -8,6 +8,7 @@
 use super::entry::Load;
 use super::landing::{landing, not_applied, not_proposed};
 use super::{Queue, State};
+use crate::database::allowance::WRITTEN_FROM;
 use crate::database::convoy::{Convoy, pause_after};
 use crate::database::head::{Below, Flight};
 use crate::entry::{Commit, Kind, Proposal};
@@ -172,6 +173,7 @@ impl Queue {
         let before = self.small_of_others();
         let images = Arc::new(images);
         let proposal = Proposal::with_images(Kind::Commit(commit), Arc::downgrade(&images));
+        let entry_bytes = proposal.len();
         let proposed = self.group.propose_and_help(proposal, move |outcome| {
             drop(images);
             let took = proposed_at.elapsed();
@@ -182,8 +184,14 @@ impl Queue {
             } else {
                 queue.small.fetch_add(1, Ordering::Relaxed);
                 queue.counters.small.fetch_add(1, Ordering::Relaxed);
-                queue.allowance.note_served(&queue.counters.crowd);
                 pause::count_small();
+                let (crowd, most) = (&queue.counters.crowd, queue.options.commit_deadline / 10);
+                queue.allowance.note_served(crowd);
+                if bytes >= WRITTEN_FROM
+                    && let Some(wait) = queue.allowance.pay_for_written(entry_bytes, most, crowd)
+                {
+                    queue.pause(wait);
+                }
             }
             queue.landed(version, landing(&queue.group, outcome));
         });

@@ -8,6 +8,7 @@ use crate::entry::Limits;
 use crate::sql::Role;
 use futures::FutureExt;
 use futures::future::join_all;
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, mpsc};
 use std::time::Duration;
 use tokio::sync::oneshot;
@@ -213,6 +214,32 @@ async fn the_rests_of_a_turn_are_bounded() {
         allowance.overdraw();
         setup.run(&[&write]).await.remove(0).expect("it runs");
         if rested() > most * 2 {
+            break;
+        }
+    }
+    setup.node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn commits_of_some_pages_pause_a_greedy_database_and_those_of_a_row_do_not() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let setup = Setup::start(dir.path(), |_| {}).await;
+    let counters = setup.node.databases.counters();
+    counters.crowd.stay_crowded(true);
+    let has_paused = async |bytes: u32| {
+        // Others of the database are in line before it, for as long as they may be.
+        for _ in 0..10 {
+            let _ = setup.database.pay_for(32 << 20).now_or_never();
+        }
+        let write = format!("INSERT INTO t (v) VALUES (randomblob({bytes}))");
+        setup.run(&[&write]).await.remove(0).expect("it runs");
+        counters.pauses_micros.load(Relaxed) > 0
+    };
+    assert!(!has_paused(100).await);
+    // It is forgiven where a commit takes a second.
+    for writes in 0.. {
+        assert!(writes < 100, "none has paused");
+        if has_paused(40_000).await {
             break;
         }
     }
