@@ -61,6 +61,15 @@ fn runtime() -> std::io::Result<tokio::runtime::Runtime> {
 
 /// Prepares, runs, and counts what is there. `disk` was measured just before.
 fn measure(load: &Load, disk: Option<disk::Disk>) -> anyhow::Result<Report> {
+    measure_beside(load, disk, || Ok(()))
+}
+
+/// The same with other work, which `begin` starts and which ends when it is dropped. Rows are counted without it.
+fn measure_beside<Other>(
+    load: &Load,
+    disk: Option<disk::Disk>,
+    begin: impl FnOnce() -> anyhow::Result<Other>,
+) -> anyhow::Result<Report> {
     let runtime = runtime()?;
     runtime.block_on(session::prepare(&load.target, &load.workload))?;
     let count = || runtime.block_on(session::count_rows(&load.target, &load.workload));
@@ -69,10 +78,12 @@ fn measure(load: &Load, disk: Option<disk::Disk>) -> anyhow::Result<Report> {
     } else {
         None
     };
+    let other = begin()?;
     let began = steal::Ticks::now();
     let tally = load.run()?;
     let mut report = Report::new(load.workload.name(), load.connections, load.duration, &tally);
     report.stolen_percent = began.and_then(|began| Some(steal::Ticks::now()?.stolen_since(began)));
+    drop(other);
     if let Some(before) = before {
         report.rows = Some(RowCheck::new(&tally, before, count()?));
     }

@@ -91,7 +91,7 @@ impl Standing {
         self.is_aside.load(Relaxed)
     }
 
-    /// It has only what all other threads leave.
+    /// It has a low priority.
     pub(super) fn gives_way(&self) -> bool {
         self.gives_way.load(Relaxed)
     }

@@ -12,10 +12,8 @@
 //!
 //! # Giving way
 //! A task that has used [`HEAVY`] of CPU is a query that nobody expects an answer from at once, or a hostile one.
-//! From then on its thread has the scheduling policy SCHED_IDLE (sched(7)), so that on a full machine it gets what
-//! the others leave, and any other thread that wakes takes its core at once. (A nice value of 19 is not enough:
-//! such a thread keeps its core to the end of its slice, 3 ms, however little its share is.) Without privileges
-//! there is no way back from the policy, so the thread is *set aside*: it ends with its task, and a new one takes its place at once.
+//! From then on its thread is nicer by [`NICER`] (setpriority(2)), so that on a full machine it has a tenth of what another thread has.
+//! Without privileges there is no way back, so the thread is *set aside*: it ends with its task, and a new one takes its place at once.
 //! A thread that is set aside also sleeps, as far as others need the cores (`crowd.rs`). For that alone, and much sooner,
 //! those step aside that run long tasks of a greedy database (`allowance.rs`).
 //!
@@ -25,16 +23,12 @@
 use super::crowd::{self, Crowd, Standing};
 use super::line::Line;
 use parking_lot::{Condvar, Mutex};
-use rustix::process::Pid;
+use rustix::process::{Pid, getpriority_process, setpriority_process};
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
-use thread_priority::{
-    NormalThreadSchedulePolicy, ThreadId, ThreadPriority, ThreadSchedulePolicy,
-    set_thread_priority_and_policy,
-};
 
 type Task = Box<dyn FnOnce() + Send>;
 
@@ -50,8 +44,8 @@ const HEAVY_LOOK: Duration = Duration::from_millis(10);
 /// How long the relief thread stays up after the last task: waking it costs more than a look.
 const LINGER: Duration = Duration::from_secs(1);
 
-/// The policy of threads with a heavy task.
-const GIVES_WAY: ThreadSchedulePolicy = ThreadSchedulePolicy::Normal(NormalThreadSchedulePolicy::Idle);
+/// Of threads with a heavy task. Not SCHED_IDLE: beside short requests that fill all cores such a task would never end.
+const NICER: i32 = 10;
 
 /// Threads that are set aside at a time.
 const ASIDE_MAX: usize = 64;
@@ -106,8 +100,8 @@ struct State {
 #[derive(Debug, Default)]
 struct Member {
     runs: Running,
-    /// Its names, once it is up.
-    names: Option<(Pid, ThreadId)>,
+    /// Once it is up.
+    id: Option<Pid>,
     standing: Arc<Standing>,
     /// It does not give way for now, whatever it uses.
     is_urgent: bool,
@@ -403,22 +397,20 @@ impl Shared {
 
     /// Lowers the priority of threads with heavy tasks, and puts others in their place.
     fn make_way(self: &Arc<Self>, state: &mut State) {
-        let used_much = |(number, member): (&usize, &Member)| match (member.runs, member.names) {
-            (Running::Long(before), Some((tid, thread)))
-                if !member.standing.gives_way() && !member.is_urgent =>
-            {
+        let used_much = |(number, member): (&usize, &Member)| match (member.runs, member.id) {
+            (Running::Long(before), Some(tid)) if !member.standing.gives_way() && !member.is_urgent => {
                 let used = cpu_time(tid)?.saturating_sub(before);
-                (used >= HEAVY).then_some((*number, thread))
+                (used >= HEAVY).then_some((*number, tid))
             }
             _ => None,
         };
-        let heavy: Vec<(usize, ThreadId)> = state.crew.iter().filter_map(used_much).collect();
+        let heavy: Vec<(usize, Pid)> = state.crew.iter().filter_map(used_much).collect();
         for (number, thread) in heavy {
             let Some(member) = self.set_aside(state, number) else {
                 continue;
             };
             self.crowd.note_gives_way(&member.standing);
-            if let Err(error) = set_thread_priority_and_policy(thread, ThreadPriority::Min, GIVES_WAY) {
+            if let Err(error) = be_nicer(thread) {
                 tracing::warn!(%error, "cannot lower the priority of a heavy query");
             }
             self.gave_way.fetch_add(1, Ordering::Relaxed);
@@ -446,7 +438,7 @@ impl Shared {
 
     fn run(&self, thread: usize) {
         if let Some(member) = self.state.lock().crew.get_mut(&thread) {
-            member.names = Some((rustix::thread::gettid(), thread_priority::thread_native_id()));
+            member.id = Some(rustix::thread::gettid());
             crowd::enlist(Arc::clone(&member.standing));
         }
         let bed = Arc::new(Condvar::new());
@@ -501,7 +493,7 @@ impl State {
     /// The thread with this id, and its number.
     fn member(&mut self, id: Pid) -> Option<(usize, &mut Member)> {
         let mut crew = self.crew.iter_mut().map(|(number, member)| (*number, member));
-        crew.find(|(_, member)| member.names.is_some_and(|(tid, _)| tid == id))
+        crew.find(|(_, member)| member.id == Some(id))
     }
 
     /// A thread's task is over. Answers the thread if it was replaced and is to end.
@@ -520,7 +512,7 @@ impl State {
 
     fn note_long(&mut self) {
         for member in self.crew.values_mut() {
-            if let (Running::Since(at), Some((tid, _))) = (member.runs, member.names)
+            if let (Running::Since(at), Some(tid)) = (member.runs, member.id)
                 && at.elapsed() >= RELIEF
             {
                 member.runs = Running::Long(cpu_time(tid).unwrap_or_default());
@@ -528,6 +520,11 @@ impl State {
             }
         }
     }
+}
+
+/// On Linux the nice value is a thread's own. Beyond the largest one it is the largest.
+fn be_nicer(thread: Pid) -> rustix::io::Result<()> {
+    setpriority_process(Some(thread), getpriority_process(Some(thread))? + NICER)
 }
 
 /// CPU time that a thread of this process has used, as the scheduler counts it.
@@ -604,7 +601,7 @@ mod tests {
         for _ in 0..3 {
             let (stop, begun) = (Arc::clone(&stop), begun.clone());
             let spins = move || {
-                let _ = begun.send(thread_priority::thread_native_id());
+                let _ = begun.send(rustix::thread::gettid());
                 while !stop.load(Ordering::Relaxed) {
                     std::hint::spin_loop();
                 }
@@ -612,15 +609,15 @@ mod tests {
             threads.submit(&hostile, spins).expect("queued");
         }
         // Each of them begins only when the one before has given way: there is one thread.
-        let ids: Vec<ThreadId> = (0..3)
+        let ids: Vec<Pid> = (0..3)
             .map(|_| begins.recv_timeout(DEADLINE).expect("a thread for each"))
             .collect();
         let waits = submit_one(&threads, &other).expect("queued");
         waits.recv_timeout(DEADLINE).expect("a thread for another one");
         assert_eq!(threads.crowd().aside(), 3);
+        let usual = getpriority_process(None).expect("the system says");
         for id in ids {
-            let (policy, _) = thread_priority::unix::thread_schedule_policy_param(id).expect("it runs");
-            assert_eq!(policy, GIVES_WAY);
+            assert_eq!(getpriority_process(Some(id)), Ok((usual + NICER).min(19)));
         }
         stop.store(true, Ordering::Relaxed);
         threads.stop();
@@ -649,12 +646,8 @@ mod tests {
     fn a_task_that_steps_aside_leaves_its_place_and_gives_way_only_once_it_is_heavy() {
         let threads = SqlThreads::start(1).expect("threads");
         let (own, (says, hears), (goes_on, waits)) = (Arc::clone(&threads), mpsc::channel(), mpsc::channel());
-        let gives_way = || {
-            let own = thread_priority::thread_native_id();
-            let (policy, _) = thread_priority::unix::thread_schedule_policy_param(own).expect("it runs");
-            policy == GIVES_WAY
-        };
         let task = move || {
+            let gives_way = || own.crowd().has_heavy();
             own.step_aside();
             let _ = says.send(gives_way());
             let _ = waits.recv();

@@ -76,7 +76,7 @@ impl Tenant {
     }
 }
 
-/// Runs until it is stopped.
+/// Runs until it is dropped.
 pub(super) struct Hostile {
     stop: Arc<AtomicBool>,
     threads: Vec<JoinHandle<()>>,
@@ -104,11 +104,13 @@ impl Hostile {
             .collect();
         Ok(Hostile { stop, threads })
     }
+}
 
+impl Drop for Hostile {
     /// Waits for the statements that run: their limits end them.
-    pub(super) fn stop(self) {
+    fn drop(&mut self) {
         self.stop.store(true, Ordering::Relaxed);
-        for thread in self.threads {
+        for thread in self.threads.drain(..) {
             let _ = thread.join(); // what it met is not what is measured
         }
     }

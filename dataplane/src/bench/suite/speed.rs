@@ -164,10 +164,7 @@ fn open_loop(suite: &Suite, server: &Child, rate: f64) -> anyhow::Result<Vec<Lin
         p99(&alone) <= OPEN_LOOP_P99_MS,
     )];
     for tenant in Tenant::ALL {
-        let hostile = Hostile::start(&server.target, tenant)?;
-        let beside = measure(suite, &load);
-        hostile.stop();
-        let beside = beside?;
+        let beside = crate::bench::measure_beside(&load, None, || Hostile::start(&server.target, tenant))?;
         lines.push(Line::new(
             &format!("the same beside {}", tenant.name()),
             format!(
