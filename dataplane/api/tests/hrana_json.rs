@@ -5,8 +5,10 @@ use bytes::Bytes;
 use orion_api::Value;
 use orion_api::hrana::{
     BatchResult, Column, Condition, CursorEntry, Error, Outcome, PipelineReply, PipelineRequest, Request,
-    Response, StatementResult,
+    Response, StatementResult, write_cursor_row, write_outcomes,
 };
+use proptest::collection::vec;
+use proptest::option;
 use proptest::prelude::*;
 use serde_json::{from_str, json, to_string};
 
@@ -252,6 +254,57 @@ fn any_value() -> impl Strategy<Value = Value> {
     ]
 }
 
+/// With what JSON cannot hold, and texts with one ASCII character of any kind.
+fn any_row() -> impl Strategy<Value = Vec<Value>> {
+    let value = prop_oneof![
+        any_value(),
+        proptest::num::f64::ANY.prop_map(Value::Real),
+        "[a-zé]{0,70}[\\x00-\\x7f][a-z]{0,3}".prop_map(Value::Text),
+    ];
+    vec(value, 0..4)
+}
+
+prop_compose! {
+    fn any_result()(
+        cols in vec(any::<(Option<String>, Option<String>)>(), 0..3),
+        rows in vec(any_row(), 0..3),
+        counts in any::<[u64; 3]>(),
+        numbers in any::<[Option<i64>; 2]>(),
+        query_duration_ms in proptest::num::f64::ANY,
+    ) -> StatementResult {
+        StatementResult {
+            cols: cols.into_iter().map(|(name, decltype)| Column { name, decltype }).collect(),
+            rows,
+            affected_row_count: counts[0],
+            last_insert_rowid: numbers[0],
+            replication_index: numbers[1],
+            rows_read: counts[1],
+            rows_written: counts[2],
+            query_duration_ms,
+        }
+    }
+}
+
+fn any_outcome() -> impl Strategy<Value = Outcome> {
+    let error = || any::<String>().prop_map(|message| Error::new(orion_api::Code::Internal, message));
+    let steps = (
+        vec(option::of(any_result()), 0..3),
+        vec(option::of(error()), 0..3),
+        any::<Option<i64>>(),
+    );
+    let batch = steps.prop_map(|(step_results, step_errors, replication_index)| BatchResult {
+        step_results,
+        step_errors,
+        replication_index,
+    });
+    prop_oneof![
+        any_result().prop_map(|result| Outcome::Ok(Response::Execute(result))),
+        batch.prop_map(|batch| Outcome::Ok(Response::Batch(batch))),
+        Just(Outcome::Ok(Response::Close)),
+        error().prop_map(Outcome::Error),
+    ]
+}
+
 const VALID: &str = r#"{"baton":"b","requests":[{"type":"execute","stmt":{"sql":"SELECT ?","args":[{"type":"integer","value":"1"},{"type":"blob","base64":"YQ"},{"type":"float","value":1.5}]}},{"type":"batch","batch":{"steps":[{"condition":{"type":"not","cond":{"type":"ok","step":0}},"stmt":{"sql":"x"}}]}},{"type":"close"}]}"#;
 
 proptest! {
@@ -263,6 +316,15 @@ proptest! {
             (Value::Real(one), Value::Real(two)) => prop_assert_eq!(one.to_bits(), two.to_bits()),
             _ => prop_assert_eq!(&value, &back),
         }
+    }
+
+    #[test]
+    fn outcomes_are_written_as_they_are_serialized(outcomes in vec(any_outcome(), 0..4), row in any_row()) {
+        let mut written = Vec::new();
+        write_outcomes(&mut written, &outcomes);
+        write_cursor_row(&mut written, &row);
+        let serialized = to_string(&outcomes).expect("JSON") + &to_string(&CursorEntry::Row(row)).expect("JSON");
+        prop_assert_eq!(String::from_utf8(written), Ok(serialized));
     }
 
     #[test]

@@ -22,7 +22,9 @@ use crate::room::{Room, Share};
 use crate::sql::{Budget, Connection, Role};
 use bytes::Bytes;
 use orion_api::Code;
-use orion_api::hrana::{BatchResult, Condition, DescribeResult, Error, Outcome, Response, StatementResult};
+use orion_api::hrana::{
+    BatchResult, Condition, DescribeResult, Error, Outcome, Response, StatementResult, write_outcomes,
+};
 use std::sync::Arc;
 
 /// What a result costs besides what its statement gives: about its length as JSON, with a short error's text.
@@ -364,8 +366,9 @@ impl Work for Unit {
     }
 
     fn record(&self) -> Option<Bytes> {
-        // Serializing our own types cannot fail; without a reply only the fact is kept.
-        serde_json::to_vec(&self.outcomes).ok().map(Bytes::from)
+        let mut reply = Vec::new();
+        write_outcomes(&mut reply, &self.outcomes);
+        Some(Bytes::from(reply))
     }
 }
 

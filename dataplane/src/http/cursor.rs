@@ -98,7 +98,8 @@ impl Lines<'_> {
             cols: result.cols,
         })?;
         for row in result.rows {
-            self.push(&CursorEntry::Row(row))?;
+            hrana::write_cursor_row(self.0, &row);
+            self.0.push(b'\n');
         }
         self.push(&CursorEntry::StepEnd {
             affected_row_count: result.affected_row_count,

@@ -14,29 +14,12 @@ use axum::response::Response;
 use bytes::Bytes;
 use http::request::Parts;
 use http::{HeaderValue, Method, header};
-use orion_api::hrana::{Envelope, Outcome, PipelineRequest, Request as HranaRequest};
-use serde::Serialize;
+use orion_api::hrana::{PipelineRequest, Request as HranaRequest, write_outcomes};
 use serde_json::value::RawValue;
 use std::sync::Arc;
 
 /// What a reply has at least: a small select fits without growing.
 const REPLY_BYTES: usize = 1024;
-
-/// [`PipelineReply`](orion_api::hrana::PipelineReply), without copies.
-#[derive(Serialize)]
-struct Reply<'a> {
-    baton: Option<&'a str>,
-    base_url: Option<String>,
-    results: Results<'a>,
-    orion: Envelope,
-}
-
-#[derive(Serialize)]
-#[serde(untagged)]
-enum Results<'a> {
-    Fresh(&'a [Outcome]),
-    Stored(&'a RawValue),
-}
 
 /// The name in the path of a pipeline's request, or none in a path without. What is escaped or written otherwise is left to
 /// the router, and comes to [`run`].
@@ -74,16 +57,26 @@ pub(super) async fn answer<D: Databases>(
         .service
         .pipeline(&admitted.database, request, &admitted.asked.options)
         .await?;
-    let reply = Reply {
-        baton: answer.baton.as_deref(),
-        base_url: http.base_url(&answer, &admitted.name),
-        results: match &answer.outcomes {
-            Outcomes::Fresh(outcomes) => Results::Fresh(outcomes),
-            Outcomes::Stored(reply) => Results::Stored(parse(reply, "a stored reply")?),
-        },
-        orion: http.envelope(&answer, &admitted),
-    };
-    write_reply(answer.share, "application/json", |buffer| json(buffer, &reply))
+    let (base_url, envelope) = (
+        http.base_url(&answer, &admitted.name),
+        http.envelope(&answer, &admitted),
+    );
+    // A `PipelineReply`, without copies.
+    write_reply(answer.share, "application/json", |buffer| {
+        buffer.extend_from_slice(br#"{"baton":"#);
+        json(buffer, &answer.baton)?;
+        buffer.extend_from_slice(br#","base_url":"#);
+        json(buffer, &base_url)?;
+        buffer.extend_from_slice(br#","results":"#);
+        match &answer.outcomes {
+            Outcomes::Fresh(outcomes) => write_outcomes(buffer, outcomes),
+            Outcomes::Stored(reply) => json(buffer, &parse::<&RawValue>(reply, "a stored reply")?)?,
+        }
+        buffer.extend_from_slice(br#","orion":"#);
+        json(buffer, &envelope)?;
+        buffer.push(b'}');
+        Ok(())
+    })
 }
 
 fn understand(asked: &mut Asked, body: &[u8]) -> Result<PipelineRequest, HttpError> {

@@ -17,6 +17,7 @@ mod envelope;
 mod request;
 mod response;
 mod value;
+mod write;
 
 pub use counted::REQUESTS_MAX;
 pub use cursor::{CursorEntry, CursorReply, CursorRequest};
@@ -25,3 +26,4 @@ pub use request::{Batch, Condition, NamedArg, PipelineRequest, Request, Statemen
 pub use response::{
     BatchResult, Column, DescribeResult, Error, Outcome, Parameter, PipelineReply, Response, StatementResult,
 };
+pub use write::{write_cursor_row, write_outcomes};

@@ -13,7 +13,7 @@ use std::borrow::Cow;
 use std::fmt;
 
 /// Writes without padding, reads with or without; stray low bits at the end are forgiven as other servers do.
-const BASE64: GeneralPurpose = GeneralPurpose::new(
+pub(super) const BASE64: GeneralPurpose = GeneralPurpose::new(
     &alphabet::STANDARD,
     GeneralPurposeConfig::new()
         .with_encode_padding(false)

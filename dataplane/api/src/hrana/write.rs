@@ -1,0 +1,144 @@
+//! Outcomes as JSON, byte for byte what their `Serialize` gives, in a fraction of its time.
+//!
+//! serde_json looks at each byte of each key for what to escape, and most of a result is keys. So what comes by the thousand is written
+//! here: values, rows and the results of statements. All else is left to `Serialize`.
+//!
+//! INVARIANT: there is one form on the wire. Tested by `outcomes_are_written_as_they_are_serialized`.
+
+use super::value::BASE64;
+use super::{BatchResult, Outcome, Response, StatementResult};
+use crate::Value;
+use base64::Engine;
+use serde::Serialize;
+
+/// Appends the `results` of a [`PipelineReply`](super::PipelineReply).
+pub fn write_outcomes(out: &mut Vec<u8>, outcomes: &[Outcome]) {
+    Writer(out).list(outcomes, Writer::outcome);
+}
+
+/// Appends a [`CursorEntry::Row`](super::CursorEntry::Row) of these values.
+pub fn write_cursor_row(out: &mut Vec<u8>, row: &[Value]) {
+    let mut writer = Writer(out);
+    writer.raw(r#"{"type":"row","row":"#).row(row);
+    writer.raw("}");
+}
+
+struct Writer<'a>(&'a mut Vec<u8>);
+
+impl Writer<'_> {
+    fn outcome(&mut self, outcome: &Outcome) {
+        match outcome {
+            Outcome::Ok(Response::Execute(result)) => {
+                self.raw(r#"{"type":"ok","response":{"type":"execute","result":"#);
+                self.statement(result).raw("}}")
+            }
+            Outcome::Ok(Response::Batch(result)) => {
+                self.raw(r#"{"type":"ok","response":{"type":"batch","result":"#);
+                self.batch(result).raw("}}")
+            }
+            other => self.serialized(other),
+        };
+    }
+
+    fn batch(&mut self, batch: &BatchResult) -> &mut Self {
+        self.raw(r#"{"step_results":"#);
+        self.list(&batch.step_results, |writer, result| {
+            match result {
+                Some(result) => writer.statement(result),
+                None => writer.raw("null"),
+            };
+        });
+        self.raw(r#","step_errors":"#).serialized(&batch.step_errors);
+        self.raw(r#","replication_index":"#)
+            .integer_text(batch.replication_index);
+        self.raw("}")
+    }
+
+    fn statement(&mut self, result: &StatementResult) -> &mut Self {
+        self.raw(r#"{"cols":"#).serialized(&result.cols);
+        self.raw(r#","rows":"#)
+            .list(&result.rows, |writer, row| writer.row(row));
+        self.raw(r#","affected_row_count":"#)
+            .integer(result.affected_row_count);
+        self.raw(r#","last_insert_rowid":"#)
+            .integer_text(result.last_insert_rowid);
+        self.raw(r#","replication_index":"#)
+            .integer_text(result.replication_index);
+        self.raw(r#","rows_read":"#).integer(result.rows_read);
+        self.raw(r#","rows_written":"#).integer(result.rows_written);
+        self.raw(r#","query_duration_ms":"#)
+            .serialized(&result.query_duration_ms);
+        self.raw("}")
+    }
+
+    fn row(&mut self, row: &[Value]) {
+        self.list(row, Writer::value);
+    }
+
+    fn value(&mut self, value: &Value) {
+        match value {
+            Value::Integer(number) => self
+                .raw(r#"{"type":"integer","value":"#)
+                .integer_text(Some(*number)),
+            Value::Real(number) if number.is_finite() => {
+                self.raw(r#"{"type":"float","value":"#).serialized(number)
+            }
+            Value::Null | Value::Real(_) => self.raw(r#"{"type":"null""#),
+            Value::Text(text) => self.raw(r#"{"type":"text","value":"#).text(text),
+            Value::Blob(bytes) => self.raw(r#"{"type":"blob","base64":"#).base64(bytes),
+        };
+        self.raw("}");
+    }
+
+    fn list<T>(&mut self, items: &[T], write: impl Fn(&mut Self, &T)) {
+        self.raw("[");
+        for (index, item) in items.iter().enumerate() {
+            if index > 0 {
+                self.raw(",");
+            }
+            write(self, item);
+        }
+        self.raw("]");
+    }
+
+    fn text(&mut self, text: &str) -> &mut Self {
+        // RFC 8259, section 7. Without an early end, so that the compiler looks at many bytes at once.
+        let is_escaped = |byte: u8| (byte < 0x20) | (byte == b'"') | (byte == b'\\');
+        match text.bytes().fold(false, |any, byte| any | is_escaped(byte)) {
+            true => self.serialized(text),
+            false => self.raw("\"").raw(text).raw("\""),
+        }
+    }
+
+    fn base64(&mut self, bytes: &[u8]) -> &mut Self {
+        self.raw("\"");
+        let (start, most) = (self.0.len(), bytes.len().div_ceil(3) * 4);
+        self.0.resize(start + most, 0);
+        let written = BASE64.encode_slice(bytes, &mut self.0[start..]);
+        self.0
+            .truncate(start + written.expect("there are four letters for every three bytes"));
+        self.raw("\"")
+    }
+
+    fn integer_text(&mut self, number: Option<i64>) -> &mut Self {
+        match number {
+            Some(number) => self.raw("\"").integer(number).raw("\""),
+            None => self.raw("null"),
+        }
+    }
+
+    fn integer(&mut self, number: impl itoa::Integer) -> &mut Self {
+        self.raw(itoa::Buffer::new().format(number))
+    }
+
+    fn serialized<T: Serialize + ?Sized>(&mut self, value: &T) -> &mut Self {
+        serde_json::to_writer(&mut *self.0, value).expect("keys are strings, and memory takes every write");
+        self
+    }
+
+    #[inline]
+    fn raw(&mut self, json: &str) -> &mut Self {
+        self.0.extend_from_slice(json.as_bytes());
+        self
+    }
+}
