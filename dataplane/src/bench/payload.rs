@@ -4,7 +4,8 @@
 /// Bytes of text in a row, so that a row with its id is about 100 bytes.
 pub(crate) const PAYLOAD_BYTES: usize = 100;
 
-const ALPHABET: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
+/// A one in each byte.
+const EACH: u64 = u64::from_ne_bytes([1; 8]);
 
 /// splitmix64 (Steele, Lea, Flood: "Fast splittable pseudorandom number generators", 2014).
 #[derive(Clone, Debug)]
@@ -30,13 +31,14 @@ impl Random {
         ((u128::from(self.next()) * u128::from(bound)) >> 64) as u64
     }
 
-    /// Appends [`PAYLOAD_BYTES`] letters that need no escape in JSON or SQL.
+    /// Appends [`PAYLOAD_BYTES`] letters of six bits each that need no escape in JSON or SQL: `0` to `O`, and `]` to `|`.
     pub(crate) fn write_payload(&mut self, out: &mut Vec<u8>) {
-        for _ in 0..PAYLOAD_BYTES / 10 {
+        let words: [[u8; 8]; PAYLOAD_BYTES.div_ceil(8)] = std::array::from_fn(|_| {
             let bits = self.next();
-            let letters: [u8; 10] = std::array::from_fn(|at| ALPHABET[(bits >> (6 * at) & 63) as usize]);
-            out.extend_from_slice(&letters);
-        }
+            let (low, is_high) = (bits & (EACH * 31), (bits >> 5) & EACH);
+            (EACH * u64::from(b'0') + is_high * u64::from(b']' - b'0') + low).to_ne_bytes()
+        });
+        out.extend_from_slice(&words.as_flattened()[..PAYLOAD_BYTES]);
     }
 }
 
@@ -53,5 +55,21 @@ mod tests {
         assert_eq!(first.len(), PAYLOAD_BYTES);
         assert_ne!(first, second);
         assert!((0..1000).all(|_| random.below(7) < 7));
+    }
+
+    #[test]
+    fn payloads_have_64_letters_and_none_to_escape() {
+        let (mut random, mut letters) = (Random(1), Vec::new());
+        for _ in 0..100 {
+            random.write_payload(&mut letters);
+        }
+        letters.sort_unstable();
+        letters.dedup();
+        assert_eq!(letters.len(), 64);
+        assert!(
+            letters
+                .iter()
+                .all(|letter| letter.is_ascii_graphic() && !br#"'"\"#.contains(letter))
+        );
     }
 }
