@@ -628,7 +628,11 @@ pub(super) const BEGIN_READ_ONLY: &str = "BEGIN TRANSACTION READONLY";
 /// `BEGIN READONLY` those on top of the Rust crate. To SQLite the one is a name and the other no SQL, so this
 /// one statement is known by its tokens: it may not write.
 pub(super) fn is_begin_read_only(sql: &str) -> bool {
-    let mut words = sql.trim().trim_end_matches(';').split_ascii_whitespace();
+    let sql = sql.trim_start();
+    if !sql.starts_with(['B', 'b']) {
+        return false;
+    }
+    let mut words = sql.trim_end().trim_end_matches(';').split_ascii_whitespace();
     if !words
         .next()
         .is_some_and(|word| word.eq_ignore_ascii_case("BEGIN"))

@@ -58,6 +58,8 @@ pub struct Link {
     settings: Settings,
     meter: Meter,
     fault: Mutex<Option<Fault>>,
+    /// Spares every statement the lock.
+    has_fault: AtomicBool,
     pinned: AtomicBool,
     read_only: AtomicBool,
     wants_turn: AtomicBool,
@@ -78,6 +80,7 @@ impl Link {
             meter: Meter::new(settings.heap_bytes, settings.heap.clone()),
             settings,
             fault: Mutex::new(None),
+            has_fault: AtomicBool::new(false),
             pinned: AtomicBool::new(false),
             read_only: AtomicBool::new(false),
             wants_turn: AtomicBool::new(false),
@@ -126,7 +129,10 @@ impl Link {
     /// Takes the reason of the last failure.
     pub fn take_fault(&self) -> Option<Fault> {
         let out_of_memory = self.meter.take_refused().then_some(Fault::HeapFull);
-        self.fault.lock().take().or(out_of_memory)
+        match take_flag(&self.has_fault) {
+            true => self.fault.lock().take(),
+            false => out_of_memory,
+        }
     }
 
     /// Bytes of heap that SQLite took for this connection.
@@ -238,6 +244,7 @@ impl Link {
         }
         // The first failure is the reason; what follows while SQLite rolls back is its consequence.
         self.fault.lock().get_or_insert(fault);
+        self.has_fault.store(true, Ordering::Relaxed);
     }
 
     pub(super) fn poison(&self) {
