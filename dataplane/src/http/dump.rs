@@ -3,6 +3,7 @@
 //! All of it comes from one read transaction and is held in memory until it is sent, so it is limited;
 //! past the limit the answer is an error, never half a dump.
 
+use super::fair;
 use super::path::InPath;
 use super::state::Http;
 use super::status::HttpError;
@@ -18,6 +19,7 @@ pub(super) async fn run<D: Databases>(
 ) -> Result<Response, HttpError> {
     let (parts, _) = request.into_parts();
     let admitted = http.admit(&parts, path.as_deref()).await?;
+    fair::line_up(admitted.database.id()).await;
     let finished = admitted
         .database
         .run(

@@ -5,7 +5,7 @@
 //! [`QUANTUM`] by what its last ones cost. The others wait for the next round, which begins at once if there is nothing else to do: no
 //! core is left idle. What is not short is the allowance's matter (`database/allowance.rs`).
 //!
-//! LIMIT: a line for each database that asked lately; a connection has one request in them. What a peer has passed on was in line there.
+//! LIMIT: a flow for each database that asked lately; a connection has one request in them. What a peer has passed on was in line there.
 
 use crate::alone;
 use orion_api::DatabaseId;
@@ -30,39 +30,40 @@ const PAUSE: Duration = Duration::from_millis(1);
 /// Nobody waits where one database was alone for so long: each who waits is run once more.
 const SHARED_FOR: Duration = Duration::from_secs(10);
 
-/// The line of a database that did not ask for so long is let go.
+/// The flow of a database that did not ask for so long is let go.
 const KEPT_FOR: Duration = Duration::from_secs(1);
 
 tokio::task_local! {
     static CONNECTION: Connection;
 }
 
-/// The lines of one loop.
+/// The flows of one loop.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Lines(Arc<Mutex<State>>);
+pub(super) struct Scheduler(Arc<Mutex<State>>);
 
 #[derive(Debug, Default)]
 struct State {
-    lines: HashMap<DatabaseId, Line, foldhash::fast::RandomState>,
+    flows: HashMap<DatabaseId, Flow, foldhash::fast::RandomState>,
     /// Whose request came last, and until when the loop counts as shared.
     last: Option<(DatabaseId, Instant)>,
     swept_at: Option<Instant>,
 }
 
+/// The requests of one database.
 #[derive(Debug)]
-struct Line {
+struct Flow {
     /// Of a request, as a moving average.
     cost: Duration,
     /// In this round, with what it had too much in the one before.
     used: Duration,
     asked_at: Instant,
-    /// While there is anybody, [`Lines::usher`] runs.
+    /// While there is anybody, [`Scheduler::usher`] runs.
     waiting: VecDeque<oneshot::Sender<()>>,
 }
 
 /// A request costs what its connection's task takes of the loop until the next one: the socket's work too, and in however many parts.
 struct Connection {
-    lines: Lines,
+    scheduler: Scheduler,
     /// The last one, if the loop was shared then.
     request: Cell<Option<Request>>,
 }
@@ -91,8 +92,8 @@ pub(super) async fn line_up(database: DatabaseId) {
     }
 }
 
-impl Lines {
-    /// Runs a connection whose requests are in these lines.
+impl Scheduler {
+    /// Runs a connection whose requests take their turns here.
     pub(super) async fn serve(self, mut serving: Pin<&mut impl Future<Output = ()>>) {
         let timed = poll_fn(|context| {
             CONNECTION.with(|connection| {
@@ -103,7 +104,7 @@ impl Lines {
             })
         });
         let connection = Connection {
-            lines: self,
+            scheduler: self,
             request: Cell::new(None),
         };
         CONNECTION.scope(connection, timed).await;
@@ -115,19 +116,19 @@ impl Lines {
             return Admission::Alone;
         }
         state.sweep(now);
-        let line = state.lines.entry(database).or_insert_with(|| Line::new(now));
-        if now > std::mem::replace(&mut line.asked_at, now) + PAUSE {
-            line.used = Duration::ZERO;
+        let flow = state.flows.entry(database).or_insert_with(|| Flow::new(now));
+        if now > std::mem::replace(&mut flow.asked_at, now) + PAUSE {
+            flow.used = Duration::ZERO;
         }
-        if line.waiting.is_empty() {
-            if line.used < QUANTUM {
-                line.used += line.cost;
+        if flow.waiting.is_empty() {
+            if flow.used < QUANTUM {
+                flow.used += flow.cost;
                 return Admission::GoOn;
             }
             tokio::spawn(self.clone().usher(database));
         }
         let (calls, call) = oneshot::channel();
-        line.waiting.push_back(calls);
+        flow.waiting.push_back(calls);
         Admission::Wait(call)
     }
 
@@ -142,9 +143,9 @@ impl Lines {
             if !self
                 .0
                 .lock()
-                .lines
+                .flows
                 .get_mut(&database)
-                .is_some_and(Line::begin_round)
+                .is_some_and(Flow::begin_round)
             {
                 return;
             }
@@ -152,9 +153,9 @@ impl Lines {
     }
 
     fn note_cost(&self, database: DatabaseId, took: Duration) {
-        if let Some(line) = self.0.lock().lines.get_mut(&database) {
+        if let Some(flow) = self.0.lock().flows.get_mut(&database) {
             // A thread that loses its core makes any request look long.
-            line.cost = (line.cost * 7 + took.min(QUANTUM * 2)) / 8;
+            flow.cost = (flow.cost * 7 + took.min(QUANTUM * 2)) / 8;
         }
     }
 }
@@ -172,15 +173,15 @@ impl State {
     fn sweep(&mut self, now: Instant) {
         if self.swept_at.is_none_or(|at| now > at + KEPT_FOR) {
             self.swept_at = Some(now);
-            self.lines
-                .retain(|_, line| !line.waiting.is_empty() || now < line.asked_at + KEPT_FOR);
+            self.flows
+                .retain(|_, flow| !flow.waiting.is_empty() || now < flow.asked_at + KEPT_FOR);
         }
     }
 }
 
-impl Line {
-    fn new(now: Instant) -> Line {
-        Line {
+impl Flow {
+    fn new(now: Instant) -> Flow {
+        Flow {
             cost: COST_FIRST,
             used: Duration::ZERO,
             asked_at: now,
@@ -207,12 +208,12 @@ impl Connection {
     fn begin(&self, database: DatabaseId) -> Admission {
         let now = Instant::now();
         if let Some(last) = self.request.take() {
-            self.lines
+            self.scheduler
                 .note_cost(last.database, last.took + (now - last.since));
         }
         let admission = match alone::is_alone() {
             true => Admission::Alone,
-            false => self.lines.admit(database, now),
+            false => self.scheduler.admit(database, now),
         };
         if !matches!(admission, Admission::Alone) {
             self.request.set(Some(Request {
@@ -235,7 +236,7 @@ impl Connection {
 impl Drop for Connection {
     fn drop(&mut self) {
         if let Some(last) = self.request.take() {
-            self.lines.note_cost(last.database, last.took);
+            self.scheduler.note_cost(last.database, last.took);
         }
     }
 }
@@ -246,26 +247,26 @@ mod tests {
     use std::pin::pin;
 
     /// A database on a loop that it shares, whose requests cost so much.
-    fn sharing(cost: Duration, now: Instant) -> (Lines, DatabaseId) {
-        let (lines, database) = (Lines::default(), DatabaseId::random());
-        let mut state = lines.0.lock();
+    fn sharing(cost: Duration, now: Instant) -> (Scheduler, DatabaseId) {
+        let (scheduler, database) = (Scheduler::default(), DatabaseId::random());
+        let mut state = scheduler.0.lock();
         (state.last, state.swept_at) = (Some((database, now + SHARED_FOR)), Some(now));
-        state.lines.insert(
+        state.flows.insert(
             database,
-            Line {
+            Flow {
                 cost,
-                ..Line::new(now)
+                ..Flow::new(now)
             },
         );
         drop(state);
-        (lines, database)
+        (scheduler, database)
     }
 
     /// So many requests of this cost come at once. Answers those that wait.
     fn arrive(count: usize, cost: Duration) -> Vec<oneshot::Receiver<()>> {
         let now = Instant::now();
-        let (lines, database) = sharing(cost, now);
-        let waits = |_| match lines.admit(database, now) {
+        let (scheduler, database) = sharing(cost, now);
+        let waits = |_| match scheduler.admit(database, now) {
             Admission::Wait(call) => Some(call),
             Admission::Alone | Admission::GoOn => None,
         };
@@ -289,12 +290,12 @@ mod tests {
 
     #[test]
     fn what_a_round_had_too_much_the_next_ones_have_less() {
-        let mut line = Line::new(Instant::now());
-        line.cost = QUANTUM * 3 / 4;
+        let mut flow = Flow::new(Instant::now());
+        flow.cost = QUANTUM * 3 / 4;
         let (calls, _waiting): (VecDeque<_>, Vec<_>) = (0..100).map(|_| oneshot::channel()).unzip();
-        line.waiting = calls;
-        assert!((0..30).all(|_| line.begin_round()));
-        assert_eq!(line.waiting.len(), 60);
+        flow.waiting = calls;
+        assert!((0..30).all(|_| flow.begin_round()));
+        assert_eq!(flow.waiting.len(), 60);
     }
 
     #[tokio::test]
@@ -316,23 +317,23 @@ mod tests {
     #[test]
     fn a_database_that_asks_now_and_then_never_waits() {
         let mut now = Instant::now();
-        let (lines, database) = sharing(QUANTUM * 2, now);
+        let (scheduler, database) = sharing(QUANTUM * 2, now);
         for _ in 0..100 {
             now += PAUSE * 2;
-            assert!(matches!(lines.admit(database, now), Admission::GoOn));
+            assert!(matches!(scheduler.admit(database, now), Admission::GoOn));
         }
     }
 
     #[test]
-    fn there_are_lines_only_on_a_shared_loop_and_for_who_asked_lately() {
-        let (lines, now) = (Lines::default(), Instant::now());
+    fn there_are_flows_only_on_a_shared_loop_and_for_who_asked_lately() {
+        let (scheduler, now) = (Scheduler::default(), Instant::now());
         let (one, other) = (DatabaseId::random(), DatabaseId::random());
-        let is_alone = |database, after| matches!(lines.admit(database, now + after), Admission::Alone);
+        let is_alone = |database, after| matches!(scheduler.admit(database, now + after), Admission::Alone);
         assert!(is_alone(one, Duration::ZERO));
         assert!(!is_alone(other, Duration::ZERO));
         assert!(!is_alone(one, Duration::ZERO));
         assert!(!is_alone(one, SHARED_FOR / 2));
-        assert_eq!(lines.0.lock().lines.keys().collect::<Vec<_>>(), [&one]);
+        assert_eq!(scheduler.0.lock().flows.keys().collect::<Vec<_>>(), [&one]);
         assert!(is_alone(one, SHARED_FOR));
     }
 
@@ -340,7 +341,7 @@ mod tests {
     async fn a_request_costs_all_runs_of_its_task_up_to_a_bound() {
         // The last request of a connection, or one before another; with less than the bound, or far more.
         for (requests, work) in [(1, QUANTUM), (2, QUANTUM), (1, QUANTUM * 100)] {
-            let (lines, database) = sharing(Duration::ZERO, Instant::now());
+            let (scheduler, database) = sharing(Duration::ZERO, Instant::now());
             let serving = async {
                 line_up(database).await;
                 tokio::task::yield_now().await;
@@ -350,8 +351,8 @@ mod tests {
                     line_up(database).await;
                 }
             };
-            lines.clone().serve(pin!(serving)).await;
-            let cost = lines.0.lock().lines[&database].cost;
+            scheduler.clone().serve(pin!(serving)).await;
+            let cost = scheduler.0.lock().flows[&database].cost;
             assert!(
                 (QUANTUM / 10..=QUANTUM / 2).contains(&cost),
                 "{requests}, {work:?}: {cost:?}"

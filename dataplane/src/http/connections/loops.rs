@@ -11,7 +11,7 @@
 
 use crate::clock::thread_time;
 use crate::cores;
-use crate::http::fair::Lines;
+use crate::http::fair::Scheduler;
 use std::cell::Cell;
 use std::future::Future;
 use std::io;
@@ -37,7 +37,7 @@ struct Loop {
     /// With one thread. tokio's runtime for one thread alone makes a system call for each wake-up from elsewhere, also while it is awake.
     runtime: Option<Runtime>,
     connections: Arc<AtomicUsize>,
-    lines: Lines,
+    scheduler: Scheduler,
 }
 
 /// A connection on a loop.
@@ -69,10 +69,10 @@ impl Loops {
         let home = home.expect("there is one at least");
         home.connections.fetch_add(1, Relaxed);
         let guest = Guest(Arc::clone(&home.connections));
-        let lines = home.lines.clone();
+        let scheduler = home.scheduler.clone();
         let stay = async move {
             let _guest = guest;
-            lines.serve(pin!(connection)).await;
+            scheduler.serve(pin!(connection)).await;
         };
         match &home.runtime {
             Some(runtime) => tasks.spawn_on(stay, runtime.handle()),
@@ -91,7 +91,7 @@ impl Loop {
         Ok(Loop {
             runtime: Some(builder.build()?),
             connections,
-            lines: Lines::default(),
+            scheduler: Scheduler::default(),
         })
     }
 }
