@@ -30,6 +30,13 @@ pub(crate) fn process_time() -> Duration {
     cpu_time(ClockId::ProcessCPUTime)
 }
 
+/// Keeps this thread busy until it has had so much more of the cores.
+#[cfg(test)]
+pub(crate) fn work_for(time: Duration) {
+    let until = thread_time() + time;
+    while thread_time() < until {}
+}
+
 fn cpu_time(clock: ClockId) -> Duration {
     Duration::try_from(clock_gettime(clock)).unwrap_or_default()
 }

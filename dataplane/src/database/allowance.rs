@@ -26,7 +26,7 @@ const COST_OF_MIB: Duration = Duration::from_millis(3);
 const COST_OF_MIB_WRITTEN: Duration = Duration::from_millis(20);
 
 /// Bytes of a request's commit from which it is charged: as much work as a task that counts.
-pub(super) const WRITTEN_FROM: usize = 16 << 10;
+const WRITTEN_FROM: usize = 16 << 10;
 
 /// Of one database.
 ///
@@ -101,8 +101,17 @@ impl Allowance {
         self.pay(bytes, COST_OF_MIB, most, crowd)
     }
 
-    /// The same for an entry of so many bytes, and how long the next one is to wait.
-    pub(super) fn pay_for_written(&self, bytes: usize, most: Duration, crowd: &Crowd) -> Option<Duration> {
+    /// The same for an entry of so many bytes, of which each request had about `each`; and how long the next one is to wait.
+    pub(super) fn pay_for_written(
+        &self,
+        bytes: usize,
+        each: usize,
+        most: Duration,
+        crowd: &Crowd,
+    ) -> Option<Duration> {
+        if each < WRITTEN_FROM {
+            return None;
+        }
         self.pay(bytes as u64, COST_OF_MIB_WRITTEN, most, crowd)
     }
 
@@ -151,7 +160,7 @@ impl Bucket {
     /// INVARIANT: a database that becomes greedy stays so for a while. At the edge its own short requests would count every other moment,
     /// and it would rest for them, and so stay at the edge. Tested by `a_burst_is_free_and_who_exceeds_it_is_greedy_for_a_while`.
     fn fill(&self, used: Duration, now: Duration, part: f64) {
-        let (edge, full) = (now + BURST.div_f64(part), now + LEVEL_MAX.div_f64(part));
+        let (edge, full) = (edge_of_greed(now, part), now + LEVEL_MAX.div_f64(part));
         self.empty_at
             .replace(|was| match was.max(now) + used.div_f64(part) {
                 at if was <= edge && at > edge => full,
@@ -167,8 +176,13 @@ impl Bucket {
     }
 
     fn is_greedy(&self, now: Duration, part: f64) -> bool {
-        self.empty_at.get() > now + BURST.div_f64(part)
+        self.empty_at.get() > edge_of_greed(now, part)
     }
+}
+
+/// A bucket that is not empty by then holds more than a burst.
+fn edge_of_greed(now: Duration, part: f64) -> Duration {
+    now + BURST.div_f64(part)
 }
 
 impl Moment {
@@ -187,7 +201,7 @@ impl Moment {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::clock::thread_time;
+    use crate::clock::work_for;
     use std::sync::Arc;
 
     const MS: Duration = Duration::from_millis(1);
@@ -222,8 +236,7 @@ mod tests {
         ] {
             let (allowance, crowd) = (Allowance::new(), Crowd::new(2));
             let spending = allowance.spend(&crowd, holds_turn);
-            let until = thread_time() + works;
-            while thread_time() < until {}
+            work_for(works);
             crowd::end_stint();
             let before = allowance.since.elapsed();
             drop(spending);

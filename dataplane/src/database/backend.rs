@@ -147,24 +147,24 @@ impl ConnectionBackend {
             threads,
             ..
         } = &*self.queue;
-        let is_spent = allowance.is_spent(&counters.crowd);
-        // Only after a stint: it costs a new thread, which is more than a short task does.
-        if is_spent && !crowd::is_aside() {
-            threads.step_aside();
-        }
-        if !crowd::is_aside() {
-            return;
+        // A read that is aside rests for whatever reason it got there.
+        if self.holds_turn() || !crowd::is_aside() {
+            if !allowance.is_spent(&counters.crowd) {
+                return;
+            }
+            if !crowd::is_aside() && !threads.step_aside() {
+                return;
+            }
         }
         let most = options.sql_limits(&database.limits.load()).statement_time / 2;
-        let (task, most) = match (self.holds_turn(), is_spent) {
-            (false, _) => (
+        let (task, most) = match self.holds_turn() {
+            true => (Task::Writes, most.min(options.writer_rest_max())),
+            false => (
                 Task::Reads {
                     runs: allowance.runs(),
                 },
                 most,
             ),
-            (true, true) => (Task::Writes, most.min(options.commit_deadline / 10)),
-            (true, false) => return,
         };
         let rested = Duration::from_micros(self.rested_micros.load(Ordering::Relaxed));
         let rest = counters.crowd.rest(worked, task, most.saturating_sub(rested));

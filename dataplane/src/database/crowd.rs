@@ -9,7 +9,7 @@ use crate::clock::{process_time, thread_time};
 use parking_lot::Mutex;
 use std::cell::RefCell;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 /// Use is measured over so long, and what was found holds as long. A fifth of the period of a CPU quota (cgroups(7)).
@@ -46,8 +46,7 @@ thread_local! {
 /// Of one node.
 #[derive(Debug)]
 pub(crate) struct Crowd {
-    /// Within the CPU quota, if there is one. Only tests change it.
-    cores: AtomicU32,
+    cores: u32,
     /// A short request was served since the last look.
     has_served: AtomicBool,
     /// CPU time of what may have to rest, since the last look.
@@ -86,7 +85,7 @@ pub(super) struct Standing {
 }
 
 impl Standing {
-    /// Another one has taken its place: it may rest, and ends with its task.
+    /// Another one has taken its place: it may rest.
     pub(super) fn is_aside(&self) -> bool {
         self.is_aside.load(Relaxed)
     }
@@ -201,7 +200,7 @@ impl Found {
 impl Crowd {
     pub(super) fn new(cores: usize) -> Crowd {
         Crowd {
-            cores: AtomicU32::new(u32::try_from(cores).unwrap_or(u32::MAX)),
+            cores: u32::try_from(cores).unwrap_or(u32::MAX),
             has_served: AtomicBool::new(false),
             aside_micros: AtomicU64::new(0),
             aside: AtomicUsize::new(0),
@@ -217,13 +216,9 @@ impl Crowd {
         }
     }
 
-    fn cores(&self) -> u32 {
-        self.cores.load(Relaxed)
-    }
-
     /// Cores that a database's large work has in any case.
     pub(super) fn part(&self) -> f64 {
-        f64::from(self.cores()) / f64::from(PARTS)
+        f64::from(self.cores) / f64::from(PARTS)
     }
 
     /// Threads that are set aside.
@@ -236,7 +231,7 @@ impl Crowd {
         self.heavy.load(Relaxed) > 0
     }
 
-    /// Once for a thread.
+    /// Once for a task.
     pub(super) fn set_aside(&self, thread: &Standing) {
         thread.is_aside.store(true, Relaxed);
         self.aside.fetch_add(1, Relaxed);
@@ -248,8 +243,9 @@ impl Crowd {
         self.heavy.fetch_add(1, Relaxed);
     }
 
-    /// A thread that was set aside ends.
+    /// The task of a thread that was set aside is over.
     pub(super) fn leave(&self, thread: &Standing) {
+        thread.is_aside.store(false, Relaxed);
         self.heavy.fetch_sub(usize::from(thread.gives_way()), Relaxed);
         self.aside.fetch_sub(1, Relaxed);
     }
@@ -294,7 +290,7 @@ impl Crowd {
         match is_heavy || heavy == 0 {
             true => spare,
             false => {
-                spare.min(f64::from(self.cores()) * CROWDED_FROM / all.saturating_sub(heavy).max(1) as f64)
+                spare.min(f64::from(self.cores) * CROWDED_FROM / all.saturating_sub(heavy).max(1) as f64)
             }
         }
     }
@@ -302,7 +298,7 @@ impl Crowd {
     /// Evenly: at full speed until the node is crowded and slowly after that, they would take all cores in every other window.
     fn rest_after(&self, worked: Duration, spare: f64, task: Task) -> Duration {
         let least = match task {
-            Task::Reads { runs } => self.part() / f64::from(runs.max(self.cores())),
+            Task::Reads { runs } => self.part() / f64::from(runs.max(self.cores)),
             Task::Writes => self.part(),
         };
         let of_a_core = spare.max(least).min(1.0);
@@ -324,10 +320,9 @@ impl Crowd {
         self.rested_micros.load(Relaxed)
     }
 
-    /// Crowded from now on, or not, whatever the process uses; and of two cores, whatever it has.
+    /// Crowded from now on, or not, whatever the process uses.
     #[cfg(test)]
     pub(super) fn stay_crowded(&self, is_crowded: bool) {
-        self.cores.store(2, Relaxed);
         let mut last = self.last.lock();
         (last.at, last.found) = (
             Instant::now() + Duration::from_secs(3600),
@@ -349,7 +344,7 @@ impl Crowd {
         let busy = used.saturating_sub(last.used).div_duration_f64(passed);
         let aside = Duration::from_micros(self.aside_micros.swap(0, Relaxed)).div_duration_f64(passed);
         let others = last.others + (busy - aside - last.others) * passed.div_duration_f64(AVERAGED).min(1.0);
-        let cores = f64::from(self.cores());
+        let cores = f64::from(self.cores);
         let left = (1.0 - others / (cores * CROWDED_FROM)).clamp(0.0, 1.0);
         // Or it would be, had nobody rested.
         let is_crowded = has_served && (busy >= cores * CROWDED_FROM || rested_micros > last.rested_micros);
@@ -375,6 +370,7 @@ impl Crowd {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::clock::work_for;
 
     #[test]
     fn a_node_is_crowded_only_while_it_is_busy_and_serves_short_requests() {
@@ -479,10 +475,6 @@ mod tests {
 
     #[test]
     fn only_the_work_of_a_task_is_counted() {
-        let work_for = |time: Duration| {
-            let until = thread_time() + time;
-            while thread_time() < until {}
-        };
         enlist(Arc::default());
         work_for(STINT * 4);
         assert_eq!(end_stint(), None, "there is no task");

@@ -111,6 +111,11 @@ impl Options {
         }
     }
 
+    /// How long a greedy database's writer is held back at a time: its other writes wait meanwhile, against the commit's deadline.
+    pub(super) fn writer_rest_max(&self) -> Duration {
+        self.commit_deadline / 10
+    }
+
     /// Options of a connection to a database with `limits` and `quotas`.
     pub(super) fn connection(&self, role: sql::Role, limits: &Limits, quotas: &Quotas) -> sql::Options {
         let sql = self.sql_limits(limits);

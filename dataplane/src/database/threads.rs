@@ -13,18 +13,20 @@
 //! # Giving way
 //! A task that has used [`HEAVY`] of CPU is a query that nobody expects an answer from at once, or a hostile one.
 //! From then on its thread is nicer by [`NICER`] (setpriority(2)), so that on a full machine it has a tenth of what another thread has.
-//! Without privileges there is no way back, so the thread is *set aside*: it ends with its task, and a new one takes its place at once.
+//! It is *set aside*: another one takes its place at once. Without privileges there is no way back, so it ends with its task.
 //! A thread that is set aside also sleeps, as far as others need the cores (`crowd.rs`). For that alone, and much sooner,
-//! those step aside that run long tasks of a greedy database (`allowance.rs`).
+//! those step aside that run long tasks of a greedy database (`allowance.rs`). They come back, and take the place of the next ones:
+//! starting a thread costs as much as such a task.
 //!
-//! LIMIT: the number of threads; per lane the number of tasks that run, and of tasks that wait; threads that are
-//! set aside, beyond which a task goes on as any other.
+//! LIMIT: per lane the number of tasks that run, and of tasks that wait; threads that are set aside, beyond which a task goes on as any
+//! other; and so all threads, at those that were started and [`ASIDE_MAX`].
 
 use super::crowd::{self, Crowd, Standing};
 use super::line::Line;
 use parking_lot::{Condvar, Mutex};
 use rustix::process::{Pid, getpriority_process, setpriority_process};
 use std::collections::{BTreeMap, HashMap, VecDeque};
+use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::thread::JoinHandle;
@@ -52,7 +54,7 @@ const ASIDE_MAX: usize = 64;
 /// How long the stop waits for what runs.
 const STOP: Duration = Duration::from_secs(5);
 
-/// A fixed set of named threads.
+/// A bounded set of named threads.
 pub(crate) struct SqlThreads {
     shared: Arc<Shared>,
 }
@@ -74,6 +76,8 @@ struct Shared {
     crowd: Arc<Crowd>,
     /// Tasks that were heavy, so far.
     gave_way: AtomicU64,
+    /// Threads that are not set aside, at least.
+    count: usize,
     cores: usize,
 }
 
@@ -179,15 +183,15 @@ impl Lane {
 }
 
 impl SqlThreads {
-    /// Starts `count` threads.
-    pub(crate) fn start(count: usize) -> std::io::Result<Arc<SqlThreads>> {
-        let cores = crate::cores::count();
+    /// Starts `count` threads, for a process that has so many `cores`.
+    pub(crate) fn start(count: usize, cores: usize) -> std::io::Result<Arc<SqlThreads>> {
         let shared = Arc::new(Shared {
             state: Mutex::default(),
             relief: Condvar::new(),
             busy: AtomicUsize::new(0),
             crowd: Arc::new(Crowd::new(cores)),
             gave_way: AtomicU64::new(0),
+            count,
             cores: cores.min(count),
         });
         {
@@ -264,12 +268,11 @@ impl SqlThreads {
         done
     }
 
-    /// If this is one of the threads, it is set aside for the rest of its task, with its priority as it is.
-    pub(super) fn step_aside(&self) {
+    /// If this is one of the threads, it is set aside for the rest of its task, with its priority as it is. Answers whether it is.
+    pub(super) fn step_aside(&self) -> bool {
         let state = &mut *self.shared.state.lock();
-        if let Some((number, _)) = state.member(rustix::thread::gettid()) {
-            self.shared.set_aside(state, number);
-        }
+        let number = state.member(rustix::thread::gettid()).map(|(number, _)| number);
+        number.is_some_and(|number| self.shared.set_aside(state, number).is_some())
     }
 
     /// Threads that run something.
@@ -417,7 +420,7 @@ impl Shared {
         }
     }
 
-    /// Puts a new thread in the place of this one, unless that was done. None if it cannot be.
+    /// Puts another thread in the place of this one, unless that was done. None if it cannot be.
     fn set_aside<'s>(self: &Arc<Self>, state: &'s mut State, number: usize) -> Option<&'s mut Member> {
         let member = state.crew.get(&number)?;
         let (standing, runs) = (Arc::clone(&member.standing), member.runs);
@@ -425,13 +428,18 @@ impl Shared {
             if self.crowd.aside() >= ASIDE_MAX {
                 return None;
             }
-            if let Err(error) = Shared::hire(self, state) {
+            if state.crew.len() - self.crowd.aside() <= self.count
+                && let Err(error) = Shared::hire(self, state)
+            {
                 tracing::warn!(%error, "cannot start a thread in place of one with a long query");
                 return None;
             }
             self.crowd.set_aside(&standing);
             state.awake -= 1;
             state.long -= usize::from(matches!(runs, Running::Long(_)));
+            if !state.ready.is_empty() && self.may_wake(state) {
+                Shared::call_one(state);
+            }
         }
         state.crew.get_mut(&number)
     }
@@ -467,8 +475,7 @@ impl Shared {
     /// The next lane with a task; none if the thread is to end.
     fn next(&self, thread: usize, bed: &Arc<Condvar>) -> Option<Arc<Lane>> {
         let mut state = self.state.lock();
-        if let Some(ended) = state.finish(thread) {
-            self.crowd.leave(&ended.standing);
+        if state.finish(thread, &self.crowd).is_break() {
             return None;
         }
         loop {
@@ -496,18 +503,26 @@ impl State {
         crew.find(|(_, member)| member.id == Some(id))
     }
 
-    /// A thread's task is over. Answers the thread if it was replaced and is to end.
-    fn finish(&mut self, thread: usize) -> Option<Member> {
-        let member = self.crew.get_mut(&thread)?;
+    /// A thread's task is over. It is to end if it gave way.
+    fn finish(&mut self, thread: usize, crowd: &Crowd) -> ControlFlow<()> {
+        let Some(member) = self.crew.get_mut(&thread) else {
+            return ControlFlow::Break(());
+        };
         let ran = std::mem::take(&mut member.runs);
         member.is_urgent = false;
-        if member.standing.is_aside() {
+        if !member.standing.is_aside() {
+            self.long -= usize::from(matches!(ran, Running::Long(_)));
+            return ControlFlow::Continue(());
+        }
+        crowd.leave(&member.standing);
+        if member.standing.gives_way() {
             // Nobody waits for it: it ends by itself.
             self.joins.remove(&thread);
-            return self.crew.remove(&thread);
+            self.crew.remove(&thread);
+            return ControlFlow::Break(());
         }
-        self.long -= usize::from(matches!(ran, Running::Long(_)));
-        None
+        self.awake += 1;
+        ControlFlow::Continue(())
     }
 
     fn note_long(&mut self) {
@@ -545,6 +560,14 @@ mod tests {
     /// Long enough that only a thread that nobody wakes misses it.
     const DEADLINE: Duration = Duration::from_secs(10);
 
+    fn start(count: usize) -> Arc<SqlThreads> {
+        SqlThreads::start(count, 2).expect("threads")
+    }
+
+    fn nice_value() -> i32 {
+        getpriority_process(None).expect("the system says")
+    }
+
     /// Begins a task in the lane that runs until what this answers is dropped.
     fn occupy(threads: &SqlThreads, lane: &Arc<Lane>) -> mpsc::Sender<()> {
         let (release, held) = mpsc::channel::<()>();
@@ -570,7 +593,7 @@ mod tests {
 
     #[test]
     fn long_tasks_of_one_lane_leave_threads_for_another() {
-        let threads = SqlThreads::start(6).expect("threads");
+        let threads = start(6);
         let (hostile, other) = (Lane::new(4, 100), Lane::new(1, 100));
         let (release, held) = mpsc::channel::<()>();
         let held = Arc::new(Mutex::new(held));
@@ -594,7 +617,7 @@ mod tests {
 
     #[test]
     fn a_heavy_task_gives_way_and_its_thread_is_replaced() {
-        let threads = SqlThreads::start(1).expect("threads");
+        let threads = start(1);
         let (hostile, other) = (Lane::new(8, 100), Lane::new(1, 100));
         let stop = Arc::new(AtomicBool::new(false));
         let (begun, begins) = mpsc::channel();
@@ -615,9 +638,8 @@ mod tests {
         let waits = submit_one(&threads, &other).expect("queued");
         waits.recv_timeout(DEADLINE).expect("a thread for another one");
         assert_eq!(threads.crowd().aside(), 3);
-        let usual = getpriority_process(None).expect("the system says");
         for id in ids {
-            assert_eq!(getpriority_process(Some(id)), Ok((usual + NICER).min(19)));
+            assert_eq!(getpriority_process(Some(id)), Ok((nice_value() + NICER).min(19)));
         }
         stop.store(true, Ordering::Relaxed);
         threads.stop();
@@ -625,7 +647,7 @@ mod tests {
 
     #[test]
     fn a_heavy_task_that_comes_alone_after_a_quiet_time_gives_way() {
-        let threads = SqlThreads::start(2).expect("threads");
+        let threads = start(2);
         let until = Instant::now() + DEADLINE;
         while threads.shared.state.lock().relief_watches {
             assert!(Instant::now() < until, "the relief thread never rests");
@@ -644,32 +666,54 @@ mod tests {
 
     #[test]
     fn a_task_that_steps_aside_leaves_its_place_and_gives_way_only_once_it_is_heavy() {
-        let threads = SqlThreads::start(1).expect("threads");
+        let threads = start(1);
         let (own, (says, hears), (goes_on, waits)) = (Arc::clone(&threads), mpsc::channel(), mpsc::channel());
         let task = move || {
-            let gives_way = || own.crowd().has_heavy();
             own.step_aside();
-            let _ = says.send(gives_way());
+            let _ = says.send(nice_value());
             let _ = waits.recv();
             let until = Instant::now() + DEADLINE;
-            while !gives_way() && Instant::now() < until {}
-            let _ = says.send(gives_way());
+            while own.gave_way() == 0 && Instant::now() < until {}
+            let _ = says.send(nice_value());
         };
         threads.submit(&Lane::new(1, 1), task).expect("queued");
-        assert_eq!(hears.recv_timeout(DEADLINE), Ok(false));
+        assert_eq!(hears.recv_timeout(DEADLINE), Ok(nice_value()));
         let other = submit_one(&threads, &Lane::new(1, 1)).expect("queued");
         other.recv_timeout(DEADLINE).expect("a thread for another one");
         goes_on.send(()).expect("it waits");
-        assert_eq!(hears.recv(), Ok(true));
+        assert_eq!(hears.recv(), Ok((nice_value() + NICER).min(19)));
         assert_eq!(threads.shared.state.lock().next, 2, "it is replaced once");
         threads.stop();
     }
 
     #[test]
+    fn a_thread_that_stepped_aside_comes_back_and_takes_the_place_of_the_next() {
+        let (threads, lane) = (start(1), Lane::new(1, 2));
+        for _ in 0..20 {
+            let (own, (says, hears)) = (Arc::clone(&threads), mpsc::channel());
+            let task = move || {
+                let was_aside = crowd::is_aside();
+                let other = submit_one(&own, &Lane::new(1, 1)).expect("queued");
+                own.step_aside();
+                let _ = says.send((was_aside, other.recv_timeout(DEADLINE)));
+            };
+            threads.submit(&lane, task).expect("queued");
+            assert_eq!(hears.recv(), Ok((false, Ok(()))));
+            let until = Instant::now() + DEADLINE;
+            while threads.crowd().aside() > 0 {
+                assert!(Instant::now() < until, "it never comes back");
+                std::thread::yield_now();
+            }
+        }
+        assert_eq!(threads.shared.state.lock().next, 2);
+        threads.stop();
+    }
+
+    #[test]
     fn urgent_work_does_not_give_way() {
-        let threads = SqlThreads::start(1).expect("threads");
+        let threads = start(1);
         let (own, (done, waits)) = (Arc::clone(&threads), mpsc::channel());
-        let spins = || while cpu_time(rustix::thread::gettid()).expect("it is counted") < 10 * HEAVY {};
+        let spins = || crate::clock::work_for(10 * HEAVY);
         let task = move || {
             own.urgently(spins);
             let _ = done.send(own.gave_way());
@@ -683,7 +727,7 @@ mod tests {
 
     #[test]
     fn a_task_that_does_not_end_does_not_hold_up_the_stop() {
-        let threads = SqlThreads::start(1).expect("threads");
+        let threads = start(1);
         let lane = Lane::new(1, 1);
         let release = occupy(&threads, &lane);
         threads.stop_within(Duration::ZERO);
@@ -692,7 +736,7 @@ mod tests {
 
     #[test]
     fn a_task_that_nobody_waits_for_any_more_leaves_the_line() {
-        let threads = SqlThreads::start(1).expect("threads");
+        let threads = start(1);
         let lane = Lane::new(1, 1);
         let release = occupy(&threads, &lane);
         let body = Arc::new(());
@@ -709,7 +753,7 @@ mod tests {
 
     #[test]
     fn a_full_lane_refuses() {
-        let threads = SqlThreads::start(1).expect("threads");
+        let threads = start(1);
         let lane = Lane::new(1, 2);
         let release = occupy(&threads, &lane);
         assert_eq!(threads.submit(&lane, || {}), Ok(()));

@@ -185,7 +185,8 @@ impl Node {
             None => None,
             Some(cluster) => Some(listen(&options, cluster, id, &raft, &stop_peers).await?),
         };
-        let threads = SqlThreads::start(options.sql_threads).map_err(io("start SQL threads for", dir))?;
+        let threads = SqlThreads::start(options.sql_threads, options.cores)
+            .map_err(io("start SQL threads for", dir))?;
         let (groups, tasks, stop) = (
             Arc::<Groups>::default(),
             TaskTracker::new(),

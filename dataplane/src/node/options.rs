@@ -27,6 +27,8 @@ pub struct Options {
     pub base_timeout: Duration,
     /// Threads that run SQLite.
     pub sql_threads: usize,
+    /// Cores that they share with all else, within the CPU quota if there is one.
+    pub(crate) cores: usize,
     /// How long a dropped database's objects stay where it has no policy of its own.
     pub drop_retention: Duration,
     /// Databases that a group serves, at most.
@@ -87,6 +89,7 @@ impl Options {
             base_timeout: Duration::from_secs(10),
             // More than cores, because a thread that waits for the object store runs nothing.
             sql_threads: 16,
+            cores: crate::cores::count(),
             drop_retention: Duration::from_secs(7 * 24 * 3600),
             databases_max: 10_000,
             overlay_node_bytes: materialize.node_bytes,

@@ -8,7 +8,6 @@
 use super::entry::Load;
 use super::landing::{landing, not_applied, not_proposed};
 use super::{Queue, State};
-use crate::database::allowance::WRITTEN_FROM;
 use crate::database::convoy::{Convoy, pause_after};
 use crate::database::head::{Below, Flight};
 use crate::entry::{Commit, Kind, Proposal};
@@ -178,26 +177,30 @@ impl Queue {
             drop(images);
             let took = proposed_at.elapsed();
             queue.counters.commit_seconds.observe(took.as_secs_f64());
-            if bytes >= pause::LARGE {
-                let others = queue.small_of_others().saturating_sub(before);
-                queue.pause(pause_after(&queue.counters, bytes, took, others));
-            } else {
-                queue.small.fetch_add(1, Ordering::Relaxed);
-                queue.counters.small.fetch_add(1, Ordering::Relaxed);
-                pause::count_small();
-                let (crowd, most) = (&queue.counters.crowd, queue.options.commit_deadline / 10);
-                queue.allowance.note_served(crowd);
-                if bytes >= WRITTEN_FROM
-                    && let Some(wait) = queue.allowance.pay_for_written(entry_bytes, most, crowd)
-                {
-                    queue.pause(wait);
+            queue.pause(match bytes >= pause::LARGE {
+                true => {
+                    let others = queue.small_of_others().saturating_sub(before);
+                    pause_after(&queue.counters, bytes, took, others)
                 }
-            }
+                false => queue.count_small(entry_bytes, bytes),
+            });
             queue.landed(version, landing(&queue.group, outcome));
         });
         if let Err(why) = proposed {
             self.landed(version, Err(not_proposed(&self.group, why)));
         }
+    }
+
+    /// An entry of so many bytes was of requests with about `each`, which is not large. Answers how long the next one is to wait.
+    fn count_small(&self, bytes: usize, each: usize) -> Duration {
+        self.small.fetch_add(1, Ordering::Relaxed);
+        self.counters.small.fetch_add(1, Ordering::Relaxed);
+        pause::count_small();
+        let (crowd, most) = (&self.counters.crowd, self.options.writer_rest_max());
+        self.allowance.note_served(crowd);
+        self.allowance
+            .pay_for_written(bytes, each, most, crowd)
+            .unwrap_or_default()
     }
 
     /// Small commits of the node's other databases, so far.
@@ -208,12 +211,12 @@ impl Queue {
 
     /// Nothing is proposed for so long: others use the disk that a large write kept them from.
     fn pause(self: &Arc<Self>, pause: Duration) {
-        let Ok(runtime) = Handle::try_current() else {
-            return;
-        };
         if pause.is_zero() {
             return;
         }
+        let Ok(runtime) = Handle::try_current() else {
+            return;
+        };
         self.counters.count_pause(pause);
         self.state.lock().pauses += 1;
         let pauses = Pauses(Arc::clone(self));

@@ -4,10 +4,13 @@ use super::{Setup, on};
 use crate::database::backend::ConnectionBackend;
 use crate::database::convoy::pause_after;
 use crate::database::counters::Counters;
+use crate::database::crowd::Crowd;
 use crate::entry::Limits;
+use crate::node;
 use crate::sql::Role;
 use futures::FutureExt;
 use futures::future::join_all;
+use std::path::Path;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, mpsc};
 use std::time::Duration;
@@ -18,11 +21,23 @@ const LONG: &str =
     "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 8000) SELECT max(i) FROM n";
 const ENDLESS: &str = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT max(i) FROM n";
 
+/// A node of two cores that is crowded, whatever the machine has and does.
+async fn crowded(dir: &Path, change: impl FnOnce(&mut node::Options)) -> (Setup, Arc<Crowd>) {
+    let setup = Setup::start(dir, |options| {
+        options.cores = 2;
+        change(options);
+    })
+    .await;
+    let crowd = Arc::clone(setup.node.threads.crowd());
+    crowd.stay_crowded(true);
+    (setup, crowd)
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_heavy_query_rests_only_on_a_crowded_node_and_still_ends() {
     let dir = tempfile::tempdir().expect("a folder");
-    let setup = Setup::start(dir.path(), |_| {}).await;
-    let (crowd, threads) = (&setup.node.databases.counters().crowd, &setup.node.threads);
+    let (setup, crowd) = crowded(dir.path(), |_| {}).await;
+    let threads = &setup.node.threads;
     // Longer and longer ones, so that one is just heavy on any machine.
     let run_until = async |is_done: &dyn Fn() -> bool| {
         let mut rows = 10_000;
@@ -45,11 +60,8 @@ async fn a_heavy_query_rests_only_on_a_crowded_node_and_still_ends() {
 #[tokio::test(flavor = "multi_thread")]
 async fn queries_that_are_not_heavy_rest_only_for_a_greedy_database_on_a_crowded_node() {
     let dir = tempfile::tempdir().expect("a folder");
-    let setup = Setup::start(dir.path(), |_| {}).await;
-    let (crowd, allowance) = (
-        &setup.node.databases.counters().crowd,
-        &setup.database.queue.allowance,
-    );
+    let (setup, crowd) = crowded(dir.path(), |_| {}).await;
+    let allowance = &setup.database.queue.allowance;
     let rests = async |sql: &str| {
         let before = crowd.rested_micros();
         setup.run(&[sql]).await.remove(0).expect("it runs");
@@ -64,7 +76,7 @@ async fn queries_that_are_not_heavy_rest_only_for_a_greedy_database_on_a_crowded
         allowance.overdraw();
         assert!(rests(sql).await, "{sql}");
     }
-    super::until("it is forgiven", || !allowance.is_greedy(crowd)).await;
+    super::until("it is forgiven", || !allowance.is_greedy(&crowd)).await;
     assert!(!rests(LONG).await, "it is within its allowance");
     assert_eq!(allowance.runs(), 0);
     setup.node.stop().await;
@@ -73,8 +85,8 @@ async fn queries_that_are_not_heavy_rest_only_for_a_greedy_database_on_a_crowded
 #[tokio::test(flavor = "multi_thread")]
 async fn a_greedy_database_leaves_room_for_heavy_queries() {
     let dir = tempfile::tempdir().expect("a folder");
-    let setup = Setup::start(dir.path(), |_| {}).await;
-    let (crowd, threads) = (&setup.node.databases.counters().crowd, &setup.node.threads);
+    let (setup, crowd) = crowded(dir.path(), |_| {}).await;
+    let threads = &setup.node.threads;
     let allowance = &setup.database.queue.allowance;
     crowd.stay_crowded(false);
     let is_held_back = || {
@@ -85,11 +97,11 @@ async fn a_greedy_database_leaves_room_for_heavy_queries() {
             let _ = setup.database.pay_for(32 << 20).now_or_never();
         }
         allowance.overdraw();
-        (allowance.is_spent(crowd), crowd.rested_micros() > before)
+        (allowance.is_spent(&crowd), crowd.rested_micros() > before)
     };
     assert_eq!(is_held_back(), (false, false));
     let (release, held) = mpsc::channel::<()>();
-    let own = Arc::clone(crowd);
+    let own = Arc::clone(&crowd);
     let heavy = move || {
         while !own.has_heavy() && held.try_recv() == Err(mpsc::TryRecvError::Empty) {}
         let _ = held.recv();
@@ -107,9 +119,7 @@ async fn a_greedy_database_leaves_room_for_heavy_queries() {
 async fn rests_leave_a_query_half_of_its_time() {
     const LIMIT: Duration = Duration::from_secs(1);
     let dir = tempfile::tempdir().expect("a folder");
-    let setup = Setup::start(dir.path(), |options| options.database.sql.statement_time = LIMIT).await;
-    let crowd = &setup.node.databases.counters().crowd;
-    crowd.stay_crowded(true);
+    let (setup, crowd) = crowded(dir.path(), |options| options.database.sql.statement_time = LIMIT).await;
     setup
         .run(&[ENDLESS])
         .await
@@ -122,9 +132,7 @@ async fn rests_leave_a_query_half_of_its_time() {
 #[tokio::test(flavor = "multi_thread")]
 async fn long_writes_make_their_database_greedy() {
     let dir = tempfile::tempdir().expect("a folder");
-    let setup = Setup::start(dir.path(), |_| {}).await;
-    let crowd = setup.node.threads.crowd();
-    crowd.stay_crowded(true);
+    let (setup, crowd) = crowded(dir.path(), |_| {}).await;
     // All at once: the writer is busy however slow the disk is.
     let write = format!("INSERT INTO t (v) {LONG}");
     let writes = async || setup.run(&[&write]).await.remove(0).expect("it runs");
@@ -140,15 +148,14 @@ async fn long_writes_make_their_database_greedy() {
 #[tokio::test(flavor = "multi_thread")]
 async fn opening_a_connection_to_a_long_schema_is_work_like_any_other() {
     let dir = tempfile::tempdir().expect("a folder");
-    let setup = Setup::start(dir.path(), |_| {}).await;
+    let (setup, crowd) = crowded(dir.path(), |_| {}).await;
     let tables: Vec<String> = (0..500)
         .map(|number| format!("CREATE TABLE t{number} (a, b, c)"))
         .collect();
     setup
         .run(&tables.iter().map(String::as_str).collect::<Vec<_>>())
         .await;
-    let (crowd, queue) = (setup.node.threads.crowd(), Arc::clone(&setup.database.queue));
-    crowd.stay_crowded(true);
+    let (before, queue) = (crowd.rested_micros(), Arc::clone(&setup.database.queue));
     queue.allowance.overdraw();
     let (done, opened) = oneshot::channel();
     let open = move || {
@@ -163,7 +170,7 @@ async fn opening_a_connection_to_a_long_schema_is_work_like_any_other() {
         .submit(&setup.database.read_lane, open)
         .expect("queued");
     opened.await.expect("it runs").expect("it opens");
-    assert!(crowd.rested_micros() > 0);
+    assert!(crowd.rested_micros() > before);
     setup.node.stop().await;
 }
 
@@ -171,9 +178,7 @@ async fn opening_a_connection_to_a_long_schema_is_work_like_any_other() {
 async fn one_heavy_write_takes_no_rest() {
     let dir = tempfile::tempdir().expect("a folder");
     let limit = Duration::from_secs(1);
-    let setup = Setup::start(dir.path(), |options| options.database.sql.statement_time = limit).await;
-    let crowd = setup.node.threads.crowd();
-    crowd.stay_crowded(true);
+    let (setup, crowd) = crowded(dir.path(), |options| options.database.sql.statement_time = limit).await;
     let endless = format!("INSERT INTO t (v) {ENDLESS}");
     setup
         .run(&[&endless])
@@ -187,11 +192,10 @@ async fn one_heavy_write_takes_no_rest() {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_rests_of_a_turn_are_bounded() {
     let dir = tempfile::tempdir().expect("a folder");
-    let setup = Setup::start(dir.path(), |_| {}).await;
-    let (crowd, allowance) = (setup.node.threads.crowd(), &setup.database.queue.allowance);
+    let (setup, crowd) = crowded(dir.path(), |_| {}).await;
+    let allowance = &setup.database.queue.allowance;
     let rested = || Duration::from_micros(crowd.rested_micros());
-    let most = setup.database.options.commit_deadline / 10;
-    crowd.stay_crowded(true);
+    let most = setup.database.options.writer_rest_max();
     let (stream, write) = (setup.stream(), format!("INSERT INTO t (v) {LONG}"));
     on(&stream, &["BEGIN IMMEDIATE"]).await.expect("it runs");
     for requests in 0.. {
@@ -223,9 +227,8 @@ async fn the_rests_of_a_turn_are_bounded() {
 #[tokio::test(flavor = "multi_thread")]
 async fn commits_of_some_pages_pause_a_greedy_database_and_those_of_a_row_do_not() {
     let dir = tempfile::tempdir().expect("a folder");
-    let setup = Setup::start(dir.path(), |_| {}).await;
+    let (setup, _) = crowded(dir.path(), |_| {}).await;
     let counters = setup.node.databases.counters();
-    counters.crowd.stay_crowded(true);
     let has_paused = async |bytes: u32| {
         // Others of the database are in line before it, for as long as they may be.
         for _ in 0..10 {
