@@ -35,6 +35,11 @@ const WRITTEN_FROM: usize = 16 << 10;
 pub(super) struct Allowance {
     since: Instant,
     bucket: Bucket,
+    /// Of large bodies and replies.
+    transfers: Pace,
+    /// INVARIANT: apart from those: all of the database's writes would wait for its readers' results. Tested by
+    /// `commits_do_not_wait_behind_bodies_and_results`.
+    commits: Pace,
     /// Tasks that are being paid for.
     runs: AtomicU32,
 }
@@ -43,7 +48,11 @@ pub(super) struct Allowance {
 #[derive(Debug, Default)]
 struct Bucket {
     empty_at: Moment,
-    /// When the next large body or reply may go on.
+}
+
+/// Lets things go on one after the other.
+#[derive(Debug, Default)]
+struct Pace {
     next_at: Moment,
 }
 
@@ -63,6 +72,8 @@ impl Allowance {
         Allowance {
             since: Instant::now(),
             bucket: Bucket::default(),
+            transfers: Pace::default(),
+            commits: Pace::default(),
             runs: AtomicU32::new(0),
         }
     }
@@ -98,7 +109,7 @@ impl Allowance {
         if bytes < pause::LARGE as u64 {
             return None;
         }
-        self.pay(bytes, COST_OF_MIB, most, crowd)
+        self.pay(&self.transfers, cost(bytes, COST_OF_MIB), most, crowd)
     }
 
     /// The same for an entry of so many bytes, of which each request had about `each`; and how long the next one is to wait.
@@ -112,17 +123,21 @@ impl Allowance {
         if each < WRITTEN_FROM {
             return None;
         }
-        self.pay(bytes as u64, COST_OF_MIB_WRITTEN, most, crowd)
+        self.pay(
+            &self.commits,
+            cost(bytes as u64, COST_OF_MIB_WRITTEN),
+            most,
+            crowd,
+        )
     }
 
-    fn pay(&self, bytes: u64, of_mib: Duration, most: Duration, crowd: &Crowd) -> Option<Duration> {
-        let costs = (of_mib / 1024).saturating_mul(u32::try_from(bytes >> 10).unwrap_or(u32::MAX));
+    fn pay(&self, pace: &Pace, costs: Duration, most: Duration, crowd: &Crowd) -> Option<Duration> {
         let now = self.since.elapsed();
         self.bucket.fill(costs, now, crowd.part());
         if !self.bucket.is_greedy(now, crowd.part()) {
             return None;
         }
-        let wait = self.bucket.line_up(crowd.spacing(costs), most, now);
+        let wait = pace.line_up(crowd.spacing(costs), most, now);
         crowd.note_rest(wait);
         (!wait.is_zero()).then_some(wait)
     }
@@ -168,16 +183,22 @@ impl Bucket {
             });
     }
 
+    fn is_greedy(&self, now: Duration, part: f64) -> bool {
+        self.empty_at.get() > edge_of_greed(now, part)
+    }
+}
+
+impl Pace {
     /// How long until it is one's turn, which lasts for `spacing`. Where nobody needs the cores that is zero, and so is the wait.
     fn line_up(&self, spacing: Duration, most: Duration, now: Duration) -> Duration {
         let most = if spacing.is_zero() { Duration::ZERO } else { most };
         let wait = |next_at: Duration| next_at.saturating_sub(now).min(most);
         wait(self.next_at.replace(|at| now + wait(at) + spacing))
     }
+}
 
-    fn is_greedy(&self, now: Duration, part: f64) -> bool {
-        self.empty_at.get() > edge_of_greed(now, part)
-    }
+fn cost(bytes: u64, of_mib: Duration) -> Duration {
+    (of_mib / 1024).saturating_mul(u32::try_from(bytes >> 10).unwrap_or(u32::MAX))
 }
 
 /// A bucket that is not empty by then holds more than a burst.
@@ -237,7 +258,7 @@ mod tests {
             let (allowance, crowd) = (Allowance::new(), Crowd::new(2));
             let spending = allowance.spend(&crowd, holds_turn);
             work_for(works);
-            crowd::end_stint();
+            crowd::end_stint(false);
             let before = allowance.since.elapsed();
             drop(spending);
             let level = |now| {
@@ -271,9 +292,9 @@ mod tests {
 
     #[test]
     fn large_bodies_go_one_after_the_other_but_never_wait_long() {
-        let (bucket, now) = (Bucket::default(), 5 * MS);
+        let (pace, now) = (Pace::default(), 5 * MS);
         let waits =
-            [400, 400, 400, 400, 400, 0, 400].map(|ms| bucket.line_up(ms * MS, 1000 * MS, now).as_millis());
+            [400, 400, 400, 400, 400, 0, 400].map(|ms| pace.line_up(ms * MS, 1000 * MS, now).as_millis());
         assert_eq!(waits, [0, 400, 800, 1000, 1000, 0, 0]);
     }
 
@@ -290,6 +311,17 @@ mod tests {
             let waits = (0..10_000).any(|_| allowance.pay_for(bytes, 1000 * MS, &crowd).is_some());
             assert_eq!(waits, expected, "{bytes} bytes, crowded: {is_crowded}");
         }
+    }
+
+    #[test]
+    fn commits_do_not_wait_behind_bodies_and_results() {
+        let (allowance, crowd) = (Allowance::new(), Crowd::new(2));
+        let (bytes, most) = (1 << 30, Duration::from_secs(3600));
+        crowd.stay_crowded(true);
+        allowance.pay_for(bytes as u64, most, &crowd);
+        assert!(allowance.pay_for(bytes as u64, most, &crowd).is_some());
+        assert_eq!(allowance.pay_for_written(bytes, bytes, most, &crowd), None);
+        assert!(allowance.pay_for_written(bytes, bytes, most, &crowd).is_some());
     }
 
     #[test]

@@ -18,7 +18,7 @@ use std::time::Duration;
 pub(super) struct ConnectionBackend {
     queue: Arc<Queue>,
     has_turn: AtomicBool,
-    /// In the present task; with the writer's turn, since it has that.
+    /// In the present task; with the writer's turn, since the task before it, which opened the connection or asked for the turn.
     rested_micros: AtomicU64,
     /// Views must not wait for the object store.
     is_brief: AtomicBool,
@@ -61,7 +61,9 @@ impl ConnectionBackend {
     /// Gives or takes the writer's turn. Only while nothing runs on the connection.
     pub(super) fn set_turn(&self, has_turn: bool) {
         self.has_turn.store(has_turn, Ordering::Release);
-        self.rested_micros.store(0, Ordering::Relaxed);
+        if !has_turn {
+            self.rested_micros.store(0, Ordering::Relaxed);
+        }
     }
 
     /// Says whether transactions that begin from now on may wait for the object store.
@@ -125,7 +127,7 @@ impl ConnectionBackend {
             .spend(&self.queue.counters.crowd, self.holds_turn());
         let done = work();
         // Within one operation, as a function of a large value is, SQLite calls nobody.
-        self.rest_after_stint();
+        self.rest_after(crowd::end_stint(true));
         done
     }
 
@@ -137,8 +139,8 @@ impl ConnectionBackend {
     /// for it at most. Tested by `one_heavy_write_takes_no_rest` and `the_rests_of_a_turn_are_bounded`.
     ///
     /// LIMIT: that is each turn's. Where many wait, the last are told that the database is busy: else many connections would escape all rests.
-    fn rest_after_stint(&self) {
-        let Some(worked) = crowd::end_stint() else { return };
+    fn rest_after(&self, stint: Option<Duration>) {
+        let Some(worked) = stint else { return };
         let Queue {
             counters,
             options,
@@ -226,6 +228,6 @@ impl Backend for ConnectionBackend {
         if self.holds_turn() {
             self.queue.goes_on();
         }
-        self.rest_after_stint();
+        self.rest_after(crowd::end_stint(false));
     }
 }

@@ -9,52 +9,22 @@
 //! parts that members have are dropped. Tested by `a_convoy_ends_with_the_first_part_that_is_refused`.
 
 use super::Error;
-use super::counters::Counters;
-use super::queue::{landing, not_proposed};
+use super::queue::{Queue, landing, not_proposed};
 use crate::entry::{Kind, Pages as Part, Proposal};
-use crate::group::{Group, Outcome};
-use crate::pause::Pause;
+use crate::group::Outcome;
 use crate::raft::Applied;
 use parking_lot::{Mutex, MutexGuard};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 use tokio::runtime::Handle;
 
 /// Parts in the air: one is made durable while the next one is sent.
 const IN_THE_AIR: usize = 2;
 
-/// After a part or another large write, while others write too: what is written is written again by the archive and by
-/// materialization, and all of that on the disk that others wait for. Parts go on arriving also while the disk or a member is slow: a commit that nothing is heard of is given up.
-const PAUSE: Pause = Pause {
-    for_each: Duration::from_millis(50),
-    times: 32,
-    most: Duration::from_millis(200),
-};
-
-/// The same on a crowded node, where cores are scarcer than the disk: a MiB costs some 20 ms of CPU until it is merged into the base. So
-/// it does not count how quick the disk was, nor how many the others are.
-const CROWDED_PAUSE: Pause = Pause {
-    for_each: Duration::from_millis(500),
-    times: u32::MAX,
-    most: Duration::from_millis(500),
-};
-
-/// How long a database pauses after `bytes` that `took` so long, while other databases made `others` small commits.
-pub(super) fn pause_after(counters: &Counters, bytes: usize, took: Duration, others: u64) -> Duration {
-    let pause = PAUSE.after(bytes, took, others);
-    match others > 0 && counters.crowd.is_crowded() {
-        true => pause.max(CROWDED_PAUSE.after(bytes, took, 1)),
-        false => pause,
-    }
-}
-
 /// Where a convoy is.
 pub(super) struct Convoy {
-    group: Arc<Group>,
-    /// Counts parts that were applied.
-    arrivals: Arc<AtomicU64>,
-    counters: Arc<Counters>,
+    queue: Arc<Queue>,
     /// Says to members that no more parts come.
     nothing_more: Part,
     state: Mutex<State>,
@@ -77,19 +47,15 @@ struct State {
 }
 
 impl Convoy {
-    /// Proposes the parts; `arrivals` counts those that were applied, and `end` hears when that is all of them, or why the
+    /// Proposes the parts; the queue counts those that were applied, and `end` hears when that is all of them, or why the
     /// transaction cannot go on.
     pub(super) fn set_out(
-        group: Arc<Group>,
-        arrivals: Arc<AtomicU64>,
-        counters: Arc<Counters>,
+        queue: Arc<Queue>,
         parts: Vec<Part>,
         end: impl FnOnce(Result<(), Error>) + Send + 'static,
     ) {
         let convoy = Arc::new(Convoy {
-            group,
-            arrivals,
-            counters,
+            queue,
             nothing_more: parts.first().map(abandoned).unwrap_or_default(),
             state: Mutex::new(State {
                 parts: parts.into_iter(),
@@ -113,21 +79,18 @@ impl Convoy {
             && let Some(part) = state.parts.next()
         {
             state.permits -= 1;
-            let (convoy, since) = (Arc::clone(self), Instant::now());
-            let small = self.counters.small.load(Ordering::Relaxed);
             let proposal = Proposal::new(Kind::Pages(part));
-            let bytes = proposal.len();
+            let (convoy, entry) = (
+                Arc::clone(self),
+                self.queue.proposed(proposal.len(), proposal.len()),
+            );
             // An outcome may come before this returns.
             let proposed = MutexGuard::unlocked(&mut state, || {
-                let outcome = move |outcome| {
-                    let took = since.elapsed();
-                    let others = convoy.counters.small.load(Ordering::Relaxed) - small;
-                    convoy.arrived(outcome, pause_after(&convoy.counters, bytes, took, others))
-                };
-                self.group.propose(proposal, outcome)
+                let outcome = move |outcome| convoy.arrived(outcome, convoy.queue.pause_after(&entry));
+                self.queue.group.propose(proposal, outcome)
             });
             if let Err(why) = proposed {
-                state.failed = Some(not_proposed(&self.group, why));
+                state.failed = Some(not_proposed(&self.queue.group, why));
             }
         }
         state.is_proposing = false;
@@ -144,7 +107,7 @@ impl Convoy {
         if result.is_err() {
             // Where this is not taken either, a new leader's first entry does the same.
             let proposal = Proposal::new(Kind::Pages(self.nothing_more.clone()));
-            let _ = self.group.propose(proposal, drop);
+            let _ = self.queue.group.propose(proposal, drop);
         }
         end(result);
     }
@@ -158,12 +121,12 @@ impl Convoy {
         let mut state = self.state.lock();
         match outcome {
             Outcome::Applied(Applied::Done(_) | Applied::Nothing) => {
-                self.arrivals.fetch_add(1, Ordering::Relaxed);
+                self.queue.parts_arrived.fetch_add(1, Ordering::Relaxed);
                 if !pause.is_zero()
                     && !state.parts.as_slice().is_empty()
                     && let Ok(runtime) = Handle::try_current()
                 {
-                    self.counters.count_pause(pause);
+                    self.queue.counters.count_pause(pause);
                     let until = end_of_pause(Instant::now(), pause, state.paused_until);
                     state.paused_until = until;
                     let convoy = Arc::clone(self);
@@ -175,11 +138,11 @@ impl Convoy {
                 }
                 return self.permit(state);
             }
-            Outcome::Applied(_) => state.failed = landing(&self.group, outcome).err(),
+            Outcome::Applied(_) => state.failed = landing(&self.queue.group, outcome).err(),
             // Without its parts the commit could only be refused: it is not proposed, if it was not yet.
             Outcome::NotLeader | Outcome::Unknown => {
                 let message = "this node does not lead the group any more; nothing was applied";
-                state.failed = Some(Error::not_leader(&self.group, message));
+                state.failed = Some(Error::not_leader(&self.queue.group, message));
             }
         }
         self.go_on(state);

@@ -3,7 +3,7 @@
 //!
 //! A low priority is not enough for that. What runs at any priority uses up the CPU quota of a container or of a virtual machine, and then
 //! all threads stand still until the next period; and threads of one core share its execution units. So statements that were set aside (`threads.rs`)
-//! and large writes (`convoy.rs`) sleep, but only here: with cores to spare, or nobody to spare them for, they run at full speed.
+//! and large writes (`queue/pauses.rs`) sleep, but only here: with cores to spare, or nobody to spare them for, they run at full speed.
 
 use crate::clock::{process_time, thread_time};
 use parking_lot::Mutex;
@@ -51,6 +51,8 @@ pub(crate) struct Crowd {
     has_served: AtomicBool,
     /// CPU time of what may have to rest, since the last look.
     aside_micros: AtomicU64,
+    /// The sum of all [spacings](Crowd::spacing), since the last look.
+    spaced_micros: AtomicU64,
     /// Threads that are set aside, and those of them that give way.
     aside: AtomicUsize,
     heavy: AtomicUsize,
@@ -75,6 +77,8 @@ struct Found {
     crowded_at: Option<Instant>,
     /// Cores that all other work leaves to what is set aside. Infinite if nobody is served.
     spare: f64,
+    /// How many wait for their spacing at a time, and so share in that, as a moving average (Little's law).
+    spaced: f64,
 }
 
 /// Of an SQL thread, for its present task.
@@ -150,16 +154,23 @@ pub(super) fn begin_stints() {
 }
 
 /// If this thread's task has worked for a [`STINT`]: for how long. The next one begins.
-pub(super) fn end_stint() -> Option<Duration> {
+///
+/// The last one of a task that is set aside counts however short it is: else it would be taken for the work of others.
+pub(super) fn end_stint(is_last: bool) -> Option<Duration> {
     with_worker(|worker| {
+        let least = if is_last && worker.standing.is_aside() {
+            Duration::ZERO
+        } else {
+            STINT
+        };
         let (stints, now) = (worker.stints.as_mut()?, Instant::now());
         let (at, before) = stints.began;
-        if now < at + STINT {
+        if now < at + least {
             return None;
         }
         worker.looked = (now, thread_time());
         let worked = worker.looked.1.saturating_sub(before);
-        if worked < STINT {
+        if worked < least {
             return None;
         }
         (stints.began, stints.worked) = (worker.looked, stints.worked + worked);
@@ -167,7 +178,7 @@ pub(super) fn end_stint() -> Option<Duration> {
     })
 }
 
-/// The task is over. Answers how long its stints were together; what is left of the last one is not counted.
+/// The task is over. Answers how long those of its stints were together that have ended.
 pub(super) fn end_stints() -> Duration {
     let stints = with_worker(|worker| worker.stints.take());
     stints.map_or(Duration::ZERO, |stints| stints.worked)
@@ -193,6 +204,7 @@ impl Found {
             is_crowded,
             crowded_at: None,
             spare: if is_crowded { 0.0 } else { f64::INFINITY },
+            spaced: 0.0,
         }
     }
 }
@@ -203,6 +215,7 @@ impl Crowd {
             cores: u32::try_from(cores).unwrap_or(u32::MAX),
             has_served: AtomicBool::new(false),
             aside_micros: AtomicU64::new(0),
+            spaced_micros: AtomicU64::new(0),
             aside: AtomicUsize::new(0),
             heavy: AtomicUsize::new(0),
             rested_micros: AtomicU64::new(0),
@@ -273,25 +286,24 @@ impl Crowd {
     /// This thread is set aside and has `worked` for a stint: it sleeps, so that it takes no more than is spare. Answers for how long; `most` at most.
     pub(super) fn rest(&self, worked: Duration, task: Task, most: Duration) -> Duration {
         self.aside_micros.fetch_add(worked.as_micros() as u64, Relaxed);
-        let spare = self.spare_for_each(self.aside(), gives_way());
+        let spare = self.spare_for_each(gives_way());
         let rest = self.rest_after(worked, spare, task).min(most);
         self.note_rest(rest);
         std::thread::sleep(rest);
         rest
     }
 
-    /// Cores for each of so many who may have to rest.
+    /// Cores for each thread that is set aside, and for each kind of bytes of a greedy database.
     ///
     /// INVARIANT: heavy queries are left half of the cores, also where nobody else is served: else one greedy database would starve all of them.
     /// Tested by `a_greedy_database_leaves_room_for_heavy_queries`.
-    fn spare_for_each(&self, all: usize, is_heavy: bool) -> f64 {
-        let spare = self.look(Instant::now(), process_time).spare / all.max(1) as f64;
-        let heavy = self.heavy.load(Relaxed);
+    fn spare_for_each(&self, is_heavy: bool) -> f64 {
+        let found = self.look(Instant::now(), process_time);
+        let (all, heavy) = (self.aside() as f64 + found.spaced, self.heavy.load(Relaxed));
+        let spare = found.spare / all.max(1.0);
         match is_heavy || heavy == 0 {
             true => spare,
-            false => {
-                spare.min(f64::from(self.cores) * CROWDED_FROM / all.saturating_sub(heavy).max(1) as f64)
-            }
+            false => spare.min(f64::from(self.cores) * CROWDED_FROM / (all - heavy as f64).max(1.0)),
         }
     }
 
@@ -308,7 +320,9 @@ impl Crowd {
     /// For large work on other threads, which `costs` so much CPU time: how long after it the next of its database may begin.
     pub(super) fn spacing(&self, costs: Duration) -> Duration {
         self.aside_micros.fetch_add(costs.as_micros() as u64, Relaxed);
-        costs.div_f64(self.spare_for_each(1, false).max(self.part()))
+        let spacing = costs.div_f64(self.spare_for_each(false).max(self.part()));
+        self.spaced_micros.fetch_add(spacing.as_micros() as u64, Relaxed);
+        spacing
     }
 
     pub(super) fn note_rest(&self, rest: Duration) {
@@ -342,10 +356,13 @@ impl Crowd {
         let (used, rested_micros) = (used(), self.rested_micros());
         let has_served = self.has_served.swap(false, Relaxed);
         let busy = used.saturating_sub(last.used).div_duration_f64(passed);
-        let aside = Duration::from_micros(self.aside_micros.swap(0, Relaxed)).div_duration_f64(passed);
-        let others = last.others + (busy - aside - last.others) * passed.div_duration_f64(AVERAGED).min(1.0);
+        let at_a_time =
+            |micros: &AtomicU64| Duration::from_micros(micros.swap(0, Relaxed)).div_duration_f64(passed);
+        let averaged = |last: f64, now: f64| last + (now - last) * passed.div_duration_f64(AVERAGED).min(1.0);
+        // Bytes may be charged more than they cost.
+        let others = averaged(last.others, busy - at_a_time(&self.aside_micros)).max(0.0);
         let cores = f64::from(self.cores);
-        let left = (1.0 - others / (cores * CROWDED_FROM)).clamp(0.0, 1.0);
+        let left = (1.0 - others / (cores * CROWDED_FROM)).max(0.0);
         // Or it would be, had nobody rested.
         let is_crowded = has_served && (busy >= cores * CROWDED_FROM || rested_micros > last.rested_micros);
         let found = Found {
@@ -355,6 +372,7 @@ impl Crowd {
                 true => cores * SPARE_MOST * left * left,
                 false => f64::INFINITY,
             },
+            spaced: averaged(last.found.spaced, at_a_time(&self.spaced_micros)),
         };
         *last = Look {
             at: now,
@@ -467,23 +485,55 @@ mod tests {
             let crowd = Crowd::new(2);
             crowd.stay_crowded(false);
             crowd.last.lock().found.spare = spare;
+            crowd.aside.store(all, Relaxed);
             crowd.heavy.store(heavy, Relaxed);
             let case = format!("{spare} for {all}, {heavy} of them heavy");
-            assert_eq!(crowd.spare_for_each(all, is_heavy), expected, "{case}");
+            assert_eq!(crowd.spare_for_each(is_heavy), expected, "{case}");
         }
+    }
+
+    #[test]
+    fn bytes_of_several_databases_share_what_is_spare() {
+        let crowd = Crowd::new(8);
+        let Look { at, used, .. } = *crowd.last.lock();
+        // Far ahead, so that nobody else looks.
+        let at = at + Duration::from_secs(3600);
+        let look = |after: Duration| {
+            crowd.note_served(|| true);
+            crowd.look(at + after, || used).spare
+        };
+        assert_eq!(look(Duration::ZERO), 6.0);
+        for _ in 0..3 {
+            assert_eq!(crowd.spacing(AVERAGED * 6), AVERAGED);
+        }
+        assert_eq!(look(AVERAGED), 6.0);
+        assert_eq!(crowd.spacing(AVERAGED * 2), AVERAGED);
+    }
+
+    #[test]
+    fn the_end_of_a_task_counts_only_if_it_is_set_aside() {
+        let (crowd, standing) = (Crowd::new(2), Arc::<Standing>::default());
+        enlist(Arc::clone(&standing));
+        let end_of_task = || {
+            begin_stints();
+            end_stint(true)
+        };
+        assert!(end_of_task().is_none_or(|worked| worked >= STINT));
+        crowd.set_aside(&standing);
+        assert!(end_of_task().is_some());
     }
 
     #[test]
     fn only_the_work_of_a_task_is_counted() {
         enlist(Arc::default());
         work_for(STINT * 4);
-        assert_eq!(end_stint(), None, "there is no task");
+        assert_eq!(end_stint(false), None, "there is no task");
         let before = thread_time();
         begin_stints();
         let mut stints = Duration::ZERO;
         for _ in 0..3 {
             work_for(STINT * 2);
-            stints += end_stint().expect("it has worked");
+            stints += end_stint(false).expect("it has worked");
         }
         assert_eq!(end_stints(), stints);
         assert!(

@@ -16,6 +16,7 @@ mod driver;
 mod entry;
 mod keys;
 mod landing;
+mod pauses;
 mod steps;
 mod takeoff;
 mod writer;
@@ -62,7 +63,7 @@ pub(super) struct Queue {
     writer: Mutex<Option<Writer>>,
     transactions: AtomicU64,
     /// Parts of large transactions that were applied.
-    parts_arrived: Arc<AtomicU64>,
+    pub(super) parts_arrived: AtomicU64,
     /// Small commits.
     small: AtomicU64,
 }
@@ -79,7 +80,7 @@ struct State {
     first_fresh: Option<Instant>,
     /// What is in the air goes in parts, and alone: nothing is proposed until it has landed.
     is_in_parts: bool,
-    /// Pauses after large writes that are not over: nothing is proposed.
+    /// Pauses that are not over: nothing is proposed.
     pauses: usize,
 }
 
@@ -179,7 +180,7 @@ impl Queue {
             }),
             writer: Mutex::new(None),
             transactions: AtomicU64::new(rand::random::<u32>().into()),
-            parts_arrived: Arc::default(),
+            parts_arrived: AtomicU64::new(0),
             small: AtomicU64::new(0),
         })
     }

@@ -1,4 +1,4 @@
-//! When the steps so far are proposed, and the proposal itself; after a large write not before a pause, if others write (`pause.rs`).
+//! When the steps so far are proposed, and the proposal itself; not during one of the `pauses`.
 //!
 //! INVARIANT: entries are proposed in the order of their versions: by who set `is_driven` only, and none while a commit that goes in parts is on
 //! its way ([`Convoy`]): the parts of the next one would take the place of its own. Nor does it set out while another is in the
@@ -8,17 +8,13 @@
 use super::entry::Load;
 use super::landing::{landing, not_applied, not_proposed};
 use super::{Queue, State};
-use crate::database::convoy::{Convoy, pause_after};
+use crate::database::convoy::Convoy;
 use crate::database::head::{Below, Flight};
 use crate::entry::{Commit, Kind, Proposal};
 use crate::page::{Image, PageNo};
-use crate::pause;
 use orion_api::Version;
 use prost::Message;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
-use std::time::{Duration, Instant};
-use tokio::runtime::Handle;
 
 /// Bytes of pages that Raft's thread makes an entry of: some tens of microseconds' work.
 const LIGHT: u64 = 64 << 10;
@@ -143,24 +139,17 @@ impl Queue {
         }
         self.state.lock().is_in_parts = true;
         let queue = Arc::clone(self);
-        let (arrivals, counters) = (Arc::clone(&self.parts_arrived), Arc::clone(&self.counters));
-        Convoy::set_out(
-            Arc::clone(&self.group),
-            arrivals,
-            counters,
-            parts,
-            move |way| match way {
-                // It counts as one more part.
-                Ok(()) => {
-                    let bytes = queue.options.entry_bytes as usize / requests;
-                    queue.propose(version, commit, images, bytes);
-                }
-                Err(error) => queue.landed(version, Err(error)),
-            },
-        );
+        Convoy::set_out(Arc::clone(self), parts, move |way| match way {
+            // It counts as one more part.
+            Ok(()) => {
+                let bytes = queue.options.entry_bytes as usize / requests;
+                queue.propose(version, commit, images, bytes);
+            }
+            Err(error) => queue.landed(version, Err(error)),
+        });
     }
 
-    /// Each of its requests had about `bytes`: many who write little are no one who writes much.
+    /// Each of its requests had about `bytes`.
     fn propose(
         self: &Arc<Self>,
         version: Version,
@@ -168,71 +157,20 @@ impl Queue {
         images: Vec<(PageNo, Image)>,
         bytes: usize,
     ) {
-        let (queue, proposed_at) = (Arc::clone(self), Instant::now());
-        let before = self.small_of_others();
         let images = Arc::new(images);
         let proposal = Proposal::with_images(Kind::Commit(commit), Arc::downgrade(&images));
-        let entry_bytes = proposal.len();
+        let (queue, entry) = (Arc::clone(self), self.proposed(proposal.len(), bytes));
         let proposed = self.group.propose_and_help(proposal, move |outcome| {
             drop(images);
-            let took = proposed_at.elapsed();
-            queue.counters.commit_seconds.observe(took.as_secs_f64());
-            queue.pause(match bytes >= pause::LARGE {
-                true => {
-                    let others = queue.small_of_others().saturating_sub(before);
-                    pause_after(&queue.counters, bytes, took, others)
-                }
-                false => queue.count_small(entry_bytes, bytes),
-            });
+            queue
+                .counters
+                .commit_seconds
+                .observe(entry.at.elapsed().as_secs_f64());
+            queue.pause(queue.pause_after(&entry));
             queue.landed(version, landing(&queue.group, outcome));
         });
         if let Err(why) = proposed {
             self.landed(version, Err(not_proposed(&self.group, why)));
         }
-    }
-
-    /// An entry of so many bytes was of requests with about `each`, which is not large. Answers how long the next one is to wait.
-    fn count_small(&self, bytes: usize, each: usize) -> Duration {
-        self.small.fetch_add(1, Ordering::Relaxed);
-        self.counters.small.fetch_add(1, Ordering::Relaxed);
-        pause::count_small();
-        let (crowd, most) = (&self.counters.crowd, self.options.writer_rest_max());
-        self.allowance.note_served(crowd);
-        self.allowance
-            .pay_for_written(bytes, each, most, crowd)
-            .unwrap_or_default()
-    }
-
-    /// Small commits of the node's other databases, so far.
-    fn small_of_others(&self) -> u64 {
-        let own = self.small.load(Ordering::Relaxed);
-        self.counters.small.load(Ordering::Relaxed).saturating_sub(own)
-    }
-
-    /// Nothing is proposed for so long: others use the disk that a large write kept them from.
-    fn pause(self: &Arc<Self>, pause: Duration) {
-        if pause.is_zero() {
-            return;
-        }
-        let Ok(runtime) = Handle::try_current() else {
-            return;
-        };
-        self.counters.count_pause(pause);
-        self.state.lock().pauses += 1;
-        let pauses = Pauses(Arc::clone(self));
-        runtime.spawn(async move {
-            tokio::time::sleep(pause).await;
-            drop(pauses);
-        });
-    }
-}
-
-/// A pause after a large write: over when dropped.
-struct Pauses(Arc<Queue>);
-
-impl Drop for Pauses {
-    fn drop(&mut self) {
-        self.0.state.lock().pauses -= 1;
-        self.0.wake();
     }
 }

@@ -3,12 +3,11 @@
 use super::{Setup, run, until};
 use crate::database::Database;
 use crate::database::convoy::Convoy;
-use crate::database::counters::Counters;
 use crate::entry::{Limits, PageChange, PageContent, Pages};
 use bytes::Bytes;
 use orion_api::Code;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::Ordering;
 use tokio::sync::oneshot;
 
 impl Setup {
@@ -33,25 +32,15 @@ impl Setup {
 async fn a_convoy_ends_with_the_first_part_that_is_refused() {
     let dir = tempfile::tempdir().expect("a folder");
     let setup = Setup::start(dir.path(), |_| {}).await;
-    let group = &setup.node.home.group;
-    let arrivals = Arc::<AtomicU64>::default();
+    let queue = &setup.database.queue;
     let (sender, ended) = oneshot::channel();
     let parts = setup.parts(&[0, 1, 9, 2, 3, 4, 5]);
-    Convoy::set_out(
-        Arc::clone(group),
-        Arc::clone(&arrivals),
-        Arc::default(),
-        parts,
-        move |way| {
-            drop(sender.send(way));
-        },
-    );
+    Convoy::set_out(Arc::clone(queue), parts, move |way| {
+        drop(sender.send(way));
+    });
     let error = ended.await.expect("once").expect_err("the third part is refused");
     assert_eq!(error.code, Code::NotLeader, "nothing was applied: {error:?}");
-    assert!(
-        arrivals.load(Ordering::Relaxed) <= 3,
-        "and what was in the air with it"
-    );
+    assert!(queue.parts_arrived() <= 3, "and what was in the air with it");
     until("the parts are dropped", || {
         setup.database.entry.pages_in_parts() == 0
     })
@@ -68,16 +57,15 @@ async fn a_convoy_ends_with_the_first_part_that_is_refused() {
 async fn a_convoy_ends_when_all_parts_are_applied() {
     let dir = tempfile::tempdir().expect("a folder");
     let setup = Setup::start(dir.path(), |_| {}).await;
-    let arrivals = Arc::<AtomicU64>::default();
+    let queue = &setup.database.queue;
     let (sender, ended) = oneshot::channel();
     let numbers: Vec<u32> = (0..50).collect();
-    let (group, parts) = (Arc::clone(&setup.node.home.group), setup.parts(&numbers));
-    Convoy::set_out(group, Arc::clone(&arrivals), Arc::default(), parts, move |way| {
+    Convoy::set_out(Arc::clone(queue), setup.parts(&numbers), move |way| {
         drop(sender.send(way))
     });
     ended.await.expect("once").expect("all are taken");
     assert_eq!(setup.database.entry.pages_in_parts(), 50);
-    assert_eq!(arrivals.load(Ordering::Relaxed), 50);
+    assert_eq!(queue.parts_arrived(), 50);
     setup.node.stop().await;
 }
 
@@ -149,11 +137,15 @@ async fn a_convoy_pauses_between_parts_while_others_write() {
     let dir = tempfile::tempdir().expect("a folder");
     let setup = Setup::start(dir.path(), |_| {}).await;
     let group = Arc::clone(&setup.node.home.group);
-    let counters = Arc::<Counters>::default();
+    let (queue, counters) = (&setup.database.queue, &setup.database.counters);
     let stalls = crate::failpoints::Fault::inject("log::sync_error", "pause", dir.path());
     let (sender, ended) = oneshot::channel();
-    let (parts, counted) = (setup.parts(&[0, 1, 2, 3]), Arc::clone(&counters));
-    Convoy::set_out(Arc::clone(&group), Arc::default(), counted, parts, move |way| {
+    // Of pages enough that others notice them.
+    let mut parts = setup.parts(&[0, 1, 2, 3]);
+    parts
+        .iter_mut()
+        .for_each(|part| part.pages = vec![part.pages[0].clone(); 16]);
+    Convoy::set_out(Arc::clone(queue), parts, move |way| {
         drop(sender.send(way));
     });
     until("two parts are on their way", || group.on_their_way() == 2).await;
@@ -161,6 +153,6 @@ async fn a_convoy_pauses_between_parts_while_others_write() {
     drop(stalls);
     ended.await.expect("once").expect("all are taken");
     assert!(counters.pauses_micros.load(Ordering::Relaxed) > 0);
-    assert_eq!(setup.database.entry.pages_in_parts(), 4);
+    assert_eq!(setup.database.entry.pages_in_parts(), 4 * 16);
     setup.node.stop().await;
 }

@@ -2,8 +2,6 @@
 
 use super::{Setup, on};
 use crate::database::backend::ConnectionBackend;
-use crate::database::convoy::pause_after;
-use crate::database::counters::Counters;
 use crate::database::crowd::Crowd;
 use crate::entry::Limits;
 use crate::node;
@@ -225,37 +223,29 @@ async fn the_rests_of_a_turn_are_bounded() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn commits_of_some_pages_pause_a_greedy_database_and_those_of_a_row_do_not() {
+async fn commits_from_some_pages_on_pause_a_greedy_database_and_those_of_a_row_do_not() {
     let dir = tempfile::tempdir().expect("a folder");
-    let (setup, _) = crowded(dir.path(), |_| {}).await;
-    let counters = setup.node.databases.counters();
-    let has_paused = async |bytes: u32| {
-        // Others of the database are in line before it, for as long as they may be.
-        for _ in 0..10 {
-            let _ = setup.database.pay_for(32 << 20).now_or_never();
-        }
+    let (setup, crowd) = crowded(dir.path(), |_| {}).await;
+    let (counters, allowance) = (&setup.database.counters, &setup.database.queue.allowance);
+    let pauses = async |bytes: u32| {
+        let before = counters.pauses_micros.load(Relaxed);
+        // What it wrote before is paid for in an hour.
+        allowance.pay_for_written(1 << 35, 1 << 35, Duration::ZERO, &crowd);
+        allowance.overdraw();
         let write = format!("INSERT INTO t (v) VALUES (randomblob({bytes}))");
         setup.run(&[&write]).await.remove(0).expect("it runs");
-        counters.pauses_micros.load(Relaxed) > 0
+        counters.pauses_micros.load(Relaxed) > before
     };
-    assert!(!has_paused(100).await);
-    // It is forgiven where a commit takes a second.
-    for writes in 0.. {
-        assert!(writes < 100, "none has paused");
-        if has_paused(40_000).await {
-            break;
+    assert!(!pauses(100).await);
+    // No other database writes. The last one goes in parts.
+    for bytes in [40_000, 200_000, 3_000_000] {
+        // It is forgiven where a commit takes a second.
+        for writes in 0.. {
+            assert!(writes < 100, "none of {bytes} bytes has paused");
+            if pauses(bytes).await {
+                break;
+            }
         }
     }
     setup.node.stop().await;
-}
-
-#[test]
-fn a_large_write_pauses_longer_on_a_crowded_node_but_only_for_other_databases() {
-    let counters = Counters::default();
-    let pause = |bytes, others| pause_after(&counters, bytes, Duration::from_millis(2), others).as_millis();
-    assert_eq!(pause(1 << 20, 100), 64);
-    counters.crowd.stay_crowded(true);
-    assert_eq!(pause(1 << 20, 100), 499);
-    assert_eq!(pause(256 << 10, 100), 124);
-    assert_eq!(pause(1 << 20, 0), 0);
 }
