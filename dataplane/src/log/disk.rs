@@ -125,6 +125,7 @@ impl Disk {
             groups,
             end,
             next_frame,
+            lacks_seal,
         } = recovered;
         // INVARIANT: what was found is durable before a group reads it. It may be in the page cache alone, of a process that was killed
         // before its fdatasync, and later writes past that cache sync only themselves.
@@ -141,7 +142,7 @@ impl Disk {
             .iter()
             .map(|(number, found)| (*number, found.meta.clone()))
             .collect();
-        let flusher = Flusher::new(Arc::clone(&core), segments, end, next_frame, metas);
+        let flusher = Flusher::new(Arc::clone(&core), segments, end, next_frame, !lacks_seal, metas);
         let desk = Arc::new(Desk::new(jobs, flusher));
         let runs = Arc::clone(&desk);
         let thread = std::thread::Builder::new()

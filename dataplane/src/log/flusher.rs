@@ -224,6 +224,7 @@ impl Flusher {
         segments: VecDeque<Segment>,
         end: u64,
         next_frame: u64,
+        sealed: bool,
         metas: BTreeMap<u32, Meta>,
     ) -> Flusher {
         let last = segments.back();
@@ -236,7 +237,7 @@ impl Flusher {
             direct,
             end,
             next_frame,
-            sealed: true,
+            sealed,
             purged: purged_in(&metas),
             metas,
             frame: Builder::new(),

@@ -102,6 +102,8 @@ pub(super) struct Recovered {
     pub(super) end: u64,
     /// Its number.
     pub(super) next_frame: u64,
+    /// The last frame has records, and no seal behind it.
+    pub(super) lacks_seal: bool,
 }
 
 /// Reads all segments of `dir`.
@@ -182,6 +184,7 @@ impl Recovered {
                 return Err(corrupt(segment, at, "a frame is missing before this one"));
             }
             self.read_frame(segment, at, frame.payload)?;
+            self.lacks_seal = !frame.payload.is_empty();
             at += frame.len;
             frames += 1;
             self.next_frame += 1;

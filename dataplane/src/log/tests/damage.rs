@@ -118,6 +118,23 @@ async fn damage_to_the_last_entry_of_a_sealed_log_stops_the_open() {
     }
 }
 
+#[tokio::test]
+async fn what_a_crash_left_unsealed_is_sealed_without_a_further_write() {
+    let dir = tempfile::tempdir().expect("a folder");
+    filled(dir.path()).await;
+    let path = segments(dir.path()).pop().expect("a segment");
+    let sealed = frames(&path);
+    let (seal, _) = *sealed.last().expect("a seal");
+    let mut bytes = std::fs::read(&path).expect("it reads");
+    bytes[seal..].fill(0);
+    std::fs::write(&path, bytes).expect("it writes");
+    // Once only.
+    for _ in 0..2 {
+        drop(open(dir.path()));
+        assert_eq!(frames(&path), sealed);
+    }
+}
+
 /// Ways in which a crash can leave the last frame.
 enum Torn {
     Cut,
