@@ -185,11 +185,11 @@ impl Backend for ConnectionBackend {
             return Err(ReadError::Unconfirmed(why.clone()));
         }
         if self.holds_turn() {
-            let (view, began) = self.queue.head_view(self.patience());
+            let (view, began) = self.queue.head_view(self.patience()).ok_or(ReadError::Gone)?;
             *self.began.lock() = began;
             return Ok(Arc::new(view));
         }
-        let snapshot = self.queue.database.published.load_full();
+        let snapshot = self.queue.database.newest().ok_or(ReadError::Gone)?;
         *self.began.lock() = Began::Published(snapshot.version);
         Ok(Arc::new(SnapshotView {
             snapshot,

@@ -56,7 +56,8 @@ impl Error {
         use crate::sql::Kind;
         let code = match error.kind() {
             Kind::Corrupt => Code::Corrupt,
-            Kind::Unavailable | Kind::Gone => Code::Unavailable,
+            Kind::Unavailable => Code::Unavailable,
+            Kind::Gone => Code::DatabaseNotFound,
             Kind::TooLarge | Kind::Full => Code::Quota,
             _ => Code::Internal,
         };
@@ -82,9 +83,8 @@ impl Error {
         let code = match error {
             ReadError::Corrupt { .. } => Code::Corrupt,
             ReadError::Unconfirmed(_) => Code::StaleRead,
-            ReadError::Unavailable { .. } | ReadError::WouldWait { .. } | ReadError::Gone => {
-                Code::Unavailable
-            }
+            ReadError::Unavailable { .. } | ReadError::WouldWait { .. } => Code::Unavailable,
+            ReadError::Gone => Code::DatabaseNotFound,
         };
         Error::new(code, error.to_string())
     }

@@ -241,6 +241,19 @@ impl Database {
         self.policy.store(policy.map(Arc::new));
     }
 
+    /// The newest version; none once it is dropped.
+    pub(crate) fn newest(&self) -> Option<Arc<Snapshot>> {
+        Some(self.published.load_full()).filter(|snapshot| self.has_been(snapshot))
+    }
+
+    /// False of the empty snapshot that a drop publishes.
+    ///
+    /// INVARIANT: nobody is answered from that one: it would say that the database had no tables. The state changes before it is
+    /// published. Tested by `what_a_drop_overtakes_does_not_see_an_empty_database`.
+    pub(crate) fn has_been(&self, snapshot: &Snapshot) -> bool {
+        snapshot.version > Version(0) || self.is_active()
+    }
+
     /// True while it is served.
     pub(crate) fn is_active(&self) -> bool {
         *self.state.read() == State::Active

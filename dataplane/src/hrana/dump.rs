@@ -77,6 +77,9 @@ impl Dump {
                 Code::ResponseTooLarge,
                 format!("the dump would be larger than {BYTES_MAX} bytes"),
             )),
+            Some(DumpError::Sql(error)) if error.kind() == crate::sql::Kind::Gone => {
+                Err((Code::DatabaseNotFound, error.to_string()))
+            }
             Some(DumpError::Sql(error)) => Err((Code::Unavailable, error.to_string())),
         }
     }

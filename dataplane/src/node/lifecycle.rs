@@ -367,10 +367,14 @@ impl Hosted {
     /// The checksum of a database's pages as this node has them, at the newest version that is applied here. `None` if
     /// there is no such database.
     pub(super) async fn checksum(&self, name: &str) -> Result<Option<Summed>, WalkError> {
-        let Some(database) = self.group.catalog.find(name) else {
+        let Some(snapshot) = self
+            .group
+            .catalog
+            .find(name)
+            .and_then(|database| database.newest())
+        else {
             return Ok(None);
         };
-        let snapshot = database.published.load_full();
         let checksum = overlay::sum(&self.group.pages, &snapshot).await?;
         Ok(Some(Summed { snapshot, checksum }))
     }
@@ -380,7 +384,9 @@ impl Hosted {
         self.group.check_leads()?;
         let database = self.find(name)?;
         self.group.barrier().await?;
-        let snapshot = database.published.load_full();
+        let snapshot = database
+            .newest()
+            .ok_or_else(|| LifecycleError::NotFound(name.to_owned()))?;
         Ok((Walk::new(&self.group.pages, &snapshot), snapshot.extent.bytes()))
     }
 

@@ -71,7 +71,7 @@ pub enum Kind {
     Corrupt,
     /// The data cannot be had at the moment.
     Unavailable,
-    /// The database is not served here any more.
+    /// The database was dropped.
     Gone,
     /// A fault of ours.
     Internal,

@@ -93,7 +93,7 @@ pub enum ReadError {
     /// No transaction may begin: this copy is not known to be as new as its request demands.
     #[error("{0}; run the statement again on a new stream")]
     Unconfirmed(String),
-    /// The database is no longer served by this node.
-    #[error("the database is not served here any more")]
+    /// The database was dropped.
+    #[error("the database was dropped")]
     Gone,
 }

@@ -13,18 +13,22 @@ use std::sync::Arc;
 use std::time::Instant;
 
 impl Queue {
-    /// The head, for a transaction that begins with the turn.
-    pub(in crate::database) fn head_view(&self, patience: Patience) -> (HeadView, Began) {
+    /// The head, for a transaction that begins with the turn. None if nothing is left of a dropped database.
+    pub(in crate::database) fn head_view(&self, patience: Patience) -> Option<(HeadView, Began)> {
         let state = &mut *self.state.lock();
         let head = &mut state.head;
         self.rebase(head);
-        (
-            head.view(&self.group.pages, patience),
-            Began::Head {
-                generation: head.generation,
-                step: head.step,
-            },
-        )
+        self.database
+            .has_been(&head.base)
+            .then(|| self.view_of(head, patience))
+    }
+
+    fn view_of(&self, head: &Head, patience: Patience) -> (HeadView, Began) {
+        let began = Began::Head {
+            generation: head.generation,
+            step: head.step,
+        };
+        (head.view(&self.group.pages, patience), began)
     }
 
     /// Takes over what is published. Not the nothing of a dropped database: what still runs is to hear of the drop at its commit, and not that
@@ -110,13 +114,7 @@ impl Queue {
             bytes: own,
         });
         state.first_fresh.get_or_insert_with(Instant::now);
-        Ok((
-            head.view(&self.group.pages, patience),
-            Began::Head {
-                generation: head.generation,
-                step: head.step,
-            },
-        ))
+        Ok(self.view_of(head, patience))
     }
 
     pub(super) fn undo(&self, mark: Mark) {

@@ -1,8 +1,13 @@
 //! Reads on shared connections: of one version, never of an older one than was seen, and without what a first run left.
 
 use super::{Setup, number};
-use crate::database::RequestOptions;
+use crate::database::{Progress, RequestOptions, Work};
+use crate::node::Node;
 use crate::node::tests::Script;
+use crate::overlay::Patience;
+use crate::sql::{Connection, Kind};
+use std::sync::Arc;
+use tokio::runtime::Handle;
 
 const COUNT: &str = "SELECT count(*) FROM t";
 
@@ -81,4 +86,61 @@ async fn a_cold_scan_asks_the_object_store_for_many_pages_at_once() {
     let asked = requests() - before;
     assert!((6..75).contains(&asked), "{asked} requests for 1,500 pages");
     setup.node.stop().await;
+}
+
+/// Has the database dropped when it was let in, and before its first statement.
+struct Overtaken {
+    node: Option<Arc<Node>>,
+    runtime: Handle,
+    script: Script,
+}
+
+impl Work for Overtaken {
+    fn statements(&self, visit: &mut dyn FnMut(&str)) {
+        self.script.statements(visit);
+    }
+
+    fn resume(&mut self, connection: &mut Connection) -> Progress {
+        if let Some(node) = self.node.take() {
+            let runtime = self.runtime.clone();
+            let drops = std::thread::spawn(move || runtime.block_on(node.drop_database("app")));
+            drops.join().expect("no panic").expect("dropped");
+        }
+        self.script.resume(connection)
+    }
+
+    fn restart(&mut self) {
+        self.script.restart();
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn what_a_drop_overtakes_does_not_see_an_empty_database() {
+    for is_stream in [false, true] {
+        let dir = tempfile::tempdir().expect("a folder");
+        let setup = Setup::start(dir.path(), |_| {}).await;
+        let work = Overtaken {
+            node: Some(Arc::clone(&setup.node)),
+            runtime: Handle::current(),
+            script: Script::new(&["SELECT name FROM sqlite_schema", COUNT]),
+        };
+        let finished = match is_stream {
+            true => setup.stream().run(work, &RequestOptions::default()).await,
+            false => setup.database.run(work, &RequestOptions::default()).await,
+        };
+        let results = finished.expect("it was let in").work.script.results;
+        let kinds: Vec<_> = results
+            .iter()
+            .map(|result| result.as_ref().err().map(|error| error.kind()))
+            .collect();
+        assert_eq!(kinds, [Some(Kind::Gone); 2], "{results:?}");
+        // Nor does a write that waits, once the queue has let go of what there was.
+        let queue = &setup.database.queue;
+        super::until("it has let go", || {
+            queue.catch_up();
+            queue.head_view(Patience::None).is_none()
+        })
+        .await;
+        setup.node.stop().await;
+    }
 }
