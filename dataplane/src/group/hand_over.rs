@@ -10,6 +10,9 @@ use std::time::Duration;
 /// How long a successor has to take over.
 const HAND_OVER: Duration = Duration::from_secs(2);
 
+/// How long a change of members has to end. A newcomer's waits for overlays to be materialized.
+const CHANGE: Duration = Duration::from_secs(5);
+
 /// How long what was proposed has to be applied.
 const LAND: Duration = Duration::from_millis(500);
 
@@ -54,7 +57,12 @@ impl Group {
         self.peers.as_ref().is_some_and(|peers| peers.links.is_full(node))
     }
 
+    /// INVARIANT: voters do not change meanwhile. Handed to one that has lost its vote, with no other left, nobody would ever write again. Tested by
+    /// `a_hand_over_beside_a_change_to_one_voter_leaves_a_group_that_writes`.
     async fn hand_over_to_one(&self, may: impl Fn(NodeId) -> bool) -> bool {
+        let Ok(_one) = tokio::time::timeout(CHANGE, self.changing_members.lock()).await else {
+            return false;
+        };
         let metrics = self.metrics();
         let (voters, reachable) = (voters(&metrics), self.reachable());
         let progress = metrics.replication.unwrap_or_default();

@@ -294,12 +294,13 @@ impl Group {
     /// new must agree to everything. A leader without a vote hands over: openraft would let one that became a
     /// learner, or was elected before it knew that it may not be, lead on for ever, without a lease.
     pub(crate) async fn end_change(self: &Arc<Group>) -> Result<(), Error> {
-        let _one = self.changing_members.lock().await;
+        let one = self.changing_members.lock().await;
         if !self.serves() || lapse::made(Lapse::ChangeIsLeftHalfWay) {
             return Ok(());
         }
         self.end_half().await?;
         let votes = voters(&self.metrics()).contains(&self.node.0);
+        drop(one);
         if votes || self.hand_over().await || !self.serves() {
             return Ok(());
         }

@@ -272,6 +272,31 @@ fn a_voter_that_is_half_way_out_counts_for_no_later_quorum() {
 }
 
 #[test]
+fn a_hand_over_beside_a_change_to_one_voter_leaves_a_group_that_writes() {
+    // At each moment of the change.
+    for after in (0..40).map(|steps| Duration::from_micros(250) * steps) {
+        on_one_thread(0, async {
+            let (_world, leader) = three_voters(0).await;
+            let others = nemesis::voters(&leader)
+                .into_iter()
+                .filter(|node| *node != leader.node);
+            let roles = others
+                .map(|node| (NodeId(node), orion_api::admin::Role::ReadReplica))
+                .collect();
+            let hand_over = async {
+                tokio::time::sleep(after).await;
+                tokio::join!(commit(&leader, 0, 2), leader.group.hand_over()).1
+            };
+            let (changed, is_handed_over) = tokio::join!(leader.group.set_roles(&roles), hand_over);
+            if !is_handed_over {
+                changed.expect("nobody came between");
+                assert_eq!(commit(&leader, 0, 3).await, Told::Done, "after {after:?}");
+            }
+        });
+    }
+}
+
+#[test]
 fn a_member_that_is_away_is_not_handed_over_to() {
     on_one_thread(0, async {
         let (world, leader) = three_voters(0).await;
