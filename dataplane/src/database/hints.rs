@@ -14,6 +14,9 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 /// LIMIT: units remembered on this node.
 const UNITS_MAX: usize = 65_536;
 
+/// LIMIT: of a unit's texts; of the rest only lengths count. A small body can name a stored text of a MiB a hundred thousand times.
+const HASHED_BYTES_MAX: usize = 64 << 10;
+
 /// Runs on an SQL thread after two tries in a row that were not brief, before the next try to run it where its request is. One says
 /// little: a thread that loses its core makes any unit look long.
 const TRIES_AFTER: i8 = 64;
@@ -48,8 +51,12 @@ impl Hints {
 
     /// Names the unit by its database and texts.
     pub(super) fn unit(&self, database: DatabaseId, work: &impl Work) -> Unit {
-        let mut texts = 0;
-        work.statements(&mut |sql| texts = xxh3_64_with_seed(sql.as_bytes(), texts));
+        let (mut texts, mut left) = (0, HASHED_BYTES_MAX);
+        work.statements(&mut |sql| {
+            let hashed = &sql.as_bytes()[..sql.len().min(left)];
+            left -= hashed.len();
+            texts = xxh3_64_with_seed(hashed, texts ^ sql.len() as u64);
+        });
         Unit {
             texts,
             of_database: xxh3_64_with_seed(database.as_bytes(), texts),
@@ -84,6 +91,18 @@ impl Hints {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn of_long_texts_only_the_beginning_is_looked_at() {
+        let (hints, database, long) = (Hints::new(), DatabaseId::random(), " ".repeat(HASHED_BYTES_MAX));
+        let texts = |first: &str, last: &str| {
+            let work = crate::node::tests::Script::new(&[first, &long, last]);
+            hints.unit(database, &work).texts
+        };
+        assert_eq!(texts("a", "b"), texts("a", "c"));
+        assert_ne!(texts("a", "b"), texts("b", "b"));
+        assert_ne!(texts("a", "b"), texts("a", "bb"));
+    }
 
     #[test]
     fn a_long_unit_is_tried_again_after_a_while() {

@@ -58,7 +58,7 @@ impl Look {
             Some(TransactionStep::Commit | TransactionStep::Release) => !self.is_in_stream,
             // BEGIN IMMEDIATE takes the writer's turn, and changes nothing.
             Some(_) => true,
-            None => !class.writes,
+            None => class.asks && !class.writes,
         }
     }
 }

@@ -61,6 +61,8 @@ impl Texts {
     /// Keeps a text. An id that is in use is an error by the specification.
     pub fn store(&mut self, id: i32, sql: String) -> Result<(), Error> {
         let sql = whole(sql)?;
+        // Once, and not for each statement that names it.
+        let sql = sql.trim();
         if self.by_id.contains_key(&id) {
             return Err(fault(format!("sql_id {id} is in use on this stream")));
         }

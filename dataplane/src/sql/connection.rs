@@ -227,6 +227,7 @@ impl Connection {
     pub fn sequence_from(&mut self, ran: &mut usize, sql: &str, budget: &mut Budget) -> Result<(), Error> {
         let began = Instant::now();
         let result = self.enter(|connection| {
+            connection.arm(budget, began);
             connection.admit_text(sql)?;
             // Behind a zero SQLite does not look: else it copies all that is left for each statement, and takes its length for the
             // statement's.
@@ -273,10 +274,16 @@ impl Connection {
 
     /// INVARIANT: no long text is prepared where only what is brief may run. Tested by
     /// `what_may_take_long_in_one_call_is_not_brief`.
+    /// INVARIANT: statements that fail before they run end with their time too. Tested by `what_fails_before_it_runs_has_its_time_too`.
     pub(super) fn admit_text(&self, sql: &str) -> Result<(), Error> {
-        if sql.len() > BRIEF_SQL_BYTES && self.watch.is_brief() {
+        let is_long = sql.len() > BRIEF_SQL_BYTES;
+        if self.watch.is_brief_over() || (is_long && self.watch.is_brief()) {
             self.link.set_wants_patience();
             return Err(Error::interrupted());
+        }
+        // Not a short one, which may be a ROLLBACK.
+        if is_long && self.watch.is_over() {
+            return Err(self.ended_by_watch());
         }
         Ok(())
     }
@@ -321,6 +328,7 @@ impl Connection {
             let prepared = connection.prepare(sql, For::Looking)?;
             Ok(Classification {
                 writes: !prepared.readonly(),
+                asks: prepared.facts.selects || prepared.facts.is_pragma,
                 transaction: prepared.facts.transaction,
                 touches_connection: prepared.facts.touches_connection || prepared.facts.asks_counters,
             })

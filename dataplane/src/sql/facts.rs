@@ -27,6 +27,9 @@ pub struct Classification {
     /// It may change the database (`sqlite3_stmt_readonly` says no); BEGIN IMMEDIATE does, BEGIN, COMMIT and
     /// SAVEPOINT do not.
     pub writes: bool,
+    /// It is a query or a pragma. What is neither and does not write is a trigger's IF EXISTS or IF NOT EXISTS, which may have had
+    /// something to do with another schema.
+    pub asks: bool,
     /// It begins or ends a transaction.
     pub transaction: Option<TransactionStep>,
     /// It leaves or asks for state of the connection: TEMP objects, pragmas, `last_insert_rowid()`.
@@ -48,6 +51,7 @@ pub(super) struct Facts {
     /// It asks FTS5 for ranks or marks.
     pub(super) asks_auxiliaries: bool,
     pub(super) inserts: bool,
+    pub(super) selects: bool,
     /// It writes a table of `main`. Changes of the schema do not count: with IF NOT EXISTS they may need no lock.
     pub(super) writes_rows: bool,
     /// It gathers statistics for the query planner, or writes them as a dump does.
@@ -99,6 +103,7 @@ pub(super) fn note(facts: &mut Facts, context: &AuthContext<'_>, runs: bool) {
     facts.touches_connection |= !runs && asks_data_version(&context.action);
     match context.action {
         AuthAction::Insert { .. } => facts.inserts = true,
+        AuthAction::Select => facts.selects = true,
         AuthAction::Pragma { .. } => facts.is_pragma = true,
         AuthAction::Function { function_name } => {
             facts.may_hold |= !is_prompt(function_name);

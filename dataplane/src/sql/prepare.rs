@@ -62,11 +62,11 @@ impl Drop for Prepared<'_> {
 
 impl Connection {
     pub(super) fn prepare(&self, sql: &str, purpose: For) -> Result<Prepared<'_>, Error> {
+        self.admit_text(sql)?;
         let text = match is_begin_read_only(sql) {
             true => BEGIN_READ_ONLY,
             false => sql.trim(),
         };
-        self.admit_text(text)?;
         let is_long = text.len() > KEPT_SQL_BYTES;
         let (prepared, seen) = self.prepare_current(text, purpose);
         let statement = prepared.map_err(|error| self.prepare_failed(text, error))?;

@@ -305,7 +305,11 @@ fn values(row: &Row<'_>, budget: &mut Budget) -> rusqlite::Result<Option<Vec<Val
         if !budget.take(bytes + VALUE_OVERHEAD) {
             return Ok(None);
         }
-        values.push(owned(value));
+        let value = owned(value);
+        if matches!(&value, Value::Text(text) if !budget.take_growth(text, bytes)) {
+            return Ok(None);
+        }
+        values.push(value);
     }
     Ok(Some(values))
 }

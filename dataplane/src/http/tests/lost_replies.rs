@@ -194,3 +194,14 @@ async fn a_stream_whose_reply_was_lost_has_expired_unless_it_may_have_committed(
         assert_eq!(reply.code(), code, "{body}: {}", reply.body);
     }
 }
+
+#[tokio::test]
+async fn what_has_nothing_to_do_here_may_have_been_done_there() {
+    let setup = setup().await;
+    let create = "CREATE TRIGGER IF NOT EXISTS made AFTER INSERT ON t BEGIN SELECT 1; END";
+    setup.server.pipeline(&closed(&[create])).await;
+    for sql in [create, "DROP TRIGGER IF EXISTS dropped"] {
+        let reply = setup.lose_pipeline(&closed(&[sql])).await;
+        assert_eq!(reply.code(), "ORION_COMMIT_UNKNOWN", "{sql}: {}", reply.body);
+    }
+}

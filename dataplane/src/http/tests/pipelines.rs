@@ -270,3 +270,19 @@ async fn open_transactions_keep_their_connections() {
     let fifth = server.pipeline(&open(None, &["BEGIN"])).await;
     assert_eq!(fifth.status, 200);
 }
+
+#[tokio::test]
+async fn a_text_counts_as_it_is_sent() {
+    let server = plain().await;
+    for (text, expected) in [
+        ("hex(zeroblob(3000000))", None),
+        ("CAST(zeroblob(6000000) AS TEXT)", Some("RESPONSE_TOO_LARGE")),
+    ] {
+        let reply = server.pipeline(&closed(&[&format!("SELECT {text}")])).await;
+        assert_eq!(
+            reply.json()["results"][0]["error"]["code"].as_str(),
+            expected,
+            "{text}"
+        );
+    }
+}

@@ -343,6 +343,21 @@ fn what_may_take_long_in_one_call_is_not_brief() {
     }
 }
 
+#[test]
+fn what_fails_before_it_runs_has_its_time_too() {
+    let (_, mut connection) = writer();
+    let padded = format!("{} SELECT ?", " ".repeat(20_000));
+    for (sql, left) in [("SELECT ?", 0), ("SELEC", 0), (&padded, 60)] {
+        connection.set_brief(Some(Instant::now() + Duration::from_secs(left)));
+        error(&mut connection, sql);
+        assert!(connection.take_wants_patience(), "{sql:.20}");
+    }
+    connection.set_brief(None);
+    let over = &mut Budget::lasting(Duration::ZERO, u64::MAX);
+    let late = connection.execute(&padded, &Args::NONE, true, over);
+    assert_eq!(late.expect_err("its time is over").kind(), Kind::Deadline);
+}
+
 /// What a database in use costs, many of which are open on a node: lookaside, cached pages and statements, schema.
 #[test]
 fn an_idle_connection_holds_little_memory() {
