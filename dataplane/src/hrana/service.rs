@@ -147,11 +147,27 @@ impl<T: Target> Service<T> {
             return self.look(database, request.baton.as_deref(), plan).await;
         }
         let (lease, mut stream) = self.stream(database, request.baton.as_deref(), options).await?;
+        let holds_nothing = stream.texts.is_empty() && stream.connection.is_none();
         if stream.texts.is_empty() && matches!(request.requests.last(), Some(hrana::Request::Close)) {
             // As clients send a batch. What open streams have stored is no reason to refuse its texts.
             stream.texts = Texts::default();
         }
         let plan = Plan::new(request.requests, &mut stream.texts);
+        let keeps_texts = !plan.closes && !stream.texts.is_empty();
+        // They would bind it to this node, where it could never write.
+        if holds_nothing
+            && keeps_texts
+            && let Some(leader) = database.leader_elsewhere()
+        {
+            if let Some(lease) = lease {
+                lease.spare();
+            }
+            let message = "a stream that keeps texts is the leader's; nothing was done";
+            return Err(Error {
+                elsewhere: Some(leader),
+                ..Error::new(Code::NotLeader, message)
+            });
+        }
         self.run(database, lease, stream, plan, options).await
     }
 
@@ -243,6 +259,10 @@ impl<T: Target> Service<T> {
         mut plan: Plan,
         options: &RequestOptions,
     ) -> Result<Answer, Error> {
+        if options.access == Access::Read && stream.holds_turn() {
+            let message = "this token may only read, and the stream of this baton writes; its transaction was rolled back";
+            return Err(Error::new(Code::AuthForbidden, message));
+        }
         if options.idempotency.is_some() {
             plan.closes = true;
         }

@@ -376,8 +376,10 @@ impl<S: Kept> Lease<S> {
             .then(|| table.unconnected.pop_first())
             .flatten()
             .and_then(|(_, oldest)| table.end(oldest));
-        if let Some(entry) = table.streams.get_mut(&self.stream) {
-            entry.spends = self.spends.take();
+        let entry = table.streams.get_mut(&self.stream);
+        if let Some(before) = entry.and_then(|entry| std::mem::replace(&mut entry.spends, self.spends.take()))
+        {
+            table.spent.insert(before);
         }
         drop(table);
         drop(evicted);
@@ -595,6 +597,24 @@ mod tests {
             drop(lease);
             let again = node.take(&baton, database, &secret(), now).err();
             assert_eq!(again, Some(StreamError::Expired));
+        }
+    }
+
+    #[test]
+    fn all_batons_of_a_stream_stay_used_when_it_is_over() {
+        let (streams, database, now) = (streams(9), DatabaseId::random(), Instant::now());
+        let (mut lease, mut batons) = (streams.open(database, &secret()), Vec::new());
+        for _ in 0..4 {
+            let baton = lease.give_back(State(Rest::Empty), now);
+            (lease, _) = streams.take(&baton, database, &secret(), now).expect("new");
+            batons.push(baton);
+        }
+        drop(lease);
+        for baton in batons {
+            assert_eq!(
+                streams.take(&baton, database, &secret(), now).err(),
+                Some(StreamError::Expired)
+            );
         }
     }
 

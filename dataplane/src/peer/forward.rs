@@ -77,6 +77,17 @@ fn chunk(bytes: Bytes) -> Part {
     }
 }
 
+/// LIMIT: of a reply in one message, which the other node holds as a whole.
+const CHUNK_BYTES: usize = 64 << 10;
+
+/// INVARIANT: a reply that its client does not read stays here, where it is counted. Tested by `a_reply_that_is_passed_on_stays_with_the_leader_until_it_is_read`.
+fn slices(mut bytes: Bytes) -> impl Iterator<Item = Bytes> {
+    std::iter::from_fn(move || {
+        let slice = bytes.split_to(bytes.len().min(CHUNK_BYTES));
+        (!slice.is_empty()).then_some(slice)
+    })
+}
+
 fn malformed() -> Status {
     Status::invalid_argument("a forwarded request or its reply makes no sense")
 }
@@ -176,7 +187,8 @@ pub(super) async fn answer(
     };
     let body: BodyDataStream = body.into_data_stream();
     let body = body
-        .map_ok(chunk)
-        .map_err(|error| Status::aborted(error.to_string()));
+        .map_ok(|bytes| stream::iter(slices(bytes)).map(|slice| Ok(chunk(slice))))
+        .try_flatten()
+        .map_err(|error: axum::Error| Status::aborted(error.to_string()));
     Ok(stream::iter([Ok(head)]).chain(body).boxed())
 }

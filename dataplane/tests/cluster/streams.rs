@@ -86,6 +86,58 @@ async fn a_write_goes_on_where_a_follower_has_read() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_stream_that_stores_texts_at_a_follower_can_write() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let cluster = Cluster::start(dir.path(), 3).await;
+    let follower = &cluster.nodes[(cluster.wait_for_leader().await + 1) % 3].url;
+    surely(
+        std::slice::from_ref(follower),
+        "CREATE TABLE t (id INTEGER PRIMARY KEY)",
+    )
+    .await;
+    let store = json!({"type": "store_sql", "sql_id": 1, "sql": "INSERT INTO t DEFAULT VALUES"});
+    let stored = post(follower, "/v3/pipeline", &json!({"requests": [store]})).await;
+    let execute = json!({"type": "execute", "stmt": {"sql_id": 1}});
+    let body = json!({"baton": stored[0]["baton"], "requests": [execute]});
+    let reply = post(follower, "/v3/pipeline", &body).await;
+    assert_eq!(
+        reply[0]["results"][0]["response"]["result"]["affected_row_count"], 1,
+        "{reply:?}"
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_reply_that_is_passed_on_stays_with_the_leader_until_it_is_read() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let cluster = Cluster::start(dir.path(), 3).await;
+    let leader = cluster.wait_for_leader().await;
+    let follower = &cluster.nodes[(leader + 1) % 3].url;
+    // More than sockets hold.
+    let requests =
+        ["BEGIN", "SELECT zeroblob(24000000)"].map(|sql| json!({"type": "execute", "stmt": {"sql": sql}}));
+    let request = Request::post(format!("{follower}/v3/pipeline"));
+    let request = request.body(Full::<Bytes>::from(json!({"requests": requests}).to_string()));
+    let client = Client::builder(TokioExecutor::new()).build_http();
+    let mut reply = client
+        .request(request.expect("a request"))
+        .await
+        .expect("an answer");
+    let first = reply.frame().await.expect("a beginning").expect("it arrives");
+    let metrics = cluster.nodes[leader]
+        .client()
+        .text("/metrics")
+        .await
+        .expect("metrics");
+    let held = metrics
+        .lines()
+        .find_map(|line| line.strip_prefix("orion_http_reply_bytes ")?.parse::<u64>().ok());
+    assert!(held > Some(30_000_000), "{held:?}");
+    let rest = reply.collect().await.expect("the rest").to_bytes();
+    let whole = [first.into_data().expect("bytes"), rest].concat();
+    serde_json::from_slice::<Value>(&whole).expect("all of it");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_stream_whose_node_is_gone_says_so_and_left_nothing_behind() {
     let dir = tempfile::tempdir().expect("a folder");
     let mut cluster = Cluster::start(dir.path(), 3).await;

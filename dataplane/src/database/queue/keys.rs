@@ -104,13 +104,13 @@ impl Queue {
 
     /// Keeps the reply with the request's commits, if it committed anything.
     pub(super) fn record(&self, key: &Key, step_before: u64, request: &dyn Erased) -> Recorded {
-        let state = &mut *self.state.lock();
-        if state.head.step == step_before {
+        if self.state.lock().head.step == step_before {
             return Recorded::Nothing;
         }
+        // Not under the lock, for which Raft waits: the reply may be large.
         let (record, recorded) =
             idempotency::remember(&key.asked, request.record(), self.options.keys_kept_for);
-        state.head.remember(record);
+        self.state.lock().head.remember(record);
         recorded
     }
 }

@@ -288,3 +288,36 @@ async fn tokens_of_replies_are_taken_for_later_reads() {
     assert_eq!(reply.json()["orion"]["read_policy"], "session");
     running.node.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_token_that_reads_cannot_go_on_with_a_transaction_that_writes() {
+    let running = start().await;
+    let auth = Auth::Enabled(Verifier {
+        keys: Vec::new(),
+        tokens: vec![
+            StaticToken::new("reads", Grant::everywhere(Access::Read)),
+            StaticToken::new("writes", Grant::everywhere(Access::Write)),
+        ],
+    });
+    let server = serve_these(Arc::clone(&running.node.databases), HttpSettings::default(), auth).await;
+    let send = async |token, body: serde_json::Value| {
+        server
+            .send(
+                "POST",
+                "/app/v2/pipeline",
+                &[("authorization", token)],
+                body.to_string(),
+            )
+            .await
+    };
+    let begun = send(
+        "Bearer writes",
+        open(None, &["BEGIN", "INSERT INTO t VALUES (1)"]),
+    )
+    .await;
+    let refused = send("Bearer reads", open(Some(&baton(&begun)), &["COMMIT"])).await;
+    assert_eq!(refused.code(), "AUTH_FORBIDDEN", "{}", refused.body);
+    let counted = send("Bearer reads", closed(&["SELECT count(*) FROM t"])).await;
+    assert_eq!(value(&counted, 0)["value"], "0");
+    running.node.stop().await;
+}
