@@ -3,6 +3,7 @@
 //! A database that nobody used for a while is let go: its connections are closed, and what is left of it is
 //! its entry in the group's catalog.
 
+use super::RequestOptions;
 use super::counters::Counters;
 use super::handle::Database;
 use super::hints::Hints;
@@ -11,6 +12,7 @@ use super::{Error, Options};
 use crate::durable;
 use crate::group::{self, Group, Groups};
 use crate::vfs::Table;
+use futures::future::try_join_all;
 use orion_api::{Code, DatabaseId};
 use parking_lot::Mutex;
 use std::collections::HashMap;
@@ -88,6 +90,31 @@ impl Databases {
         }
         let message = "this node is not in its group yet; try another one";
         Err(Error::new(Code::Unavailable, message))
+    }
+
+    /// Every database is known here whose creation was acknowledged.
+    pub fn is_current(&self) -> bool {
+        self.groups.are_current()
+    }
+
+    /// Waits until all is known here of databases that was acknowledged before the call, in whichever group.
+    pub async fn catch_up(&self) -> Result<(), Error> {
+        let of = async |group: &Arc<Group>| match tokio::time::timeout(
+            RequestOptions::READ_TIMEOUT,
+            group.catch_up(false),
+        )
+        .await
+        {
+            Ok(Ok(())) => Ok(()),
+            Ok(Err(_)) | Err(_) => {
+                let name = &group.name;
+                let message = format!(
+                    "nobody who leads the group {name} confirmed which databases it has; nothing was done"
+                );
+                Err(Error::not_leader(group, message))
+            }
+        };
+        try_join_all(self.groups.all().iter().map(of)).await.map(drop)
     }
 
     fn database(&self, group: Arc<Group>, entry: &Arc<group::Database>) -> Arc<Database> {

@@ -41,6 +41,11 @@ impl Groups {
         })
     }
 
+    /// See [`Group::is_current`].
+    pub(crate) fn are_current(&self) -> bool {
+        self.all.load().iter().all(|group| group.is_current())
+    }
+
     /// A group by name.
     pub(crate) fn get(&self, name: &GroupName) -> Option<Arc<Group>> {
         self.all.load().iter().find(|group| group.name == *name).cloned()

@@ -60,6 +60,16 @@ pub trait Databases: Send + Sync + 'static {
 
     /// An error until the node can know all databases and their keys.
     fn check_joined(&self) -> Result<(), Error>;
+
+    /// Every database is known here whose creation was acknowledged.
+    fn is_current(&self) -> bool {
+        true
+    }
+
+    /// Waits until that holds of those that were acknowledged before the call.
+    fn catch_up(&self) -> impl Future<Output = Result<(), Error>> + Send {
+        std::future::ready(Ok(()))
+    }
 }
 
 impl Target for Arc<database::Database> {
@@ -125,5 +135,13 @@ impl Databases for Arc<database::Databases> {
 
     fn check_joined(&self) -> Result<(), Error> {
         database::Databases::check_joined(self)
+    }
+
+    fn is_current(&self) -> bool {
+        database::Databases::is_current(self)
+    }
+
+    fn catch_up(&self) -> impl Future<Output = Result<(), Error>> + Send {
+        database::Databases::catch_up(self)
     }
 }

@@ -122,7 +122,7 @@ impl Reading<'_> {
         HttpError::new(Code::RequestTooLarge, message)
     }
 
-    fn no_room(&self) -> HttpError {
+    pub(super) fn no_room(&self) -> HttpError {
         let message = format!(
             "nothing was done: the bodies that arrive at this node fill the {} bytes that it has for them (limits.body_bytes_total), or this database's half; send it again later, or in smaller parts",
             self.room.limit()

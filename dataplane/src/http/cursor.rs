@@ -28,10 +28,11 @@ pub(super) async fn run<D: Databases>(
         asked.refuse_key()?;
         parse::<CursorRequest>(body, "a cursor request")
     };
-    let (mut admitted, request) = http
-        .receive(path.as_deref(), &parts, &mut body, understand)
+    let (admitted, request) = http
+        .receive(path.as_deref(), &parts, &mut body, understand, |request| {
+            request.batch.steps.len()
+        })
         .await?;
-    admitted.hold(|| request.batch.steps.len());
     let options = &admitted.asked.options;
     let answer = http
         .service

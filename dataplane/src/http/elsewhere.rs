@@ -23,7 +23,7 @@ use bytes::BytesMut;
 use futures::{StreamExt, stream};
 use http::request::Parts;
 use http::{Request, StatusCode};
-use orion_api::{Code, GroupName, NodeId};
+use orion_api::{Code, DatabaseId, GroupName, NodeId};
 use parking_lot::Mutex;
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -97,7 +97,9 @@ pub(super) async fn answer(here: &Here, leaders: &Arc<dyn Leaders>, request: Req
 
 async fn run(here: &Here, routes: &Router, parts: &Parts, body: Body) -> (Response, Replay) {
     let (recorded, replay) = record(&here.bodies, body);
-    let Ok::<_, Infallible>(response) = routes.clone().oneshot(again(parts, recorded)).await;
+    let mut request = again(parts, recorded);
+    request.extensions_mut().insert(replay.clone());
+    let Ok::<_, Infallible>(response) = routes.clone().oneshot(request).await;
     (response, replay)
 }
 
@@ -350,7 +352,8 @@ impl Recording {
 }
 
 /// The same body once more.
-struct Replay(Arc<Mutex<Recording>>);
+#[derive(Clone)]
+pub(super) struct Replay(Arc<Mutex<Recording>>);
 
 /// A body that is read once now and can be had again.
 fn record(room: &Arc<Room>, body: Body) -> (Body, Replay) {
@@ -376,6 +379,12 @@ fn record(room: &Arc<Room>, body: Body) -> (Body, Replay) {
 }
 
 impl Replay {
+    /// Before the body is read: what is kept counts towards this database's half.
+    pub(super) fn charge(&self, database: DatabaseId) {
+        let recording = &mut *self.0.lock();
+        recording.share = Share::for_database(&recording.room, Some(database));
+    }
+
     /// From its beginning. Whoever read it before gets nothing more. None: there was no room to keep it.
     fn body(self) -> Option<Body> {
         let recording = &mut *self.0.lock();
@@ -424,5 +433,17 @@ mod tests {
                 .expect("read");
             assert_eq!(whole, "one two three");
         }
+    }
+
+    #[tokio::test]
+    async fn what_is_kept_counts_for_its_database() {
+        let (room, database) = (Room::new(1 << 20, 0, Duration::ZERO), DatabaseId::random());
+        let (recorded, replay) = record(&room, Body::from(vec![0; 600 << 10]));
+        replay.charge(database);
+        axum::body::to_bytes(recorded, usize::MAX)
+            .await
+            .expect("it is read");
+        let has_room = |database| Share::for_database(&room, Some(database)).try_take(100 << 10);
+        assert!(!has_room(database) && has_room(DatabaseId::random()));
     }
 }

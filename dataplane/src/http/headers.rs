@@ -117,6 +117,16 @@ pub fn parse(
     })
 }
 
+/// Whether a request takes nothing but the newest state, of a database with this policy.
+pub(super) fn needs_newest(headers: &HeaderMap, unsaid: ReadPolicy) -> bool {
+    let policy = match text(headers, &READ_POLICY) {
+        Ok(Some(name)) => name.parse().unwrap_or_default(),
+        _ if headers.contains_key(SESSION_TOKEN) || headers.contains_key(MAX_STALENESS) => return false,
+        _ => unsaid,
+    };
+    matches!(policy, ReadPolicy::Strong | ReadPolicy::RevocationSafe)
+}
+
 /// Who names a policy says what it needs. A database's own policy is good without: a session that has no token yet has seen nothing.
 fn check(policy: Option<ReadPolicy>, has_session: bool, has_bound: bool) -> Result<(), HttpError> {
     match policy {

@@ -90,10 +90,11 @@ pub(super) async fn batch<D: Databases>(
         asked.refuse_key()?;
         read(parse::<&RawValue>(body, BODY)?.get())
     };
-    let (mut admitted, (statements, values)) = http
-        .receive(path.as_deref(), &parts, &mut body, understand)
+    let (admitted, (statements, _)) = http
+        .receive(path.as_deref(), &parts, &mut body, understand, |(_, values)| {
+            *values
+        })
         .await?;
-    admitted.hold(|| values);
     let count = statements.len();
     let batch = match count > 1 {
         true => in_transaction(statements),

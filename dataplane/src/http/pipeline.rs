@@ -51,8 +51,7 @@ pub(super) async fn answer<D: Databases>(
     parts: &Parts,
     body: &mut Arrival,
 ) -> Result<Response, HttpError> {
-    let (mut admitted, request) = http.receive(path, parts, body, understand).await?;
-    admitted.hold(|| parts_of(&request.requests));
+    let (admitted, request) = http.receive(path, parts, body, understand, parts_of).await?;
     let answer = http
         .service
         .pipeline(&admitted.database, request, &admitted.asked.options)
@@ -88,12 +87,12 @@ fn understand(asked: &mut Asked, body: &[u8]) -> Result<PipelineRequest, HttpErr
 }
 
 /// Requests, and steps of batches.
-fn parts_of(requests: &[HranaRequest]) -> usize {
+fn parts_of(pipeline: &PipelineRequest) -> usize {
     let of = |request: &HranaRequest| match request {
         HranaRequest::Batch(batch) => batch.steps.len(),
         _ => 1,
     };
-    requests.iter().map(of).sum()
+    pipeline.requests.iter().map(of).sum()
 }
 
 /// A body that has a share of the room for replies, until hyper has written all of it.
@@ -122,8 +121,7 @@ pub(super) fn write_reply(
 
 /// A 200 with this body.
 ///
-/// LIMIT: the text is counted once it is there; of a result's values it is as long as they are, or up to six times
-/// as long where they are control characters.
+/// LIMIT: the text is counted once it is there; it is up to twice as long as what was taken for its values.
 pub(super) fn reply_of(buffer: Vec<u8>, mut share: Share, content_type: &'static str) -> Response {
     share.cover(buffer.len() as u64);
     let body = match share.is_free() {

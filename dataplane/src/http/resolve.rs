@@ -36,6 +36,17 @@ pub enum Meant {
     Unsaid,
 }
 
+impl Meant {
+    /// The names to look for, in their order; without the default.
+    pub fn names(&self) -> &[String] {
+        match self {
+            Meant::Named(name) => std::slice::from_ref(name),
+            Meant::Host(names) => names,
+            Meant::Unsaid => &[],
+        }
+    }
+}
+
 /// Reads headers and path.
 pub fn meant(headers: &HeaderMap, uri: &Uri, path: Option<&str>) -> Result<Meant, HttpError> {
     if let Some(value) = headers.get(NAMESPACE_BIN) {

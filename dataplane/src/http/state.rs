@@ -2,6 +2,7 @@
 
 use super::body::{Arrival, Reading};
 use super::browsers;
+use super::elsewhere::Replay;
 use super::fair;
 use super::headers::{self, Asked};
 use super::health::Readiness;
@@ -81,6 +82,9 @@ pub struct Http<D: Databases> {
     pub settings: HttpSettings,
 }
 
+/// A database, and the name by which it was found.
+type Found<D> = Result<(String, <D as Databases>::Database), HttpError>;
+
 /// A request whose database is found and which may ask it.
 pub(super) struct Admitted<T> {
     pub database: T,
@@ -89,20 +93,6 @@ pub(super) struct Admitted<T> {
     pub asked: Asked,
     /// What its body has of the room: what was made of it takes as much, until it is answered.
     body_share: Share,
-}
-
-impl<T> Admitted<T> {
-    /// Counts what its body was made of. Many small parts are larger than their text: others wait until they are gone.
-    pub(super) fn hold(&mut self, parts: impl FnOnce() -> usize) {
-        // Connections bound what small bodies come to.
-        let body_bytes = self.asked.options.body_bytes;
-        if body_bytes > GRAIN {
-            let bytes = parts() as u64 * PART_BYTES;
-            if bytes > body_bytes {
-                self.body_share.cover(bytes);
-            }
-        }
-    }
 }
 
 impl<D: Databases> Http<D> {
@@ -151,16 +141,18 @@ impl<D: Databases> Http<D> {
         path: Option<&str>,
     ) -> Result<Admitted<D::Database>, HttpError> {
         self.check_page(parts)?;
-        let found = match resolve::meant(&parts.headers, &parts.uri, path) {
-            Ok(meant) => self.find(meant).await,
-            Err(error) => Err(error),
+        let meant = resolve::meant(&parts.headers, &parts.uri, path);
+        let found = match &meant {
+            Ok(meant) => self.find(meant, &parts.headers).await,
+            Err(error) => Err(error.clone()),
         };
         let known = found.as_ref().ok();
         let keys = known.and_then(|(_, database)| database.token_keys());
         let token = bearer(&parts.headers);
         let grant = self.auth.verify_on(token, keys.as_deref());
         let grant = grant.map_err(|error| self.refused_on(known, token, error))?;
-        let (name, database) = found.map_err(|error| hidden(error, &grant, parts, path))?;
+        let (name, database) =
+            found.map_err(|error| hidden(error, &grant, meant.as_ref().map_or(&[], Meant::names)))?;
         let access = grant.access(database.id(), &name).map_err(not_this_one)?;
         if !database.secret().is_known() {
             return Err(HttpError::new(
@@ -215,14 +207,22 @@ impl<D: Databases> Http<D> {
     /// Whom a request is from and for, and what `understand` makes of its body, which is read only if the request may ask at all.
     ///
     /// All that can refuse a body belongs into `understand`: what it refuses is paid for here, and the rest where its stream is known.
+    /// `parts_of` counts the requests and steps that it made.
+    ///
+    /// INVARIANT: what has no room is not kept. Many small parts are larger than their text, so they are let go, and made anew when there is. Tested by
+    /// `many_small_parts_wait_for_their_room`.
     pub(super) async fn receive<T>(
         &self,
         path: Option<&str>,
         parts: &Parts,
         body: &mut Arrival,
-        understand: impl FnOnce(&mut Asked, &[u8]) -> Result<T, HttpError>,
+        understand: impl Fn(&mut Asked, &[u8]) -> Result<T, HttpError>,
+        parts_of: impl FnOnce(&T) -> usize,
     ) -> Result<(Admitted<D::Database>, T), HttpError> {
         let mut admitted = self.admit(parts, path).await?;
+        if let Some(replay) = parts.extensions.get::<Replay>() {
+            replay.charge(admitted.database.id());
+        }
         let reading = Reading {
             bytes_max: self.settings.body_bytes_max as u64,
             pace: self.settings.body_pace,
@@ -233,8 +233,29 @@ impl<D: Databases> Http<D> {
         (admitted.body_share, admitted.asked.options.body_bytes) = (share, bytes.len() as u64);
         // Only now: of those whose body comes later all would go on at once.
         fair::line_up(admitted.database.id()).await;
-        let understand = || understand(&mut admitted.asked, &bytes);
-        match alone::aside_if(bytes.len() > LARGE_BYTES, understand) {
+        let mut understand = || {
+            alone::aside_if(bytes.len() > LARGE_BYTES, || {
+                understand(&mut admitted.asked, &bytes)
+            })
+        };
+        let understood = match understand() {
+            // Connections bound what small bodies come to.
+            Ok(understood) if bytes.len() as u64 > GRAIN => {
+                let all = (parts_of(&understood) as u64 * PART_BYTES).min(self.bodies.limit());
+                let more = all.saturating_sub(bytes.len() as u64);
+                if admitted.body_share.try_take(more) {
+                    Ok(understood)
+                } else {
+                    drop(understood);
+                    match admitted.body_share.take(more).await {
+                        Ok(()) => understand(),
+                        Err(_) => Err(reading.no_room()),
+                    }
+                }
+            }
+            understood => understood,
+        };
+        match understood {
             Ok(understood) => {
                 body.was(bytes);
                 Ok((admitted, understood))
@@ -246,17 +267,52 @@ impl<D: Databases> Http<D> {
         }
     }
 
-    async fn find(&self, meant: Meant) -> Result<(String, D::Database), HttpError> {
+    /// INVARIANT: a name is taken for missing only by a node that has caught up: else one that lags would say that a database is not there, or
+    /// answer from the next that the request may mean. Who takes older data takes older names, and who may not hear of a name does not wait
+    /// for it. Tested by `a_member_that_lags_takes_no_name_for_missing`.
+    async fn find(&self, meant: &Meant, headers: &HeaderMap) -> Found<D> {
+        let was_current = self.databases.is_current();
+        let found = self.find_here(meant).await;
+        if was_current || !self.is_in_doubt(meant, &found, headers) {
+            return found;
+        }
+        self.databases.catch_up().await?;
+        self.find_here(meant).await
+    }
+
+    /// Whether a name was passed over that the request would wait for.
+    fn is_in_doubt(&self, meant: &Meant, found: &Found<D>, headers: &HeaderMap) -> bool {
+        let names = meant.names();
+        let missing = match found {
+            Ok((name, _)) => {
+                &names[..names
+                    .iter()
+                    .position(|meant| meant == name)
+                    .unwrap_or(names.len())]
+            }
+            Err(error) if error.code.kind() == Kind::NotFound => names,
+            Err(_) => &[],
+        };
+        let may_hear = |grant: Grant| missing.iter().any(|name| grant.may_miss(name).is_ok());
+        !missing.is_empty()
+            && found
+                .as_ref()
+                .ok()
+                .is_none_or(|(_, database)| headers::needs_newest(headers, database.read_policy()))
+            && self.authorize(headers).is_ok_and(may_hear)
+    }
+
+    async fn find_here(&self, meant: &Meant) -> Found<D> {
         match meant {
-            Meant::Named(name) => match self.databases.find(&name).await? {
-                Some(database) => return Ok((name, database)),
-                None => return Err(resolve::not_found(&name)),
+            Meant::Named(name) => match self.databases.find(name).await? {
+                Some(database) => return Ok((name.clone(), database)),
+                None => return Err(resolve::not_found(name)),
             },
             Meant::Host(names) => {
                 for name in names {
                     // A guess: what cannot be found now is not this database.
-                    match self.databases.find(&name).await {
-                        Ok(Some(database)) => return Ok((name, database)),
+                    match self.databases.find(name).await {
+                        Ok(Some(database)) => return Ok((name.clone(), database)),
                         Err(error) if error.code != Code::Unavailable => return Err(error.into()),
                         Ok(None) | Err(_) => {}
                     }
@@ -335,13 +391,10 @@ fn not_this_one(error: AuthError) -> HttpError {
 }
 
 /// That there is no such database, as the owner of the token may hear it.
-fn hidden(error: HttpError, grant: &Grant, parts: &Parts, path: Option<&str>) -> HttpError {
-    let meant = resolve::meant(&parts.headers, &parts.uri, path);
-    let names = match meant {
-        Ok(Meant::Named(name)) if error.code.kind() == Kind::NotFound => vec![name],
-        Ok(Meant::Host(names)) if error.code.kind() == Kind::NotFound => names,
-        _ => return error,
-    };
+fn hidden(error: HttpError, grant: &Grant, names: &[String]) -> HttpError {
+    if error.code.kind() != Kind::NotFound && error.code != Code::NotLeader {
+        return error;
+    }
     match names.iter().try_for_each(|name| grant.may_miss(name)) {
         Ok(()) => error,
         Err(forbidden) => HttpError {

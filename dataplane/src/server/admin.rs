@@ -216,6 +216,11 @@ impl Admin for NodeAdmin {
             })
         };
         let _turn = self.turn(&wish.name).await;
+        if existing().is_some() {
+            // INVARIANT: it may have been dropped, which a member that lags does not know. Tested by
+            // `a_member_that_lags_takes_no_dropped_database_for_existing`.
+            self.node.databases.catch_up().await?;
+        }
         if let Some(existing) = existing() {
             return existing;
         }

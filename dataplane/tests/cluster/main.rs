@@ -27,6 +27,7 @@ mod links;
 mod lists;
 mod manifests;
 mod members;
+mod names;
 mod nemesis;
 mod nodes;
 #[path = "../../src/port.rs"]

@@ -5,7 +5,7 @@ use super::fixture::{Server, baton, closed, limits, open, plain, serve_impatient
 use crate::database::RequestOptions;
 use crate::hrana::Service;
 use crate::http::{HttpSettings, Pace};
-use crate::room::Room;
+use crate::room::{Room, Share};
 use futures::future::join_all;
 use orion_api::NodeId;
 use serde_json::json;
@@ -66,6 +66,20 @@ async fn many_small_parts_take_as_much_room_as_they_fill() {
     until("they are counted", || server.http.bodies.used() > 9 * MIB as u64).await;
     assert_eq!(client.status().await, "http/1.1 200 ok");
     until("all of it comes back", || server.http.bodies.used() == 0).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn many_small_parts_wait_for_their_room() {
+    let server = server(Pace::default(), Duration::from_secs(30)).await;
+    let room = &server.http.bodies;
+    let mut others = Share::of(room);
+    assert!(others.try_take(14 * MIB as u64));
+    let pipeline = json!({"requests": vec![json!({"type": "get_autocommit"}); 10_000]});
+    let mut client = Client::with(&server, &post(&pipeline)).await;
+    until("it waits", || room.line() > 0).await;
+    assert!(room.used() <= room.limit());
+    drop(others);
+    assert_eq!(client.status().await, "http/1.1 200 ok");
 }
 
 #[tokio::test]

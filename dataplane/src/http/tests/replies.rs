@@ -8,6 +8,7 @@ use crate::hrana::fake::Fake;
 use crate::http::HttpSettings;
 use orion_api::Code;
 use serde_json::json;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 #[tokio::test]
 async fn probes_answer() {
@@ -295,5 +296,71 @@ async fn a_token_for_one_database_does_not_tell_which_others_there_are() {
     for token in [token(Some("nothing")), token(None)] {
         let missing = ask(&token, "/nothing/v2/pipeline", "127.0.0.1").await;
         assert_eq!(missing.0, 404, "{}", missing.1);
+    }
+}
+
+/// A node that knows "app" only when it has caught up.
+struct Lagging {
+    app: Fake,
+    main: Fake,
+    has_caught_up: AtomicBool,
+}
+
+impl Databases for Lagging {
+    type Database = Fake;
+
+    async fn find(&self, name: &str) -> Result<Option<Fake>, database::Error> {
+        Ok(match name {
+            "app" => self.has_caught_up.load(Relaxed).then(|| self.app.clone()),
+            "main" => Some(self.main.clone()),
+            _ => None,
+        })
+    }
+
+    fn check_joined(&self) -> Result<(), database::Error> {
+        Ok(())
+    }
+
+    fn is_current(&self) -> bool {
+        false
+    }
+
+    async fn catch_up(&self) -> Result<(), database::Error> {
+        self.has_caught_up.store(true, Relaxed);
+        Ok(())
+    }
+}
+
+#[tokio::test]
+async fn a_node_catches_up_before_it_passes_over_a_name() {
+    let host = ("host", "app.db.example");
+    for (path, headers, is_app) in [
+        ("/v2/pipeline", &[host][..], true),
+        ("/app/v2/pipeline", &[("x-orion-read-policy", "local")], true),
+        ("/v2/pipeline", &[host, ("x-orion-read-policy", "local")], false),
+        ("/v2/pipeline", &[host, ("x-orion-max-staleness-ms", "10")], false),
+        ("/main/v2/pipeline", &[host], false),
+        ("/v2/pipeline", &[], false),
+    ] {
+        let databases = Lagging {
+            app: Fake::new(),
+            main: Fake::new(),
+            has_caught_up: AtomicBool::new(false),
+        };
+        let settings = HttpSettings {
+            default_database: Some("main".into()),
+            ..HttpSettings::default()
+        };
+        let server = serve_these(databases, settings, Auth::Disabled).await;
+        let reply = server
+            .send("POST", path, headers, closed(&["SELECT 1"]).to_string())
+            .await;
+        let databases = &server.http.databases;
+        let found = (
+            reply.status,
+            databases.app.counts().0 > 0,
+            databases.has_caught_up.load(Relaxed),
+        );
+        assert_eq!(found, (200, is_app, is_app), "{path} {headers:?}");
     }
 }

@@ -1,0 +1,95 @@
+//! Which databases there are, asked of a member that has not heard of the last ones.
+
+use crate::ground::Ground;
+use crate::groups::create;
+use crate::laws::surely;
+use crate::nodes::Cluster;
+use bytes::Bytes;
+use http::Request;
+use http_body_util::{BodyExt, Full};
+use hyper_util::client::legacy::Client;
+use hyper_util::rt::TokioExecutor;
+use orion_api::Code;
+use orion_api::admin::CreateDatabase;
+use serde_json::json;
+
+/// Status and body of the reply to a request for the names of all tables.
+async fn tables(url: &str, headers: &[(&str, &str)]) -> (u16, String) {
+    let select = json!({"type": "execute", "stmt": {"sql": "SELECT name FROM sqlite_schema"}});
+    let body = json!({"requests": [select, {"type": "close"}]});
+    let request = Request::post(format!("{url}/v2/pipeline"));
+    let request = headers
+        .iter()
+        .fold(request, |request, (name, value)| request.header(*name, *value));
+    let request = request
+        .body(Full::<Bytes>::from(body.to_string()))
+        .expect("a request");
+    let reply = Client::builder(TokioExecutor::new())
+        .build_http()
+        .request(request)
+        .await;
+    let (head, body) = reply.expect("an answer").into_parts();
+    let body = body.collect().await.expect("all of it").to_bytes();
+    (head.status.as_u16(), String::from_utf8_lossy(&body).into_owned())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_member_that_lags_takes_no_name_for_missing() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let cluster = Cluster::start_on(Ground::default(), dir.path(), 3).await;
+    let urls: Vec<String> = cluster.nodes.iter().map(|node| node.url.clone()).collect();
+    surely(&urls, "CREATE TABLE of_default (v)").await;
+    // A leader that is cut off knows of no other that it could ask.
+    let lags = cluster.wait_for_leader().await;
+    let other = (lags + 1) % 3;
+    cluster.links.isolate(lags);
+    surely(&urls[other..=other], "INSERT INTO of_default VALUES (1)").await;
+    create(&cluster.nodes[other].client(), "app", None).await;
+    surely(&[format!("{}/app/", urls[other])], "CREATE TABLE of_app (v)").await;
+
+    let (status, body) = tables(&urls[lags], &[("x-namespace", "app")]).await;
+    assert_eq!(status, 503, "{body}");
+    let host = ("host", "app.db.example");
+    let (_, body) = tables(&urls[lags], &[host, ("x-orion-read-policy", "local")]).await;
+    assert!(body.contains("of_default"), "as it was then: {body}");
+
+    // It catches up while the request waits.
+    let by_host = async {
+        loop {
+            match tables(&urls[lags], &[host]).await {
+                (503, _) => {}
+                (_, body) => return body,
+            }
+        }
+    };
+    let heals = async {
+        tables(&urls[lags], &[host, ("x-orion-read-policy", "local")]).await;
+        cluster.links.heal();
+    };
+    let both = tokio::time::timeout(crate::nodes::PATIENCE, async { tokio::join!(by_host, heals) });
+    let (body, ()) = both.await.expect("it catches up");
+    assert!(body.contains("of_app"), "{body}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_member_that_lags_takes_no_dropped_database_for_existing() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let cluster = Cluster::start(dir.path(), 3).await;
+    let leader = cluster.wait_for_leader().await;
+    let lags = &cluster.nodes[(leader + 1) % 3];
+    let wish = CreateDatabase::named("app".parse().expect("a name"));
+    let client = cluster.nodes[leader].client();
+    client.create_database(&wish).await.expect("created");
+    surely(&[format!("{}/app/", lags.url)], "SELECT 1").await;
+    cluster.links.isolate((leader + 1) % 3);
+    client.drop_database(&wish.name).await.expect("dropped");
+    let refused = lags
+        .client()
+        .create_database(&wish)
+        .await
+        .expect_err("it cannot know");
+    assert!(
+        matches!(refused.code(), Some(Code::NotLeader | Code::CommitUnknown)),
+        "{refused}"
+    );
+}
