@@ -208,6 +208,10 @@ pub(super) fn delete(options: &Delete, out: &mut impl Write) -> anyhow::Result<(
     let client = options.server.client()?;
     remote::runtime()?.block_on(each(wished, async |manifest| {
         let (kind, name) = named(&kinds, &manifest)?;
+        if options.kind.is_none() {
+            // What could not be applied here means another object of that name.
+            crate::server::check_is_for_here(&manifest.object, kind).map_err(anyhow::Error::msg)?;
+        }
         client.delete_object(&kind.plural, name).await?;
         if !options.no_wait {
             wait_until_gone(&client, kind, name).await?;

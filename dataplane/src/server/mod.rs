@@ -23,6 +23,7 @@ use crate::store::{ConfigError, Kind};
 use crate::{causes, http, metrics, views};
 use admin::NodeAdmin;
 use leaders::NodeLeaders;
+pub(crate) use manifests::check_is_for_here;
 use manifests::{Manifests, Reconciler, Scripts};
 use orion_api::exit;
 use std::net::SocketAddr;

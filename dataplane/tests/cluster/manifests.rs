@@ -132,3 +132,30 @@ async fn a_groups_status_counts_only_members_that_answer() {
     cluster.nodes[follower].start();
     until_status(&client, GROUPS, "default", is_whole).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_drop_that_is_called_off_on_its_way_is_not_done() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let mut cluster = Cluster::prepare(dir.path(), 1).await;
+    cluster.nodes[0].orders = vec![("ORION_SLOW_AT", "manifests::before_act:3000".to_owned())];
+    cluster.nodes[0].start();
+    cluster.wait_until_ready().await;
+    let client = cluster.nodes[0].client();
+    apply(&client, "app").await;
+    until_ready(&client, "app").await;
+    client.delete_object(DATABASES, "app").await.expect("marked");
+    // As long as some writes take, the drop is decided.
+    for _ in 0..20 {
+        crate::laws::surely(&[cluster.nodes[0].url.clone()], "PRAGMA user_version = 1").await;
+    }
+    let mut retained = wish("app");
+    retained["spec"]["deletionPolicy"] = "Retain".into();
+    apply_object(&client, DATABASES, "app", &retained).await;
+    let until = Instant::now() + PATIENCE;
+    while client.get_object(DATABASES, "app").await.is_ok() {
+        assert!(Instant::now() < until, "it does not go");
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+    let left = client.get_database(&"app".parse().expect("a name")).await;
+    assert_eq!(left.expect("it is known").deleted_at_ms, None);
+}

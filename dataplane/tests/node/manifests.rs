@@ -591,6 +591,20 @@ async fn the_command_line_does_what_kubectl_does() {
         String::from_utf8_lossy(&mixed.stdout).contains("database/app unchanged"),
         "the others have their turn"
     );
+    for (version, namespace) in [
+        ("postgresql.cnpg.io/v1", "default"),
+        ("orion-db.dev/v1alpha1", "staging"),
+    ] {
+        let other = format!(
+            "apiVersion: {version}\nkind: Database\nmetadata: {{name: app, namespace: {namespace}}}\n"
+        );
+        std::fs::write(files.join("bad.yaml"), other).expect("written");
+        assert_eq!(
+            orion("delete -f bad.yaml").await.status.code(),
+            Some(1),
+            "{version}"
+        );
+    }
     std::fs::remove_file(files.join("bad.yaml")).expect("removed");
 
     assert_eq!(

@@ -25,6 +25,7 @@ use orion_crds::admission::{Admission, Kind};
 use serde_json::Value;
 use std::sync::{Arc, OnceLock};
 
+pub(crate) use object::check_is_for_here;
 pub(super) use reconcile::Reconciler;
 pub(super) use scripts::Scripts;
 

@@ -25,19 +25,11 @@ impl Manifest {
     /// Reads a manifest. What an API server adds to objects (`uid`, `status`, …) is passed over, so that what it prints can be
     /// applied here.
     pub(super) fn read(mut manifest: Value, kind: &Kind, name: &str) -> Result<Manifest, String> {
-        let said = |value: &Value| value.as_str().unwrap_or_default().to_owned();
-        let (version, of_kind) = (said(&manifest["apiVersion"]), said(&manifest["kind"]));
-        if version != API_VERSION || of_kind != kind.name {
-            return Err(format!(
-                "it must have apiVersion {API_VERSION:?} and kind {:?}, not {version:?} and {of_kind:?}",
-                kind.name
-            ));
-        }
+        check_is_for_here(&manifest, kind)?;
         let metadata = &manifest["metadata"];
         if metadata["name"] != name {
             return Err(format!("metadata.name must be {name:?}, as in the path"));
         }
-        check_namespace("metadata.namespace", &metadata["namespace"])?;
         let (labels, annotations) = (metadata["labels"].clone(), metadata["annotations"].clone());
         for (field, texts) in [("labels", &labels), ("annotations", &annotations)] {
             let are_texts = match texts {
@@ -58,7 +50,7 @@ impl Manifest {
             group.remove("namespace");
         }
         Ok(Manifest {
-            kind: of_kind,
+            kind: kind.name.clone(),
             name: name.to_owned(),
             labels,
             annotations,
@@ -100,6 +92,19 @@ impl Manifest {
         }
         object
     }
+}
+
+/// Refuses a manifest that is another product's, or of a namespace of a cluster.
+pub(crate) fn check_is_for_here(manifest: &Value, kind: &Kind) -> Result<(), String> {
+    let said = |field: &str| manifest[field].as_str().unwrap_or_default();
+    let (version, of_kind) = (said("apiVersion"), said("kind"));
+    if version != API_VERSION || of_kind != kind.name {
+        return Err(format!(
+            "it must have apiVersion {API_VERSION:?} and kind {:?}, not {version:?} and {of_kind:?}",
+            kind.name
+        ));
+    }
+    check_namespace("metadata.namespace", &manifest["metadata"]["namespace"])
 }
 
 /// Without a cluster there is one namespace, and it need not be named.

@@ -187,7 +187,7 @@ impl Reconciler {
                         return self.write(hosted, object, new).await.map(|()| true);
                     }
                     other => {
-                        if let Err(error) = self.carry_out(hosted, &mut observed, other).await {
+                        if let Err(error) = self.carry_out(hosted, object, &mut observed, other).await {
                             let mut status = plan_database(&observed, &now()).status;
                             status.message = Some(shortened(&error.to_string(), 256));
                             self.write_status(hosted, object, old, &status).await?;
@@ -262,6 +262,7 @@ impl Reconciler {
     async fn carry_out(
         &self,
         hosted: &Hosted,
+        object: &Object,
         observed: &mut DatabaseObserved,
         action: DatabaseAction,
     ) -> Result<(), Error> {
@@ -284,7 +285,19 @@ impl Reconciler {
                 }
                 changed
             }
-            DatabaseAction::Drop(name) => self.admin.drop_database(name).await,
+            DatabaseAction::Drop(name) => {
+                // INVARIANT: only by the object as it is: whoever calls the end off before the drop is heard. Tested by
+                // `a_drop_that_is_called_off_on_its_way_is_not_done`.
+                let _one = hosted.changing_objects.lock().await;
+                let newest = hosted.group.catalog.objects.get(&object.key);
+                if newest.is_none_or(|newest| newest.version != object.version) {
+                    return Err(Error::new(
+                        Code::ObjectConflict,
+                        "the object was changed meanwhile",
+                    ));
+                }
+                self.admin.drop_database(name).await
+            }
             DatabaseAction::Load(_) => {
                 if let Seen::Known(Some(made)) = &observed.made {
                     self.scripts.begin(&observed.database, made);
