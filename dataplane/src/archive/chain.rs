@@ -168,6 +168,14 @@ pub(super) fn behind(parts: Vec<Part>, next: u64) -> Vec<Part> {
     chain
 }
 
+/// The part before those [`behind`], which may reach beyond the first of them: after a gap a leader goes on behind its snapshot, while
+/// a successor that has the log may go on from the chain's end.
+pub(super) fn overlapping(parts: Vec<Part>, next: u64) -> Option<Part> {
+    let (chain, _) = sort_out(parts);
+    let begins_before = chain.partition_point(|part| part.first <= next);
+    begins_before.checked_sub(2).map(|place| chain[place])
+}
+
 /// What has no entry from `next` on, of all parts in order. The newest may always have some.
 pub(super) fn before(parts: &[Part], next: u64) -> Vec<Part> {
     let after = parts.iter().skip(1).map(|after| Some(after.first)).chain([None]);

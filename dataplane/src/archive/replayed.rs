@@ -110,7 +110,16 @@ async fn go_on(chain: &Chain, replayed: &mut Replayed) -> Result<(), Error> {
 
 /// Lists once and replays what is there. False if something was missing.
 async fn read(chain: &Chain, replayed: &mut Replayed) -> Result<bool, Error> {
-    let parts = chain::behind(chain.parts(0).await?, replayed.next);
+    let parts = chain.parts(0).await?;
+    if let Some(part) = chain::overlapping(parts.clone(), replayed.next) {
+        // Only what it adds counts: mostly that is nothing.
+        for (_, object) in chain.read(part).await?.into_iter().flatten() {
+            if let Ok(Object::Entries(entries)) = object {
+                apply(replayed, &entries)?;
+            }
+        }
+    }
+    let parts = chain::behind(parts, replayed.next);
     let fetched = stream::iter(parts).map(|part| chain.read(part));
     let mut fetched = std::pin::pin!(fetched.buffered(AHEAD));
     replayed.end = End::Newest;
@@ -172,7 +181,7 @@ fn take(
 fn apply(replayed: &mut Replayed, object: &object::Entries) -> Result<(), Error> {
     let mut is_new = false;
     for entry in &object.entries {
-        if (replayed.next..replayed.upto).contains(&entry.index()) {
+        if entry.index() == replayed.next && replayed.next < replayed.upto {
             replayed.state.apply(entry)?;
             replayed.next = entry.index() + 1;
             is_new = true;

@@ -161,34 +161,33 @@ impl Archiver {
     }
 
     /// Runs until `stop`; what was applied by then is archived first, if the store goes along.
+    ///
+    /// INVARIANT: also by a leader that has handed over in order to stop: its successor may stop too. Tested by
+    /// `a_leader_that_stops_archives_what_it_acknowledged`.
     pub(crate) async fn run(mut self, stop: CancellationToken) {
         let mut ticks = tokio::time::interval(self.options.interval);
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-        loop {
-            let stopped = stop.run_until_cancelled(ticks.tick()).await.is_none();
-            if stopped {
-                let _ = tokio::time::timeout(LAST, self.tick()).await;
-                return;
-            }
-            if !self.tick().await
-                && stop
-                    .run_until_cancelled(tokio::time::sleep(RETRY_AFTER))
-                    .await
-                    .is_none()
-            {
-                return;
+        while stop.run_until_cancelled(ticks.tick()).await.is_some() {
+            if !self.tick().await {
+                stop.run_until_cancelled(tokio::time::sleep(RETRY_AFTER)).await;
             }
         }
+        let leads = self.group.serves() || self.group.has_led_until_stop();
+        let _ = tokio::time::timeout(LAST, self.look(leads)).await;
     }
 
     /// Looks once. False after a failure.
     pub(crate) async fn tick(&mut self) -> bool {
+        self.look(self.group.serves()).await
+    }
+
+    async fn look(&mut self, leads: bool) -> bool {
         if self.group.catalog.has_ended() {
             // What there is goes.
             *self.counters.lacking.lock() = None;
             return true;
         }
-        if !self.group.serves() {
+        if !leads {
             self.lead = None;
             *self.counters.lacking.lock() = None;
             self.follow().await;
@@ -428,8 +427,17 @@ impl Archiver {
             Some(at_ms) => at_ms,
             None => {
                 let all = snapshots::list(&self.chain.store, &self.chain.life).await?;
-                // Without any the chain goes back to its beginning, and this leader's time counts.
-                all.last().map_or_else(now_ms, |newest| newest.taken_at_ms)
+                // Without any the chain goes back to its beginning. Not this leader's time: leaders may change more often than one is due.
+                let made = || {
+                    self.group
+                        .catalog
+                        .all()
+                        .iter()
+                        .map(|database| database.created_at_ms)
+                        .min()
+                };
+                let newest = all.last().map(|newest| newest.taken_at_ms);
+                newest.or_else(made).unwrap_or_else(now_ms)
             }
         };
         lead.snapshot_at_ms = Some(newest);

@@ -55,6 +55,10 @@ pub(crate) struct Database {
     pub(crate) is_stuck: AtomicBool,
     /// Parts of a transaction that has no commit yet.
     pub(super) parts: Mutex<Parts>,
+    /// Held by who writes into its base, from before the look whether it is served.
+    ///
+    /// INVARIANT: a purge waits for that: nobody would delete what is written after it. Tested by `a_purge_waits_for_a_materialization`.
+    pub(crate) writing_base: tokio::sync::Mutex<()>,
     /// With which versions epochs after the first one here began.
     pub(super) origins: Vec<Origin>,
 }
@@ -168,6 +172,7 @@ impl Database {
             published: ArcSwap::from_pointee(Snapshot::empty(id, epoch)),
             is_stuck: AtomicBool::new(false),
             parts: Mutex::default(),
+            writing_base: tokio::sync::Mutex::default(),
             origins: Vec::new(),
         }
     }

@@ -111,7 +111,8 @@ pub(crate) struct Group {
     pub(super) called: Arc<parking_lot::Mutex<Option<Instant>>>,
     /// Told of each heartbeat that was accepted.
     pub(super) heard: Arc<Notify>,
-    /// Held while the membership is changed.
+    has_led_until_stop: AtomicBool,
+    /// Held while the membership is changed, or leadership handed over.
     pub(super) changing_members: tokio::sync::Mutex<()>,
     /// Until then no vote is given, because one that was given before a restart is forgotten.
     pub(super) votes_from: Instant,
@@ -209,6 +210,7 @@ impl Group {
             leadership,
             read_indexes: ReadIndexes::default(),
             awaited: parking_lot::Mutex::default(),
+            has_led_until_stop: AtomicBool::new(false),
             changing_members: tokio::sync::Mutex::default(),
             called: Arc::default(),
             heard: Arc::default(),
@@ -293,6 +295,12 @@ impl Group {
     /// Never asks to lead from now on: it is about to end. It still votes.
     pub(crate) fn stop_campaigning(&self) {
         self.raft.runtime_config().elect(false);
+        self.has_led_until_stop.fetch_or(self.serves(), Ordering::Relaxed);
+    }
+
+    /// It led when it was about to end.
+    pub(crate) fn has_led_until_stop(&self) -> bool {
+        self.has_led_until_stop.load(Ordering::Relaxed)
     }
 
     /// True while this node leads and has applied the first entry of its own term: it may begin writers, and answer strong

@@ -115,6 +115,7 @@ impl Database {
             published: arc_swap::ArcSwap::from_pointee(snapshot),
             is_stuck: AtomicBool::new(false),
             parts: parking_lot::Mutex::default(),
+            writing_base: tokio::sync::Mutex::default(),
             origins,
         };
         Arc::new(database)

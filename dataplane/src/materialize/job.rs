@@ -32,6 +32,7 @@ pub(crate) async fn materialize(
     database: &Arc<group::Database>,
     open: &mut Option<OpenBase>,
 ) -> Result<Version, Error> {
+    let _one = database.writing_base.lock().await;
     let result = attempt(group, database, open).await;
     if result.is_err() {
         // Fenced, or of unknown state: begin again with the open.
@@ -185,6 +186,7 @@ async fn write_records(snapshot: &Snapshot, writer: &mut Writer, now_ms: u64) ->
 
 /// Gives up the outdated checkpoints of a database that nobody writes to any more, and deletes what only they held.
 pub(crate) async fn tidy(group: &Arc<Group>, database: &Arc<group::Database>) -> Result<(), Error> {
+    let _one = database.writing_base.lock().await;
     if !database.is_active() {
         return Ok(());
     }

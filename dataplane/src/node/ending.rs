@@ -62,6 +62,17 @@ impl Hosted {
                 written => written?,
             };
         }
+        // INVARIANT: once all is gone another group may begin under its name, and nothing of that is deleted. Tested by
+        // `an_end_that_is_asked_for_again_leaves_a_successor_alone`.
+        if self.is_empty()
+            || self
+                .founder()
+                .await?
+                .is_some_and(|founder| self.group.never_had(founder))
+        {
+            self.is_empty.store(true, Ordering::Relaxed);
+            return Ok(());
+        }
         match tokio::time::timeout(TURN, self.delete_all()).await {
             Ok(Ok(())) => self.is_empty.store(true, Ordering::Relaxed),
             Ok(Err(error)) => {
@@ -171,5 +182,24 @@ mod tests {
         let node = started(anew).await;
         create(&node, "app").await.expect("created");
         node.stop().await;
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn an_end_that_is_asked_for_again_leaves_a_successor_alone() {
+        let dir = tempfile::tempdir().expect("a folder");
+        let ended = started(options(dir.path())).await;
+        end(&ended).await;
+        let mut anew = options(dir.path());
+        anew.data_dir = dir.path().join("anew");
+        started(anew).await.stop().await;
+        let before = left(&ended).await;
+        assert!(!before.is_empty());
+        ended.home.end().await.expect("it has ended");
+        ended.stop().await;
+        drop(ended);
+        let ended = started(options(dir.path())).await;
+        end(&ended).await;
+        assert_eq!(left(&ended).await, before);
+        ended.stop().await;
     }
 }

@@ -116,6 +116,11 @@ pub enum LifecycleError {
     /// The group lives on without this member.
     #[error("the group {0} was recovered, and this member is of an incarnation that is over")]
     Over(GroupName),
+    /// The object store does not know the group.
+    #[error(
+        "the group {0} was not begun in this object store, and takes no databases: give it its own, or begin it anew with empty data directories"
+    )]
+    OtherStore(GroupName),
     /// What an ended group has in the object store is not deleted yet.
     #[error("not all of the group is deleted yet; ask again: {0}")]
     NotDeleted(String),
@@ -149,9 +154,10 @@ impl LifecycleError {
             LifecycleError::NoGroup(_) => Code::NotFound,
             LifecycleError::NotOwner(_) => Code::Fenced,
             LifecycleError::Full(_) => Code::Quota,
-            LifecycleError::Holds(_) | LifecycleError::Ended(_) | LifecycleError::Over(_) => {
-                Code::MembershipConflict
-            }
+            LifecycleError::Holds(_)
+            | LifecycleError::Ended(_)
+            | LifecycleError::Over(_)
+            | LifecycleError::OtherStore(_) => Code::MembershipConflict,
             LifecycleError::NotDeleted(_) => Code::Unavailable,
             LifecycleError::Format { .. } => Code::FormatPending,
             LifecycleError::Owner(_) => Code::Unavailable,
@@ -198,6 +204,16 @@ impl Hosted {
             )));
         }
         self.group.check_leads()?;
+        // Tokens name databases by either.
+        if name
+            .as_str()
+            .parse()
+            .is_ok_and(|id| self.group.catalog.get(id).is_some())
+        {
+            return Err(LifecycleError::Name(format!(
+                "\"{name}\" is the id of another database; choose another name"
+            )));
+        }
         // An operation's database has the operation's id, so that a repetition finds what it made.
         let id = operation.map_or_else(DatabaseId::random, |operation| {
             DatabaseId::from_bytes(*operation.as_bytes())
@@ -215,6 +231,16 @@ impl Hosted {
         let served = self.group.catalog.served();
         if served >= self.databases_max.load(Ordering::Relaxed) {
             return Err(LifecycleError::Full(served));
+        }
+        // INVARIANT: without databases a member starts on any store (`witness.rs`). With one it would never start there again, nor could it be
+        // recovered. Tested by `an_empty_group_takes_no_database_on_another_object_store`.
+        if served == 0
+            && self
+                .founder()
+                .await?
+                .is_none_or(|founder| self.group.never_had(founder))
+        {
+            return Err(LifecycleError::OtherStore(self.group.name.clone()));
         }
         let operation = operation.unwrap_or_else(Uuid::new_v4);
         let first = Owner {
@@ -271,6 +297,14 @@ impl Hosted {
         self.get(name.as_str())
     }
 
+    /// Who began the group of this name and incarnation that the object store knows.
+    pub(super) async fn founder(&self) -> Result<Option<orion_api::NodeId>, LifecycleError> {
+        Ok(self
+            .chains
+            .founder(&self.group.name, self.group.incarnation)
+            .await?)
+    }
+
     /// Ends a database that an earlier incarnation of this group made, and that was lost with it before the archive had it. Its base
     /// may have pages, and records of keys, of writes that were lost: a new database never begins with them. False if it is none.
     async fn bury_lost(
@@ -285,9 +319,13 @@ impl Hosted {
         let Some(owner) = self.chains.current(holder).await? else {
             return Ok(false);
         };
-        let is_lost = owner.group == self.group.name
-            && owner.cause == Cause::Created
-            && owner.incarnation < self.group.incarnation;
+        let is_ours = owner.group == self.group.name;
+        if is_ours && owner.is_dropped() {
+            // CRASH: within `undo`.
+            self.chains.release_name(name, holder, first.operation).await?;
+            return Ok(true);
+        }
+        let is_lost = is_ours && owner.cause == Cause::Created && owner.incarnation < self.group.incarnation;
         if !is_lost {
             return Ok(false);
         }
@@ -564,6 +602,7 @@ impl Hosted {
     pub(super) async fn purge(&self, database: &group::Database) -> Result<(), Box<dyn Error + Send + Sync>> {
         // INVARIANT: only what is this group's: one that was recovered meanwhile has its objects in the same place.
         self.finish_drop(database).await?;
+        drop(database.writing_base.lock().await);
         self.group.pages.bases.purge(database.id).await?;
         let purged = entry::Purged {
             database: Bytes::copy_from_slice(database.id.as_bytes()),

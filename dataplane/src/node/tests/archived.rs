@@ -348,6 +348,84 @@ async fn after_a_gap_or_damage_nothing_is_missing() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn an_object_that_comes_late_after_a_gap_hides_nothing() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let node = node(dir.path()).await;
+    let (group, chain) = (&node.home.group, chain(node.store(), 1));
+    let mut writer = Writer::new(&node, Options::default());
+    let write = || run(&node, "app", &["INSERT INTO t VALUES (1)"]);
+    create_with(&node, "app", &["CREATE TABLE t (v)"]).await;
+    writer.tick().await;
+    write().await;
+    // Who has lost its log goes on behind a snapshot, and is slow.
+    writer
+        .archiver
+        .snapshotter
+        .once()
+        .await
+        .expect("the store is there");
+    let first = group.applied_index().0 + 1;
+    write().await;
+    let late = encode(
+        &chain.life,
+        &group.entries(first, first, usize::MAX).expect("read"),
+        0,
+    );
+    for _ in 0..2 {
+        write().await;
+        writer.tick().await;
+    }
+    assert!(chain.put(first, late).await.expect("put").is_none());
+    assert!(assert_replays(&node, dir.path()).await.snapshot.is_some());
+    node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_first_snapshot_is_due_however_often_leaders_change() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let node = node(dir.path()).await;
+    create_with(&node, "app", &["CREATE TABLE t (v)"]).await;
+    let options = Options {
+        snapshot_age: Duration::from_millis(100),
+        ..Options::default()
+    };
+    let until = std::time::Instant::now() + super::PATIENCE;
+    loop {
+        run(&node, "app", &["INSERT INTO t VALUES (1)"]).await;
+        let mut writer = Writer::new(&node, options.clone());
+        writer.archive().await;
+        if writer.counters.snapshots.load(Relaxed) > 0 {
+            break;
+        }
+        assert!(std::time::Instant::now() < until, "none was made");
+    }
+    node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_name_that_a_lost_database_holds_is_freed_also_at_the_second_attempt() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let node = node(dir.path()).await;
+    Writer::new(&node, Options::default()).tick().await;
+    let lost = node
+        .create(None, "app", Limits::default(), None)
+        .await
+        .expect("created");
+    let lost = node.home.group.catalog.get(lost.id).expect("there");
+    stop_and_recover(node, dir.path()).await;
+    let node = node_without_data(dir.path()).await.expect("starts");
+    // The first attempt got so far.
+    let tombstone = lost.tombstone(&node.home.group.name, Incarnation(2), Uuid::new_v4());
+    Chains::new(node.store().clone())
+        .claim(&tombstone)
+        .await
+        .expect("claimed");
+    let made = node.create(None, "app", Limits::default(), None).await;
+    assert_ne!(made.expect("created").id, lost.id);
+    node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn what_a_copy_of_the_store_lacks_is_archived_again() {
     let dir = tempfile::tempdir().expect("a folder");
     let node = node(dir.path()).await;

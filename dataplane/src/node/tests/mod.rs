@@ -281,6 +281,48 @@ async fn upkeep_that_comes_after_a_purge_leaves_no_object() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_purge_waits_for_a_materialization() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let node = Node::start(options(dir.path())).await.expect("starts");
+    with_table(&node, "app").await;
+    let ((group, database), mut open) = (node.groups.find("app").expect("there"), None);
+    let mut job = Box::pin(crate::materialize::materialize(&group, &database, &mut open));
+    assert!(
+        futures::poll!(job.as_mut()).is_pending(),
+        "it has begun to open the base"
+    );
+    node.drop_database("app").await.expect("dropped");
+    let mut purge = Box::pin(node.home.purge(&database));
+    let early = tokio::time::timeout(Duration::from_millis(500), purge.as_mut()).await;
+    assert!(early.is_err(), "{early:?}");
+    job.await.expect("nothing to do");
+    purge.await.expect("purged");
+    let below = object_store::path::Path::from(format!("db/{}", database.id));
+    assert_eq!(node.store().list(&below).await.expect("listed"), []);
+    node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_empty_group_takes_no_database_on_another_object_store() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let create = async |node: &Node| node.create(None, "app", Limits::default(), None).await;
+    started(options(dir.path())).await.stop().await;
+    let mut elsewhere = options(dir.path());
+    elsewhere.store = store::Config::new("memory:///".parse().expect("a url"));
+    let node = started(elsewhere).await;
+    let refused = create(&node).await.expect_err("it would not start again");
+    assert!(
+        refused.to_string().contains("not begun in this object store"),
+        "{refused}"
+    );
+    node.stop().await;
+    drop(node);
+    let node = started(options(dir.path())).await;
+    create(&node).await.expect("created");
+    node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_database_whose_pages_are_lost_holds_up_no_other() {
     const ROOM: u64 = 1 << 20;
     let dir = tempfile::tempdir().expect("a folder");

@@ -354,6 +354,35 @@ async fn a_new_member_is_sent_no_log_of_pages() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_leader_that_stops_archives_what_it_acknowledged() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let addresses = [free_address(), free_address(), free_address()];
+    let mut nodes = group_of((0..3).map(|number| {
+        let mut options = options_of(dir.path(), &addresses, number);
+        // Nobody else archives it.
+        options.archive.as_mut().expect("it is on").interval = Duration::from_secs(3600);
+        options
+    }))
+    .await;
+    let first = Arc::clone(leader(&nodes).await);
+    first
+        .create(None, "app", Default::default(), None)
+        .await
+        .expect("created");
+    let group = &first.home.group;
+    let acknowledged = group.applied_index().0;
+    first.hand_over().await;
+    assert!(!group.serves());
+    first.stop().await;
+    let archived = super::archived::recovery(first.store(), dir.path())
+        .look(group.incarnation)
+        .await;
+    assert!(archived.expect("replayed").next > acknowledged);
+    nodes.retain(|node| node.id() != first.id());
+    stop(nodes).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_newcomer_makes_no_gap_in_the_archive() {
     let dir = tempfile::tempdir().expect("a folder");
     let addresses = [free_address(), free_address()];

@@ -142,3 +142,19 @@ async fn metrics_count_idempotency_keys() {
     assert_eq!(counted, expected);
     node.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn no_database_is_named_as_the_id_of_another() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let (node, admin) = start(dir.path()).await;
+    admin.create_database(wish("app")).await.expect("created");
+    let id = node.get("app").expect("there").id.to_string();
+    let refused = admin
+        .create_database(wish(&id))
+        .await
+        .expect_err("its tokens would open the other");
+    assert!(refused.message.contains("id of another"), "{refused}");
+    let unused = orion_api::DatabaseId::random().to_string();
+    admin.create_database(wish(&unused)).await.expect("created");
+    node.stop().await;
+}
