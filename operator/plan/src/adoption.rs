@@ -8,8 +8,8 @@ use orion_crds::Database;
 use orion_crds::database::EXISTING;
 use std::borrow::Borrow;
 
-/// Whether another object stands for the same database, or is to: where this one goes, or has none yet. Of those that would take whatever has the
-/// name the oldest is to. `others` are the objects of the same group, this one may be among them.
+/// Whether another object stands for the same database, or is to: where this one goes, or has none yet. Of those that would take it, who names its id
+/// is to, and among equals the oldest. `others` are the objects of the same group, this one may be among them.
 pub fn is_adopted<All, One>(
     database: &Database,
     made: &Seen<Option<Made>>,
@@ -45,12 +45,15 @@ where
             && name_in_group(other) == name_in_group(database)
             && may_adopt(other, own);
         let age = |of: &Database| (of.metadata.creation_timestamp.clone(), of.metadata.uid.clone());
-        let is_first = is_going || age(other) < age(database);
-        let asks = match other.spec.adopt.as_deref() {
-            Some(EXISTING) => is_first,
-            Some(wished) => wished.parse() == Ok(own),
-            None => false,
+        let names_id = |of: &Database| {
+            of.spec
+                .adopt
+                .as_ref()
+                .is_some_and(|wished| wished.parse() == Ok(own))
         };
+        let rank = |of: &Database| (!names_id(of), age(of));
+        let is_first = is_going || rank(other) < rank(database);
+        let asks = is_first && (names_id(other) || other.spec.adopt.as_deref() == Some(EXISTING));
         let stands = id(other) == Some(own) || (can_take && asks);
         stays && other.metadata.uid != database.metadata.uid && stands
     })
@@ -128,5 +131,20 @@ mod tests {
         let by_id = object("4", json!({"adopt": ID}), None);
         assert!(adopted(&leaves, &[&by_id]));
         assert!(adopted(&leaves, &[&object("5", json!({}), Some(ID))]));
+    }
+
+    #[test]
+    fn of_those_that_would_take_a_database_one_is_to() {
+        let made = json!({
+            "id": ID, "name": "app", "state": "active", "group": "main", "epoch": 1, "version": 0,
+            "size_bytes": 0, "created_at_ms": 0, "limits": {}
+        });
+        let made = Seen::Known(Some(from_value(made).expect("a database")));
+        let heir = |uid, adopt| object(uid, json!({"adopt": adopt}), None);
+        let mut all = vec![heir("1", EXISTING), heir("2", ID), heir("3", ID)];
+        let wait = |all: &[Database]| [0, 1, 2].map(|one| is_adopted(&all[one], &made, || all));
+        assert_eq!(wait(&all), [true, false, true]);
+        all.push(object("4", json!({}), Some(ID)));
+        assert_eq!(wait(&all), [true; 3]);
     }
 }

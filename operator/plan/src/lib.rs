@@ -83,6 +83,8 @@ pub struct ObjectsSeen {
     pub is_secret_missing: bool,
     /// Whether they may not be written now: others are before it, or nobody can sign.
     pub must_wait: bool,
+    /// Whether it is the latter: its keys are lost.
+    pub are_keys_lost: bool,
     /// The key that signs the tokens in them, as status names it; None where nobody needs any.
     pub token_key: Option<String>,
 }

@@ -110,18 +110,19 @@ impl<'a> Planner<'a> {
     pub(super) fn is_ours(&self, made: &Made) -> bool {
         match self.known_id() {
             Some(id) => made.id == id,
-            None => may_adopt(&self.observed.database, made.id) && self.adopts(made),
+            // INVARIANT: whoever adopts takes nothing away from an object that has it. Tested by
+            // `whatever_is_there_is_adopted_but_for_what_another_object_has`.
+            None => {
+                may_adopt(&self.observed.database, made.id)
+                    && self.asks_for(made)
+                    && !self.observed.is_adopted
+            }
         }
     }
 
-    /// INVARIANT: whoever adopts what there is takes nothing away from an object that has it. Tested by
-    /// `whatever_is_there_is_adopted_but_for_what_another_object_has`.
-    fn adopts(&self, made: &Made) -> bool {
-        match self.observed.database.spec.adopt.as_deref() {
-            Some(EXISTING) => !self.observed.is_adopted,
-            Some(id) => id.parse() == Ok(made.id),
-            None => false,
-        }
+    fn asks_for(&self, made: &Made) -> bool {
+        let adopt = self.observed.database.spec.adopt.as_deref();
+        adopt.is_some_and(|wished| wished == EXISTING || wished.parse() == Ok(made.id))
     }
 
     fn keep(&mut self, made: &Made) {
@@ -186,7 +187,9 @@ impl<'a> Planner<'a> {
         let had_tokens = status.is_some_and(|status| status.token_key_id.is_some());
         // INVARIANT: a database is not Ready before its Secret is there: whoever waits for the one reads the other next. Tested by
         // `a_script_runs_once_and_before_the_secret_is_there` and `a_secret_that_cannot_be_made_yet_is_not_said_to_be_there`.
-        if !objects.are_right && (!had_tokens || objects.is_secret_missing) {
+        // INVARIANT: nor while nobody can renew its tokens: the group's old key stays good for as long as one that is Ready has a token of it.
+        // Tested by `a_database_whose_tokens_cannot_be_renewed_is_not_ready`.
+        if !objects.are_right && (!had_tokens || objects.is_secret_missing || objects.are_keys_lost) {
             let (reason, message) = match objects.must_wait {
                 // It has keys of its own, which were lost or which it was adopted without: others are made first.
                 true => (reason::ROTATING_KEYS, "other keys for its tokens are being made"),
@@ -231,7 +234,7 @@ impl<'a> Planner<'a> {
                     "the database {name} was not created for this namespace and can only be adopted from the group's; choose another name"
                 ),
             ),
-            (None, None | Some(EXISTING)) if self.observed.is_adopted => (
+            (None, _) if self.observed.is_adopted && (adopt.is_none() || self.asks_for(made)) => (
                 reason::NAME_TAKEN,
                 format!("another object has the database {name}"),
             ),

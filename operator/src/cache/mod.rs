@@ -6,6 +6,7 @@
 //! others did comes as another look; deletions and evictions name the identity that was seen, and Raft's membership is asked
 //! for anew each time.
 
+mod legible;
 mod store;
 mod watches;
 

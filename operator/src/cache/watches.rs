@@ -1,6 +1,7 @@
 //! The watches that fill the caches, one for each kind and namespace. What comes of them wakes the object that it belongs to,
 //! by its labels.
 
+use super::legible::{self, Legible};
 use super::store::{Entry, Listing, ObjectKey, Store};
 use super::{Caches, MachineSeen, NamespaceSeen, Scope, Target, Wake};
 use crate::names;
@@ -101,7 +102,7 @@ impl Watches {
             + 'static,
     {
         for namespace in self.scopes() {
-            let events = watcher(self.api::<K>(namespace.as_deref()), config.clone());
+            let events = watcher(self.api::<Legible<K>>(namespace.as_deref()), config.clone());
             let keep = move |mut object: K| {
                 strip(&mut object);
                 let key = ObjectKey::of(object.meta());
@@ -124,7 +125,7 @@ impl Watches {
     {
         for namespace in self.scopes() {
             let events = watcher(
-                self.api::<PartialObjectMeta<K>>(namespace.as_deref()),
+                self.api::<Legible<PartialObjectMeta<K>>>(namespace.as_deref()),
                 config.clone(),
             );
             let keep = |object: PartialObjectMeta<K>| {
@@ -137,7 +138,7 @@ impl Watches {
 
     fn namespaces(&mut self, config: &watcher::Config) {
         let events = watcher(
-            Api::<PartialObjectMeta<Namespace>>::all(self.client.clone()),
+            Api::<Legible<PartialObjectMeta<Namespace>>>::all(self.client.clone()),
             config.clone(),
         );
         let keep = |object: PartialObjectMeta<Namespace>| {
@@ -155,7 +156,7 @@ impl Watches {
 
     /// Who is on a machine that goes is looked at soon: its pods are not ready.
     fn machines(&mut self, config: &watcher::Config) {
-        let events = watcher(Api::<Node>::all(self.client.clone()), config.clone());
+        let events = watcher(Api::<Legible<Node>>::all(self.client.clone()), config.clone());
         let keep = |node: Node| {
             let seen = MachineSeen::of(&node);
             (ObjectKey::of(&node.metadata), Entry::new(&node.metadata, seen))
@@ -165,7 +166,7 @@ impl Watches {
 
     fn follow<K, T>(
         &mut self,
-        events: impl futures::Stream<Item = watcher::Result<Event<K>>> + Send + 'static,
+        events: impl futures::Stream<Item = watcher::Result<Event<Legible<K>>>> + Send + 'static,
         namespace: Option<String>,
         store: fn(&Caches) -> &Store<T>,
         keep: impl Fn(K) -> (ObjectKey, Entry<T>) + Send + 'static,
@@ -181,8 +182,9 @@ impl Watches {
             let mut events = Box::pin(events.default_backoff());
             let (mut listing, mut is_first) = (Listing::default(), true);
             while let Some(event) = events.next().await {
-                let event = match event {
-                    Ok(event) => event,
+                let event = match event.map(legible::event) {
+                    Ok(Some(event)) => event,
+                    Ok(None) => continue,
                     Err(error) => {
                         tracing::warn!(%error, kind = %K::kind(&()), "a watch failed; it begins anew");
                         continue;

@@ -203,6 +203,7 @@ impl<'a> Look<'a> {
             are_right,
             is_secret_missing,
             must_wait: is_lost || look.waits.is_some(),
+            are_keys_lost: is_lost,
             token_key: look.signer().map(Key::public),
         });
         Ok(look)

@@ -18,10 +18,10 @@ use kube::api::DeleteParams;
 use kube::{Api, Resource, ResourceExt};
 use orion_api::admin::Database as Made;
 use orion_api::client::Client;
-use orion_crds::ReplicationGroup;
-use orion_crds::condition::Status;
+use orion_crds::condition::{Condition, Status};
 use orion_crds::database::Phase;
 use orion_crds::group::{AuthMode, ReplicationGroupStatus, TlsPolicy, condition, reason};
+use orion_crds::{Database, ReplicationGroup};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -353,9 +353,19 @@ fn is_calm(members: &BTreeMap<MemberName, MemberSeen>) -> bool {
 /// Database objects that refer to the group, or that it still serves.
 fn referring(shared: &Shared, group: &ReplicationGroup) -> Vec<String> {
     let databases = shared.caches.databases_of(&ObjectKey::of(&group.metadata));
-    let mut names: Vec<String> = databases.iter().map(|(key, _)| key.to_string()).collect();
+    let counted = databases.iter().filter(|(_, database)| !is_strangers(database));
+    let mut names: Vec<String> = counted.map(|(key, _)| key.to_string()).collect();
     names.sort();
     names
+}
+
+/// Of a namespace that the group never let in. Its owner could not delete that object, and so not the group. Tested by
+/// `a_database_that_was_never_let_in_does_not_keep_the_group`.
+fn is_strangers(database: &Database) -> bool {
+    database.status.as_ref().is_some_and(|status| {
+        let is_refused = |said: &Condition| said.reason == orion_crds::database::reason::NAMESPACE_REFUSED;
+        status.database_id.is_none() && status.conditions.iter().any(is_refused)
+    })
 }
 
 /// Lists the databases of the group, and wakes those that changed.

@@ -43,6 +43,8 @@ pub(super) fn members(shared: &Shared, group: &ReplicationGroup) -> Found {
         recovery: None,
         foreign: Vec::new(),
     };
+    let own_sets = sets.iter().filter(|(_, set)| is_ours(&set.metadata, group));
+    let own_sets: Vec<String> = own_sets.filter_map(|(_, set)| set.uid()).collect();
     for (_, set) in sets {
         let Some(member) = MemberName::of_statefulset(&name, &set.name_any()) else {
             continue;
@@ -64,7 +66,16 @@ pub(super) fn members(shared: &Shared, group: &ReplicationGroup) -> Found {
             continue;
         };
         see_pod(found.members.entry(member.clone()).or_default(), &pod);
-        found.pods.insert(member, pod);
+        // INVARIANT: the pods of a deleted group of this name answer for some seconds more, and without tokens to anybody. A new group
+        // that believed them would count as begun for ever. Tested by `a_new_group_does_not_believe_the_pods_of_the_one_before`.
+        if group.has_begun()
+            || pod
+                .owner_references()
+                .iter()
+                .any(|owner| own_sets.contains(&owner.uid))
+        {
+            found.pods.insert(member, pod);
+        }
     }
     for (_, claim) in claims {
         let Some(member) = member_of(&name, &claim.name_any(), "data-") else {

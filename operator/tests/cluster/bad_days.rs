@@ -479,3 +479,26 @@ async fn an_api_server_that_is_away_costs_no_pod_and_its_watches_begin_anew() {
     let cluster = stage.cluster.lock().expect("no panic");
     assert!(cluster.violations.is_empty(), "{:?}", cluster.violations);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_object_that_cannot_be_read_holds_up_no_other() {
+    let stage = Stage::new().await;
+    let deep = (0..200).fold(json!({}), |inner, _| json!({"a": inner}));
+    let group = json!({
+        "apiVersion": "orion-db.dev/v1alpha1", "kind": "ReplicationGroup", "metadata": {"name": "deep"},
+        "spec": {
+            "memberSets": [{"name": "a", "replicas": 1, "storage": {"size": "1Gi"}, "pod": {"affinity": deep}}],
+            "objectStore": {"url": "s3://bucket/deep", "workloadIdentity": {"serviceAccountName": "cloud"}}
+        }
+    });
+    let request = kube::core::Request::new(stage.groups().resource_url());
+    let request = request.create(&PostParams::default(), group.to_string().into_bytes());
+    stage
+        .client
+        .request_text(request.expect("a request"))
+        .await
+        .expect("it is taken");
+    let _operator = stage.operator(Writes::limited(0));
+    stage.make_group(1).await;
+    stage.group_is_ready(1).await;
+}

@@ -1,9 +1,14 @@
 //! What holds up the deletion of a group, because it would cost data.
 
 use crate::stage::{Stage, until};
+use k8s_openapi::api::core::v1::Pod;
+use kube::Api;
+use kube::api::PostParams;
+use orion_crds::Database;
 use orion_crds::condition::Status;
 use orion_crds::group::{condition, reason};
 use orion_operator::effects::Writes;
+use orion_operator::names;
 use serde_json::json;
 
 /// A group of one with a database, which stays in it when its object goes.
@@ -58,4 +63,71 @@ async fn a_group_that_keeps_its_data_waits_for_the_object_store() {
         (cluster.leader, cluster.up) = (up.first().copied(), up);
     }
     stage.is_gone("ReplicationGroup", "main").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_database_that_was_never_let_in_does_not_keep_the_group() {
+    let stage = Stage::new().await;
+    let _operator = stage.operator(Writes::limited(0));
+    stage.make_group(1).await;
+    stage.group_is_ready(1).await;
+    let elsewhere = stage
+        .server
+        .namespace(&stage.client)
+        .await
+        .expect("a namespace can be made");
+    let strangers: Api<Database> = Api::namespaced(stage.client.clone(), &elsewhere);
+    let wish = json!({
+        "apiVersion": "orion-db.dev/v1alpha1", "kind": "Database", "metadata": {"name": "app"},
+        "spec": {"groupRef": {"name": "main", "namespace": stage.namespace}}
+    });
+    let wish = serde_json::from_value(wish).expect("a database");
+    strangers
+        .create(&PostParams::default(), &wish)
+        .await
+        .expect("it is taken");
+    until("it is refused", || async {
+        strangers.get("app").await.expect("it is there").status.ok_or(())
+    })
+    .await;
+    stage.delete_group().await;
+    stage.is_gone("ReplicationGroup", "main").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_new_group_does_not_believe_the_pods_of_the_one_before() {
+    let stage = Stage::new().await;
+    let left = json!({
+        "metadata": {"name": "main-a-0-0", "labels": {names::GROUP: "main"}, "annotations": {names::JOINS: "voter"}},
+        "spec": {"containers": [{"name": "orion", "image": "orion:1"}]}
+    });
+    let pods: Api<Pod> = Api::namespaced(stage.client.clone(), &stage.namespace);
+    let left = serde_json::from_value(left).expect("a pod");
+    pods.create(&PostParams::default(), &left)
+        .await
+        .expect("it is taken");
+    until("it leads", || async {
+        stage.cluster.lock().expect("no panic").leader.ok_or(())
+    })
+    .await;
+    let group = json!({
+        "apiVersion": "orion-db.dev/v1alpha1", "kind": "ReplicationGroup", "metadata": {"name": "main"},
+        "spec": {
+            "memberSets": [{"name": "a", "replicas": 1, "storage": {"size": "1Gi"}}],
+            "objectStore": {"url": "s3://bucket", "workloadIdentity": {"serviceAccountName": "cloud"}},
+            "auth": {"mode": "None"}
+        }
+    });
+    let group = serde_json::from_value(group).expect("a group");
+    stage
+        .groups()
+        .create(&PostParams::default(), &group)
+        .await
+        .expect("it is taken");
+    let operator = stage.operator(Writes::limited(0));
+    until("some looks", || async {
+        (operator.looks() > 3).then_some(()).ok_or(())
+    })
+    .await;
+    assert!(!stage.groups().get("main").await.expect("it is there").has_begun());
 }

@@ -232,6 +232,10 @@ fn whatever_is_there_is_adopted_but_for_what_another_object_has() {
     assert_eq!(refused.status.database_id, None);
     assert!(!refused.actions.iter().any(makes), "{:?}", refused.actions);
     assert_eq!(ready_reason(&refused), reason::NAME_TAKEN);
+    anothers.database.spec.adopt = Some(OTHER.into());
+    let refused = plan(&anothers);
+    assert_eq!(refused.status.database_id, None);
+    assert_eq!(ready_reason(&refused), reason::NAME_TAKEN);
     // Once it had one it never takes another.
     let had = with_id(adopts(), ID);
     for found in [None, Some(made(OTHER))] {
@@ -490,6 +494,7 @@ fn the_key_in_the_status_is_the_one_that_signed_the_secrets() {
             are_right,
             is_secret_missing: false,
             must_wait,
+            are_keys_lost: false,
             token_key: key("new"),
         });
         plan(&seen)
@@ -528,6 +533,20 @@ fn a_secret_that_cannot_be_made_yet_is_not_said_to_be_there() {
     let waits = plan(&seen);
     assert_eq!(waits.status.phase, Some(Phase::Degraded));
     assert_eq!(ready_reason(&waits), reason::ROTATING_KEYS);
+}
+
+#[test]
+fn a_database_whose_tokens_cannot_be_renewed_is_not_ready() {
+    for (are_keys_lost, expected) in [(false, Phase::Ready), (true, Phase::Degraded)] {
+        let mut seen = observed(with_id(database(json!({})), ID), Seen::Known(Some(made(ID))));
+        seen.database.status.get_or_insert_default().token_key_id = Some("old".into());
+        seen.objects = Some(ObjectsSeen {
+            must_wait: true,
+            are_keys_lost,
+            ..ObjectsSeen::default()
+        });
+        assert_eq!(plan(&seen).status.phase, Some(expected));
+    }
 }
 
 #[test]

@@ -1,0 +1,98 @@
+//! Objects that the API server takes and that cannot be read here, such as one that is nested deeper than serde_json goes.
+//!
+//! INVARIANT: one such object is left out, and all others are seen. Read as a part of its list it would fail that for ever, and so stop the
+//! operator for all namespaces. Tested by `an_object_that_cannot_be_read_holds_up_no_other`.
+//!
+//! Not kube's `DeserializeGuard`, which makes a tree of the object first, and fails there.
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use kube::Resource;
+use kube::runtime::watcher::Event;
+use serde::de::{DeserializeOwned, Error};
+use serde::{Deserialize, Deserializer};
+use serde_json::value::RawValue;
+use std::borrow::Cow;
+
+/// An object; or of one that cannot be read, what a watch needs to go on.
+#[derive(Clone, Debug)]
+pub(super) struct Legible<K>(Result<K, Box<ObjectMeta>>);
+
+#[derive(Deserialize)]
+struct Named {
+    metadata: Names,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Names {
+    name: Option<String>,
+    namespace: Option<String>,
+    resource_version: Option<String>,
+}
+
+/// None if it is of an object that cannot be read.
+pub(super) fn event<K>(event: Event<Legible<K>>) -> Option<Event<K>> {
+    match event {
+        Event::Apply(object) => object.0.ok().map(Event::Apply),
+        Event::InitApply(object) => object.0.ok().map(Event::InitApply),
+        Event::Delete(object) => object.0.ok().map(Event::Delete),
+        Event::Init => Some(Event::Init),
+        Event::InitDone => Some(Event::InitDone),
+    }
+}
+
+impl<'de, K: Resource<DynamicType = ()> + DeserializeOwned> Deserialize<'de> for Legible<K> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Legible<K>, D::Error> {
+        let text = Box::<RawValue>::deserialize(deserializer)?;
+        let error = match serde_json::from_str(text.get()) {
+            Ok(object) => return Ok(Legible(Ok(object))),
+            Err(error) => error,
+        };
+        let Named { metadata } = serde_json::from_str(text.get()).map_err(D::Error::custom)?;
+        let Names {
+            name,
+            namespace,
+            resource_version,
+        } = metadata;
+        tracing::warn!(%error, kind = %K::kind(&()), namespace, name, "an object cannot be read, and is left out");
+        Ok(Legible(Err(Box::new(ObjectMeta {
+            name,
+            namespace,
+            resource_version,
+            ..ObjectMeta::default()
+        }))))
+    }
+}
+
+impl<K: Resource<DynamicType = ()>> Resource for Legible<K> {
+    type DynamicType = ();
+    type Scope = K::Scope;
+
+    fn kind(of: &()) -> Cow<'_, str> {
+        K::kind(of)
+    }
+
+    fn group(of: &()) -> Cow<'_, str> {
+        K::group(of)
+    }
+
+    fn version(of: &()) -> Cow<'_, str> {
+        K::version(of)
+    }
+
+    fn plural(of: &()) -> Cow<'_, str> {
+        K::plural(of)
+    }
+
+    fn metadata_api() -> bool {
+        K::metadata_api()
+    }
+
+    fn meta(&self) -> &ObjectMeta {
+        self.0.as_ref().map_or_else(|names| &**names, K::meta)
+    }
+
+    fn meta_mut(&mut self) -> &mut ObjectMeta {
+        self.0.as_mut().map_or_else(|names| &mut **names, K::meta_mut)
+    }
+}
