@@ -107,9 +107,12 @@ fn service(
     slot: Arc<Slot>,
 ) -> impl Service<Request<Incoming>, Response = Response<Reply>, Error = Infallible, Future: Send> {
     service_fn(move |request: Request<Incoming>| {
-        slot.begin_request(!request.body().is_end_stream());
         let (routes, slot) = (routes.clone(), Arc::clone(&slot));
         async move {
+            // INVARIANT: after the reply before it is out, whose pace holds until then. Where a body was left unread hyper goes on sooner,
+            // and would keep replies without a limit. Tested by `a_client_that_asks_on_and_does_not_read_is_let_go`.
+            poll_fn(|context| slot.poll_replied(context)).await;
+            slot.begin_request(!request.body().is_end_stream());
             let mut response = routes.answer(request).await;
             if slot.is_draining() {
                 response

@@ -5,7 +5,7 @@
 
 use futures::task::AtomicWaker;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
-use std::task::Waker;
+use std::task::{Context, Poll, Waker};
 
 /// What a connection does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -58,6 +58,8 @@ pub(super) struct Slot {
     /// The server stops: after this request there is no other.
     is_last: AtomicBool,
     waker: AtomicWaker,
+    /// Of a request that waits for the reply before it.
+    next: AtomicWaker,
 }
 
 impl Slot {
@@ -71,6 +73,7 @@ impl Slot {
             is_draining: AtomicBool::new(false),
             is_last: AtomicBool::new(false),
             waker: AtomicWaker::new(),
+            next: AtomicWaker::new(),
         }
     }
 
@@ -126,7 +129,17 @@ impl Slot {
     pub(super) fn flushed(&self) {
         if self.phase() == Phase::Reply && self.reply_is_over.load(Relaxed) {
             self.enter(Phase::Idle);
+            self.next.wake();
         }
+    }
+
+    /// The task's: ready when no reply is being written.
+    pub(super) fn poll_replied(&self, context: &Context<'_>) -> Poll<()> {
+        if self.phase() != Phase::Reply {
+            return Poll::Ready(());
+        }
+        self.next.register(context.waker());
+        Poll::Pending
     }
 
     /// Anybody's: the connection is to end, if this is still what it does.

@@ -1,6 +1,6 @@
 //! What a connection may hold and for how long, over sockets.
 
-use super::client::{Client, post, until};
+use super::client::{Client, PATIENCE, post, until};
 use super::fixture::{closed, serve_within};
 use crate::http::Pace;
 use crate::http::connections::Limits;
@@ -132,6 +132,43 @@ async fn a_client_that_does_not_read_is_let_go() {
     until("its reply begins", || server.connections.busy() == 1).await;
     until("it is gone", || server.connections.count() == 0).await;
     assert_eq!(server.connections.counters().slow.load(Relaxed), 1);
+}
+
+#[tokio::test]
+async fn a_client_that_asks_on_and_does_not_read_is_let_go() {
+    let limits = Limits {
+        reply: Pace {
+            stall: SHORT,
+            bytes_per_second: 1,
+        },
+        ..Limits::default()
+    };
+    // Replies as long as their requests, without a body and with one; the requests' bodies are never asked for.
+    let long = "x".repeat(20_000);
+    for head in [
+        format!(
+            "OPTIONS /v2/pipeline HTTP/1.1\r\norigin: http://localhost\r\naccess-control-request-headers: {long}"
+        ),
+        format!("POST /{long}/v2/pipeline HTTP/1.1"),
+    ] {
+        let server = serve_within(limits).await;
+        let request =
+            format!("{head}\r\nhost: localhost\r\nexpect: 100-continue\r\ncontent-length: 1\r\n\r\nx");
+        let mut client = Client::connect(&server).await;
+        for _ in 0..2 {
+            client.send(&request.repeat(2)).await;
+            assert_eq!(
+                client.status().await,
+                client.status().await,
+                "who reads is answered"
+            );
+        }
+        // Far more than the sockets' buffers take.
+        let sent = tokio::time::timeout(PATIENCE, client.0.write_all(request.repeat(3000).as_bytes())).await;
+        assert!(matches!(sent, Ok(Err(_))), "{sent:?}");
+        until("it is gone", || server.connections.count() == 0).await;
+        assert_eq!(server.connections.counters().slow.load(Relaxed), 1);
+    }
 }
 
 #[tokio::test]
