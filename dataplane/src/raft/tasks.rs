@@ -17,7 +17,7 @@
 
 use arc_swap::ArcSwap;
 use futures::task::AtomicWaker;
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use std::cell::RefCell;
 use std::future::poll_fn;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
@@ -207,6 +207,7 @@ where
             return false;
         };
         if !self.is_ready.swap(false, SeqCst) {
+            self.let_go(stage);
             return false;
         }
         let waker = Waker::from(Arc::clone(self));
@@ -218,11 +219,7 @@ where
         });
         let ended = match polled {
             Ok(Poll::Pending) => {
-                drop(stage);
-                // Who came meanwhile went away again, because this one was at it; and a help may have ended in the middle.
-                if self.is_ready() && !self.group.0.is_helped.load(SeqCst) {
-                    self.waker.wake();
-                }
+                self.let_go(stage);
                 return true;
             }
             Ok(Poll::Ready(output)) => Ok(output),
@@ -234,6 +231,14 @@ where
         self.group.enter(|| drop(future));
         self.waker.wake();
         true
+    }
+
+    /// Who came meanwhile went away again, because this one was at it; and a help may have ended in the middle.
+    fn let_go(&self, stage: MutexGuard<'_, Stage<F>>) {
+        drop(stage);
+        if self.is_ready() && !self.group.0.is_helped.load(SeqCst) {
+            self.waker.wake();
+        }
     }
 }
 
