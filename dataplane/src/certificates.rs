@@ -25,15 +25,9 @@ pub enum FileError {
         #[source]
         source: std::io::Error,
     },
-    /// It is not what it should be.
-    #[error("{path} is not the PEM that it should be")]
-    Pem {
-        /// The file.
-        path: PathBuf,
-        /// What is wrong.
-        #[source]
-        source: pem::Error,
-    },
+    /// It is not what it should be. Without the parser's reason, which quotes a line: that may be the whole key.
+    #[error("{0} is not the PEM that it should be")]
+    Pem(PathBuf),
     /// It holds no certificate.
     #[error("{0} holds no certificate")]
     Empty(PathBuf),
@@ -67,7 +61,7 @@ pub(crate) fn key(path: &Path, pem: &[u8]) -> Result<PrivateKeyDer<'static>, Fil
 
 fn of(path: &Path) -> impl FnOnce(pem::Error) -> FileError {
     let path = path.to_owned();
-    move |source| FileError::Pem { path, source }
+    move |_| FileError::Pem(path)
 }
 
 /// Looks at files again and again, until `stop`. `look` takes what they say, and answers whether that is something else than before. Why they
@@ -95,5 +89,22 @@ pub(crate) async fn follow<E: Error + Send + 'static>(
             tracing::warn!(error = trouble, "the certificates for {whose} stay as they were");
         }
         said = trouble;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_error_shows_nothing_of_a_key_on_one_line() {
+        let error = key(
+            Path::new("tls.key"),
+            b"-----BEGIN PRIVATE KEY----- c2VjcmV0 -----END PRIVATE KEY-----",
+        );
+        assert_eq!(
+            crate::causes::text(&error.expect_err("no PEM")),
+            "tls.key is not the PEM that it should be"
+        );
     }
 }

@@ -15,7 +15,7 @@ pub(super) struct RawAuth {
     public_keys: Option<Vec<String>>,
     #[serde(deserialize_with = "written")]
     public_key_files: Option<Vec<PathBuf>>,
-    #[serde(deserialize_with = "written")]
+    #[serde(deserialize_with = "tokens")]
     tokens: Option<Vec<RawToken>>,
     metrics_public: Option<bool>,
 }
@@ -24,6 +24,15 @@ pub(super) struct RawAuth {
 fn written<'de, D: Deserializer<'de>, T: Deserialize<'de>>(value: D) -> Result<Option<Vec<T>>, D::Error> {
     let list = Option::<Vec<T>>::deserialize(value)?;
     Ok(Some(list.unwrap_or_default()))
+}
+
+/// The parser's own errors quote what it did not expect, which may be a token: `{token:secret}` is a key.
+fn tokens<'de, D: Deserializer<'de>>(value: D) -> Result<Option<Vec<RawToken>>, D::Error> {
+    written(value).map_err(|_| {
+        serde::de::Error::custom(
+            "auth.tokens must be a list of `{token: <text>, access: ro or rw, admin: true or false}`",
+        )
+    })
 }
 
 #[derive(Deserialize)]

@@ -183,9 +183,18 @@ fn an_empty_list_of_keys_lets_nobody_in() {
 
 #[test]
 fn an_error_shows_no_token() {
-    let text = "auth:\n  tokens:\n  - token: hunter2-hunter2-hunter2\n    access: rW\n";
-    let error = Config::parse(text).expect_err("rW is no access").to_string();
-    assert!(!error.contains("hunter2"), "{error}");
+    for token in [
+        "{token: hunter2-hunter2-hunter2, access: rW}",
+        "{token:hunter2-hunter2-hunter2}",
+        "hunter2",
+    ] {
+        let error = Config::parse(&format!("auth:\n  tokens:\n  - {token}\n")).expect_err("it is none");
+        let error = crate::causes::text(&error);
+        assert!(
+            error.contains("auth.tokens") && !error.contains("hunter2"),
+            "{error}"
+        );
+    }
 }
 
 #[test]
