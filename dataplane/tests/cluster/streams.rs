@@ -138,6 +138,25 @@ async fn a_reply_that_is_passed_on_stays_with_the_leader_until_it_is_read() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn the_client_does_not_run_the_rest_of_a_lost_transaction_alone() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let cluster = Cluster::start(dir.path(), 1).await;
+    surely(
+        &[cluster.nodes[0].url.clone()],
+        "CREATE TABLE t (id INTEGER PRIMARY KEY)",
+    )
+    .await;
+    let mut stream = cluster.nodes[0].client().stream();
+    stream.execute(Statement::new("BEGIN")).await.expect("begun");
+    let too_many = vec![orion_api::hrana::Request::GetAutocommit; orion_api::hrana::REQUESTS_MAX + 1];
+    stream.requests(too_many).await.expect_err("it is refused");
+    let refused = stream.execute(insert()).await;
+    assert!(matches!(refused, Err(Error::StreamLost)), "{refused:?}");
+    stream.close().await.expect("nothing is sent");
+    stream.execute(insert()).await.expect("on a new stream");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_stream_whose_node_is_gone_says_so_and_left_nothing_behind() {
     let dir = tempfile::tempdir().expect("a folder");
     let mut cluster = Cluster::start(dir.path(), 3).await;

@@ -87,7 +87,7 @@ fn is_below(wanted: &Url, allowed: &Url) -> bool {
     let rest = wanted.path().strip_prefix(folder);
     let is_plain = wanted.username().is_empty() && wanted.password().is_none();
     // What some servers take for `/` or `..` when they decode it once more, or leave parameters out.
-    let path = wanted.path().to_ascii_lowercase();
+    let path = wanted.path().to_ascii_lowercase().replace("%2e", ".");
     let hides_parent = ["%2f", "%5c", "%25", "/.."]
         .iter()
         .any(|hidden| path.contains(hidden));
@@ -126,6 +126,7 @@ mod tests {
             "https://dumps.example.com/public/%2e%2e/private/a.sql",
             "https://dumps.example.com/public/x%2F..%2f../private/a.sql",
             "https://dumps.example.com/public/..;/private/a.sql",
+            "https://dumps.example.com/public/%2e%2E;/private/a.sql",
             "https://dumps.example.com/public/%252e%252e/private/a.sql",
             "https://dumps.example.com:8443/public/a.sql",
             "https://dumps.example.com.evil.net/public/a.sql",

@@ -48,6 +48,9 @@ pub enum Error {
     /// A statement, or another request of a pipeline, failed.
     #[error(transparent)]
     Statement(#[from] hrana::Error),
+    /// An earlier error has ended the stream; nothing was sent.
+    #[error("the stream was lost with an earlier error, and its transaction with it; begin anew")]
+    StreamLost,
     /// What came could not be written where it belongs.
     #[error("what the server sends cannot be written")]
     Write(#[source] std::io::Error),
@@ -101,6 +104,7 @@ impl Error {
         match self {
             Error::Refused { code, .. } => code.as_deref().and_then(Code::from_name),
             Error::Statement(error) => error.known_code(),
+            Error::StreamLost => Some(Code::StreamExpired),
             _ => None,
         }
     }
@@ -136,7 +140,7 @@ impl Error {
             Error::Connect { .. } => Kind::Unavailable,
             Error::Lost { .. } => Kind::CommitUnknown,
             Error::Refused { status, .. } => kind_of(*status),
-            Error::Statement(_) | Error::Write(_) | Error::Protocol(_) => Kind::Internal,
+            Error::Statement(_) | Error::StreamLost | Error::Write(_) | Error::Protocol(_) => Kind::Internal,
         }
     }
 }

@@ -6,12 +6,16 @@ use crate::hrana::{DescribeResult, Outcome, PipelineRequest, Request, Response, 
 
 /// Statements that see each other's transaction. Dropping it closes nothing: the server does that after its
 /// time-out, so call [`Stream::close`].
+///
+/// After an error that is no statement's, every call fails with [`Error::StreamLost`] until [`Stream::forget`] or [`Stream::close`]: on a
+/// new stream the rest of a transaction would commit by itself.
 #[derive(Debug)]
 pub struct Stream {
     client: Client,
     baton: Option<String>,
     /// Where the server said that the stream lives.
     base: Option<String>,
+    is_lost: bool,
     options: SqlOptions,
 }
 
@@ -21,6 +25,7 @@ impl Stream {
             client,
             baton: None,
             base: None,
+            is_lost: false,
             options: SqlOptions::default(),
         }
     }
@@ -65,20 +70,26 @@ impl Stream {
 
     /// Rolls back what is open and lets the server's connection go.
     pub async fn close(&mut self) -> Result<(), Error> {
-        match self.baton.is_some() {
+        let closed = match self.baton.is_some() {
             true => self.request(Request::Close).await.map(drop),
             false => Ok(()),
-        }
+        };
+        self.forget();
+        closed
     }
 
     /// Forgets the server's connection, which is gone or of no use, without a word to the server.
     pub fn forget(&mut self) {
         self.baton = None;
         self.base = None;
+        self.is_lost = false;
     }
 
     /// Sends several requests at once and returns what came of each.
     pub async fn requests(&mut self, requests: Vec<Request>) -> Result<Vec<Outcome>, Error> {
+        if self.is_lost {
+            return Err(Error::StreamLost);
+        }
         let pipeline = PipelineRequest {
             baton: self.baton.clone(),
             requests,
@@ -91,7 +102,7 @@ impl Stream {
             Ok(reply) => reply,
             Err(error) => {
                 // A baton is good once: after an error of the transport it is spent or the stream is gone.
-                self.forget();
+                self.is_lost = self.baton.take().is_some();
                 return Err(error);
             }
         };

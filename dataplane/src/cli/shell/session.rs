@@ -130,7 +130,10 @@ impl Session {
             }
             Err(error) => {
                 // Without its stream the transaction is over, whatever the server still holds.
-                self.in_transaction &= self.stream.is_open();
+                if !self.stream.is_open() {
+                    self.stream.forget();
+                    self.in_transaction = false;
+                }
                 Err(error.into())
             }
             Ok(result) => Ok(result),
