@@ -133,11 +133,18 @@ pub(super) fn note(facts: &mut Facts, context: &AuthContext<'_>, runs: bool) {
     }
     // SQLite says of a virtual table in which schema it is, and not that this is the temporary one. A trigger `temp.x` on a table of
     // `main` shows only by the row that it inserts into the temporary schema.
-    let is_temporary = context.database_name == Some("temp");
+    let is_temporary = context
+        .database_name
+        .is_some_and(|name| name.eq_ignore_ascii_case("temp"));
     facts.touches_connection |= is_temporary
         && matches!(
             context.action,
-            AuthAction::CreateVtable { .. } | AuthAction::Insert { .. }
+            AuthAction::CreateVtable { .. }
+                | AuthAction::Insert { .. }
+                | AuthAction::Pragma {
+                    pragma_value: Some(_),
+                    ..
+                }
         );
     facts.touches_connection |= touches_connection(&context.action);
     facts.asks_counters |= asks_counters(&context.action);

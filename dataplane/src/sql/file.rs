@@ -52,14 +52,22 @@ struct File(Connection);
 impl File {
     /// INVARIANT: nothing of a file is left out silently. Tested by `what_cannot_be_copied_is_said`.
     fn check(&mut self) -> Result<(), Error> {
-        let without_content =
+        // With how many more columns it shows than its table of texts has, if it has one.
+        let indexes =
             "WITH shadows AS (SELECT name FROM pragma_table_list WHERE schema = 'main' AND type = 'shadow')
-                               SELECT name FROM pragma_table_list WHERE schema = 'main' AND type = 'virtual'
-                               AND name || '_docsize' IN shadows AND name || '_content' NOT IN shadows";
-        for row in self.rows(without_content, &Args::NONE)? {
-            if let [Value::Text(index)] = row.as_slice()
-                && self.forgets_its_texts(index)?
-            {
+                       SELECT own.name, iif(own.name || '_content' IN shadows,
+                           (SELECT count(*) FROM pragma_table_xinfo(own.name) WHERE hidden = 0)
+                           - (SELECT count(*) - 1 FROM pragma_table_xinfo(own.name || '_content')), NULL)
+                       FROM pragma_table_list AS own WHERE own.schema = 'main' AND own.type = 'virtual'
+                       AND own.name || '_docsize' IN shadows";
+        for row in self.rows(indexes, &Args::NONE)? {
+            let (index, forgets) = match row.as_slice() {
+                [Value::Text(index), Value::Null] => (index, self.forgets_its_texts(index)?),
+                // FTS5's `contentless_unindexed`.
+                [Value::Text(index), Value::Integer(1..)] => (index, self.has_rows(index)?),
+                _ => continue,
+            };
+            if forgets {
                 let message = format!(
                     "the full-text index {index} does not keep its texts, so that it cannot be copied: drop it in a copy of the file, and make it anew afterwards"
                 );
@@ -67,6 +75,11 @@ impl File {
             }
         }
         Ok(())
+    }
+
+    fn has_rows(&mut self, index: &str) -> Result<bool, Error> {
+        let any = format!("SELECT 1 FROM \"{}_docsize\" LIMIT 1", index.replace('"', "\"\""));
+        Ok(!self.rows(&any, &Args::NONE)?.is_empty())
     }
 
     /// Whether an index has rows, and shows nothing of them.
@@ -77,11 +90,8 @@ impl File {
         let Some([Value::Text(columns)]) = columns.first().map(Vec::as_slice) else {
             return Ok(false);
         };
-        let count = format!(
-            "SELECT (SELECT count(*) FROM \"{table}_docsize\") > 0
-             AND NOT EXISTS (SELECT 1 FROM \"{table}\" WHERE coalesce({columns}, NULL) NOT NULL)"
-        );
-        Ok(self.rows(&count, &Args::NONE)? == [[Value::Integer(1)]])
+        let any = format!("SELECT 1 FROM \"{table}\" WHERE coalesce({columns}, NULL) NOT NULL LIMIT 1");
+        Ok(self.has_rows(index)? && self.rows(&any, &Args::NONE)?.is_empty())
     }
 }
 
@@ -96,8 +106,8 @@ impl Source for File {
         let mut rows = statement.raw_query();
         let mut all = Vec::new();
         while let Some(row) = rows.next().map_err(failed)? {
-            let values = (0..width).map(|index| row.get_ref(index).map(owned));
-            all.push(values.collect::<rusqlite::Result<_>>().map_err(failed)?);
+            let values = (0..width).map(|index| of_schema(row.get_ref(index).map_err(failed)?));
+            all.push(values.collect::<Result<_, _>>()?);
         }
         Ok(all)
     }
@@ -124,6 +134,20 @@ impl Source for File {
             take(&values)?;
         }
         Ok(())
+    }
+}
+
+/// A name with U+FFFD in it would be of no column, and SQLite takes such a one for a text: that would stand in place of all its values.
+fn of_schema(value: ValueRef<'_>) -> Result<Value, Error> {
+    match value {
+        ValueRef::Text(text) if std::str::from_utf8(text).is_err() => {
+            let message = format!(
+                "the schema has a text that is no UTF-8, so that it cannot be copied: {:.80}",
+                String::from_utf8_lossy(text)
+            );
+            Err(Error::new(Code::ArgsInvalid, Kind::Invalid, message))
+        }
+        value => Ok(owned(value)),
     }
 }
 

@@ -11,6 +11,7 @@ use bytes::Bytes;
 use rusqlite::types::ValueRef;
 use rusqlite::{Row, Statement, StatementStatus};
 use std::ffi::c_int;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Instant;
 
 /// What a value, a column or a parameter costs in a result besides its bytes.
@@ -76,8 +77,7 @@ impl Connection {
         let has_columns = wanted != Wanted::Nothing && !facts.without_columns;
         if has_columns && writes {
             // What it does would not be undone for names that are too long.
-            let mut columns = statement.columns();
-            if !columns.all(|column| take_column(column.name(), column.decl_type(), budget)) {
+            if !take_columns(&columns(statement), budget) {
                 return Err(too_large());
             }
         }
@@ -280,13 +280,19 @@ pub(super) fn take_columns(columns: &[Column], budget: &mut Budget) -> bool {
 }
 
 pub(super) fn columns(statement: &Statement<'_>) -> Vec<Column> {
-    statement
-        .columns()
-        .map(|column| Column {
-            name: column.name().to_owned(),
-            decltype: column.decl_type().map(str::to_owned),
-        })
-        .collect()
+    let column = |name: &str, decltype: Option<&str>| Column {
+        name: name.to_owned(),
+        decltype: decltype.map(str::to_owned),
+    };
+    // SQLite cuts the last byte off a type that begins with a bracket, also in the middle of a character; rusqlite panics at that.
+    let typed = || {
+        statement
+            .columns()
+            .map(|typed| column(typed.name(), typed.decl_type()))
+            .collect()
+    };
+    catch_unwind(AssertUnwindSafe(typed))
+        .unwrap_or_else(|_| statement.column_names().map(|name| column(name, None)).collect())
 }
 
 /// The row's values; `None` if they exceed the budget.

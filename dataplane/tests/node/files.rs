@@ -141,6 +141,14 @@ async fn what_cannot_be_copied_is_said() {
             "CREATE VIRTUAL TABLE f USING fts5(v, content=''); INSERT INTO f (rowid, v) VALUES (1, 'a word')",
             "does not keep its texts",
         ),
+        (
+            "CREATE VIRTUAL TABLE f USING fts5(path UNINDEXED, v, content='', contentless_unindexed=1); INSERT INTO f (rowid, path, v) VALUES (1, '/a', 'a word')",
+            "does not keep its texts",
+        ),
+        (
+            "CREATE TABLE t (v); INSERT INTO t VALUES (1); PRAGMA writable_schema=ON; UPDATE sqlite_schema SET sql = 'CREATE TABLE t (caf' || x'e9' || ')'",
+            "no UTF-8",
+        ),
     ]
     .into_iter()
     .enumerate()

@@ -240,3 +240,12 @@ fn pragmas_can_be_read_and_set_to_what_they_are() {
     }
     assert!(integer(&mut connection, "PRAGMA cache_size") >= -2048);
 }
+
+#[test]
+fn what_a_pragma_leaves_in_the_temporary_schema_nobody_else_finds() {
+    for sql in ["PRAGMA temp.page_size=8192", "PRAGMA TEMP.user_version=42"] {
+        let (_, mut connection) = writer();
+        run(&mut connection, sql).expect("it runs");
+        assert!(connection.is_marked(), "{sql}");
+    }
+}

@@ -481,3 +481,13 @@ fn a_plan_can_be_asked_for_without_arguments() {
         Code::ArgsInvalid
     );
 }
+
+#[test]
+fn a_declared_type_that_sqlite_has_broken_is_left_out() {
+    let (_, mut connection) = writer();
+    script(&mut connection, "CREATE TABLE t (a [x] é)");
+    for sql in ["INSERT INTO t VALUES (1) RETURNING a", "SELECT a FROM t"] {
+        let result = run(&mut connection, sql).expect("it runs");
+        assert_eq!((result.cols[0].name.as_str(), result.rows.len()), ("a", 1));
+    }
+}
