@@ -117,7 +117,9 @@ fn statements(script: &str) -> Option<Vec<&str>> {
 }
 
 fn begins_trigger(sql: &str) -> bool {
-    let first: Vec<String> = words(sql).take(3).collect();
+    // Not the next three words, which may be at the script's end.
+    let end = tokens(sql).take(3).last().map_or(0, |(at, _)| at.end);
+    let first: Vec<String> = words(&sql[..end]).collect();
     let first: Vec<&str> = first.iter().map(String::as_str).collect();
     matches!(
         first[..],
@@ -230,7 +232,9 @@ mod tests {
             statements("SELECT 'without an end; SELECT 2").map(|all| all.len()),
             Some(1)
         );
-        assert!(statements(&"1;".repeat(STATEMENTS_MAX + 1)).is_none());
+        for statement in ["1;", "(;"] {
+            assert!(statements(&statement.repeat(STATEMENTS_MAX + 1)).is_none());
+        }
     }
 
     #[test]

@@ -61,6 +61,17 @@ async fn read(
     script: &SqlDump,
 ) -> Result<(String, Result<Vec<u8>, String>), Error> {
     let namespace = database.namespace().unwrap_or_default();
+    if let Some(at) = script
+        .config_map
+        .iter()
+        .chain(&script.secret)
+        .find(|at| !is_name(&at.name))
+    {
+        return Ok((
+            "the script".to_owned(),
+            Err(format!("{:?} is no name of an object", at.name)),
+        ));
+    }
     Ok(if let Some(url) = &script.url {
         let found = shared.downloads.read(url).await;
         ("the script".to_owned(), found.map_err(not_read))
@@ -89,6 +100,16 @@ async fn read(
     })
 }
 
+/// INVARIANT: nothing else goes into a URL of the API server, where kube puts it as it is: `?` would ask for all Secrets of the namespace. Tested by
+/// `only_names_of_objects_are_asked_for`.
+fn is_name(name: &str) -> bool {
+    let is_plain = |next: char| next.is_ascii_lowercase() || next.is_ascii_digit();
+    name.starts_with(is_plain)
+        && name
+            .chars()
+            .all(|next| is_plain(next) || matches!(next, '-' | '.'))
+}
+
 fn value(kind: &str, at: &KeyRef, found: Option<Option<Vec<u8>>>) -> Result<Vec<u8>, String> {
     let object = found.ok_or_else(|| format!("there is no {kind} {}", at.name))?;
     object.ok_or_else(|| format!("the {kind} {} has no key {}", at.name, at.key))
@@ -101,5 +122,20 @@ fn not_read(why: DownloadError) -> String {
                 .into()
         }
         why => format!("sqlDump.url: {why}"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_names_of_objects_are_asked_for() {
+        assert!(["schema", "0.schema-v2"].into_iter().all(is_name));
+        assert!(
+            !["", "?", "a?watch=true", "..", "a/../b", "a%2f", "a#"]
+                .into_iter()
+                .any(is_name)
+        );
     }
 }
