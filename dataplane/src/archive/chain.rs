@@ -77,6 +77,12 @@ impl Chain {
         }
     }
 
+    /// Whether a part has an entry with this index, or a later one.
+    pub(super) async fn reaches(&self, part: Part, index: u64) -> Result<bool, Error> {
+        let has = |(_, object): &Found| matches!(object, Ok(Object::Entries(entries)) if entries.last().is_some_and(|last| last.index >= index));
+        Ok(self.read(part).await?.iter().flatten().any(has))
+    }
+
     async fn read_once(&self, part: Part) -> Result<Option<Vec<Found>>, Error> {
         let path = self.path(part);
         let Some(found) = self.store.get(&path).await? else {

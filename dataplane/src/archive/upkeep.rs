@@ -14,7 +14,7 @@
 //! LIMIT: under a steady load there are as many objects as were written since the snapshot before the newest, one for each
 //! snapshot before, and one for each 8 MiB. Three small lists for each incarnation that ever was, each time.
 
-use super::chain::{Chain, Part, before, mergeable, sort_out};
+use super::chain::{Chain, Part, before, mergeable, overlapping, sort_out};
 use super::object::{Life, Object};
 use super::retention::{self, Mark};
 use super::snapshots::{self, Stored};
@@ -106,7 +106,15 @@ impl Upkeep {
         let chain = self.of(incarnation);
         let old = snapshots::older(&chain.store, &chain.life, index).await?;
         chain.store.delete_all(old).await?;
-        let mut old = before(&chain.parts(0).await?, index.saturating_add(1));
+        let (parts, next) = (chain.parts(0).await?, index.saturating_add(1));
+        let mut old = before(&parts, next);
+        // Where one begins right behind the snapshot, there may have been a gap.
+        if parts.iter().any(|part| part.first == next)
+            && let Some(last) = overlapping(parts, next)
+            && chain.reaches(last, next).await?
+        {
+            old.retain(|part| *part != last);
+        }
         if incarnation < self.chain.life.incarnation {
             keep_seals(&chain, &mut old).await?;
         }

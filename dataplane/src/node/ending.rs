@@ -68,7 +68,7 @@ impl Hosted {
             || self
                 .founder()
                 .await?
-                .is_some_and(|founder| self.group.never_had(founder))
+                .is_none_or(|founder| self.group.never_had(founder))
         {
             self.is_empty.store(true, Ordering::Relaxed);
             return Ok(());
@@ -100,18 +100,22 @@ impl Hosted {
             }
         }
         let name = self.group.name.as_str();
+        let begun = self
+            .chains
+            .founding_path(&self.group.name, self.group.incarnation);
         for area in ["archive", "groups"] {
             let path = Path::from_iter([area, name]);
             // A request that was given up may have written something after the first list.
             loop {
-                let all = self.store.list(&path).await?;
+                let mut all = self.store.list(&path).await?;
+                all.retain(|path| *path != begun);
                 if all.is_empty() {
                     break;
                 }
                 self.store.delete_all(all).await?;
             }
         }
-        Ok(())
+        Ok(self.store.delete_all(vec![begun]).await?)
     }
 }
 

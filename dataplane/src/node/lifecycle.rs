@@ -204,16 +204,6 @@ impl Hosted {
             )));
         }
         self.group.check_leads()?;
-        // Tokens name databases by either.
-        if name
-            .as_str()
-            .parse()
-            .is_ok_and(|id| self.group.catalog.get(id).is_some())
-        {
-            return Err(LifecycleError::Name(format!(
-                "\"{name}\" is the id of another database; choose another name"
-            )));
-        }
         // An operation's database has the operation's id, so that a repetition finds what it made.
         let id = operation.map_or_else(DatabaseId::random, |operation| {
             DatabaseId::from_bytes(*operation.as_bytes())

@@ -388,6 +388,17 @@ impl Node {
                 .hosted_named(group)
                 .ok_or_else(|| LifecycleError::NoGroup(group.clone()))?,
         };
+        // Tokens name databases by either.
+        let has = |id| {
+            self.hosted
+                .iter()
+                .any(|hosted| hosted.group.catalog.get(id).is_some())
+        };
+        if name.parse().is_ok_and(has) {
+            return Err(LifecycleError::Name(format!(
+                "\"{name}\" is the id of another database; choose another name"
+            )));
+        }
         hosted.create(name, limits, operation).await
     }
 

@@ -164,6 +164,11 @@ impl Chains {
         self.found(first).await
     }
 
+    /// Of the object that says who began an incarnation.
+    pub fn founding_path(&self, group: &GroupName, of: Incarnation) -> Path {
+        self.group::<Founding>(group, "begun").entry(of.0)
+    }
+
     /// Who began an incarnation, if anybody did. One request.
     pub async fn founder(&self, group: &GroupName, of: Incarnation) -> Result<Option<NodeId>, Error> {
         let begun: Sequence<'_, Founding> = self.group(group, "begun");

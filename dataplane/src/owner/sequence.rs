@@ -78,7 +78,7 @@ impl<'a, T: Serialize + DeserializeOwned> Sequence<'a, T> {
         Ok(found)
     }
 
-    fn entry(&self, number: u64) -> Path {
+    pub(super) fn entry(&self, number: u64) -> Path {
         self.path.clone().join(format!("{number:020}"))
     }
 }

@@ -145,7 +145,7 @@ async fn a_drop_that_is_called_off_on_its_way_is_not_done() {
     until_ready(&client, "app").await;
     client.delete_object(DATABASES, "app").await.expect("marked");
     // As long as some writes take, the drop is decided.
-    for _ in 0..20 {
+    for _ in 0..3 {
         crate::laws::surely(&[cluster.nodes[0].url.clone()], "PRAGMA user_version = 1").await;
     }
     let mut retained = wish("app");

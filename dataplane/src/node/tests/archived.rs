@@ -356,6 +356,7 @@ async fn an_object_that_comes_late_after_a_gap_hides_nothing() {
     let write = || run(&node, "app", &["INSERT INTO t VALUES (1)"]);
     create_with(&node, "app", &["CREATE TABLE t (v)"]).await;
     writer.tick().await;
+    let end = group.archived_below();
     write().await;
     // Who has lost its log goes on behind a snapshot, and is slow.
     writer
@@ -377,6 +378,23 @@ async fn an_object_that_comes_late_after_a_gap_hides_nothing() {
     }
     assert!(chain.put(first, late).await.expect("put").is_none());
     assert!(assert_replays(&node, dir.path()).await.snapshot.is_some());
+    let keeps_nothing = Options {
+        retention: Duration::ZERO,
+        ..Options::default()
+    };
+    let upkeep = Writer::new(&node, keeps_nothing);
+    upkeep
+        .archiver
+        .snapshotter
+        .once()
+        .await
+        .expect("the store is there");
+    upkeep.archiver.upkeep.once().await.expect("the store is there");
+    assert!(upkeep.counters.deleted.load(Relaxed) > 0);
+    assert!(
+        chain.get(end).await.expect("read").is_some(),
+        "the older snapshot needs it"
+    );
     node.stop().await;
 }
 
