@@ -99,12 +99,14 @@ impl Databases {
 
     /// Waits until all is known here of databases that was acknowledged before the call, in whichever group.
     pub async fn catch_up(&self) -> Result<(), Error> {
-        let of = async |group: &Arc<Group>| match tokio::time::timeout(
-            RequestOptions::READ_TIMEOUT,
-            group.catch_up(false),
-        )
-        .await
-        {
+        try_join_all(self.groups.all().iter().map(Databases::catch_up_with))
+            .await
+            .map(drop)
+    }
+
+    /// The same of one group.
+    pub(crate) async fn catch_up_with(group: &Arc<Group>) -> Result<(), Error> {
+        match tokio::time::timeout(RequestOptions::READ_TIMEOUT, group.catch_up(false)).await {
             Ok(Ok(())) => Ok(()),
             Ok(Err(_)) | Err(_) => {
                 let name = &group.name;
@@ -113,8 +115,7 @@ impl Databases {
                 );
                 Err(Error::not_leader(group, message))
             }
-        };
-        try_join_all(self.groups.all().iter().map(of)).await.map(drop)
+        }
     }
 
     fn database(&self, group: Arc<Group>, entry: &Arc<group::Database>) -> Arc<Database> {

@@ -153,7 +153,7 @@ impl<T: Target> Service<T> {
             stream.texts = Texts::default();
         }
         let plan = Plan::new(request.requests, &mut stream.texts);
-        let keeps_texts = !plan.closes && !stream.texts.is_empty();
+        let keeps_texts = !plan.closes && !stream.texts.is_empty() && options.access == Access::Write;
         // They would bind it to this node, where it could never write.
         if holds_nothing
             && keeps_texts

@@ -2,7 +2,7 @@
 
 use super::pace::Pace;
 use super::status::HttpError;
-use crate::room::{Room, Share};
+use crate::room::{GRAIN, Room, Share};
 use axum::body::Body;
 use bytes::Bytes;
 use futures::FutureExt;
@@ -14,6 +14,9 @@ use std::time::{Duration, Instant};
 
 /// How many times the largest body is read and dropped, so that its client hears what is wrong.
 const DISCARDED_BODIES: u64 = 4;
+
+/// What a request or a step takes in memory until it is answered, however short it is.
+const PART_BYTES: u64 = 512;
 
 /// How bodies are read.
 #[derive(Clone, Copy, Debug)]
@@ -36,6 +39,8 @@ pub(super) struct Arrival {
     body: Option<Body>,
     /// Another node may have to answer: the bytes are kept until it is known that none has.
     is_kept: bool,
+    /// Whom it is for, once it was read.
+    pub(super) database: Option<DatabaseId>,
 }
 
 impl Arrival {
@@ -44,6 +49,7 @@ impl Arrival {
         Arrival {
             body: Some(body),
             is_kept: false,
+            database: None,
         }
     }
 
@@ -52,6 +58,7 @@ impl Arrival {
         Arrival {
             body: Some(body),
             is_kept: true,
+            database: None,
         }
     }
 
@@ -61,7 +68,8 @@ impl Arrival {
     }
 
     /// What was read, all of it.
-    pub(super) fn was(&mut self, bytes: Bytes) {
+    pub(super) fn was(&mut self, bytes: Bytes, database: DatabaseId) {
+        self.database = Some(database);
         self.body = self.is_kept.then(|| Body::from(bytes));
     }
 
@@ -109,6 +117,36 @@ impl Reading<'_> {
         }
     }
 
+    /// What `make` makes of a body of so many bytes, with room for its parts.
+    ///
+    /// INVARIANT: what has no room is not kept. Many small parts are larger than their text, so they are let go, and made anew when there is. Tested by
+    /// `many_small_parts_wait_for_their_room`.
+    pub(super) async fn make_parts<T>(
+        &self,
+        share: &mut Share,
+        bytes: u64,
+        mut make: impl FnMut() -> Result<T, HttpError>,
+        parts_of: impl FnOnce(&T) -> usize,
+    ) -> Result<T, HttpError> {
+        let mut made = make()?;
+        // Connections bound what small bodies come to.
+        if bytes <= GRAIN {
+            return Ok(made);
+        }
+        let all = parts_of(&made) as u64 * PART_BYTES;
+        // No more than the largest body waits in line: the room has a reserve for that.
+        let more = all.min(self.bytes_max).saturating_sub(bytes);
+        if !share.try_take(more) {
+            drop(made);
+            share.take(more).await.map_err(|_| self.no_room())?;
+            made = make()?;
+        }
+        if all > self.bytes_max {
+            share.cover(all);
+        }
+        Ok(made)
+    }
+
     async fn take(&self, share: &mut Share, bytes: usize) -> Result<(), Refused> {
         let taken = share.take(bytes as u64).await;
         taken.map_err(|_| Refused::NoRoom)
@@ -122,7 +160,7 @@ impl Reading<'_> {
         HttpError::new(Code::RequestTooLarge, message)
     }
 
-    pub(super) fn no_room(&self) -> HttpError {
+    fn no_room(&self) -> HttpError {
         let message = format!(
             "nothing was done: the bodies that arrive at this node fill the {} bytes that it has for them (limits.body_bytes_total), or this database's half; send it again later, or in smaller parts",
             self.room.limit()

@@ -84,8 +84,11 @@ enum Fate {
 
 /// Answers a request, here or there.
 pub(super) async fn answer(here: &Here, leaders: &Arc<dyn Leaders>, request: Request<Body>) -> Response {
-    let (parts, body) = request.into_parts();
+    let (mut parts, body) = request.into_parts();
     let (response, replay) = run(here, &here.routes, &parts, body).await;
+    if let Some(database) = replay.database() {
+        parts.extensions.insert(database);
+    }
     match is_wanted(&response, leaders) {
         true => match replay.body() {
             Some(body) => go_on(here, leaders, &parts, body, response).await,
@@ -127,7 +130,7 @@ pub(super) fn is_wanted(response: &Response, leaders: &Arc<dyn Leaders>) -> bool
     wants(response, &**leaders, &[]).is_some()
 }
 
-/// The answer to a request that was tried here, and came to this; `body` is its whole body.
+/// The answer to a request that was tried here, and came to this; `body` is its whole body, and its database, if that is known, is among the extensions of `parts`.
 ///
 /// INVARIANT: who is told that nothing was done, nothing was done for: also where a first attempt with a key may have been, and the
 /// second was refused before anybody looked for the key. Tested by `a_refusal_after_a_lost_reply_says_that_nothing_is_known`.
@@ -177,6 +180,9 @@ async fn find(
         };
         if let Some(link) = link {
             let (recorded, replay) = record(&here.bodies, body);
+            if let Some(database) = parts.extensions.get() {
+                replay.charge(*database);
+            }
             let passed = pass_on(&link, again(parts, recorded)).await;
             match passed.inspect_err(|error| tracing::debug!(%error, "a request was not passed on")) {
                 Ok(reply) if reply.extensions().get::<NotDone>().is_none() => {
@@ -335,7 +341,7 @@ impl Recording {
         self.is_forgotten = self.kept > KEPT_BYTES_MAX || !self.share.try_take(bytes);
         if self.is_forgotten {
             (self.read, self.small) = (Vec::new(), BytesMut::new());
-            self.share = Share::of(&self.room);
+            self.share = self.share.another();
         } else if piece.len() < SMALL_BYTES {
             self.small.extend_from_slice(piece);
         } else {
@@ -383,6 +389,10 @@ impl Replay {
     pub(super) fn charge(&self, database: DatabaseId) {
         let recording = &mut *self.0.lock();
         recording.share = Share::for_database(&recording.room, Some(database));
+    }
+
+    fn database(&self) -> Option<DatabaseId> {
+        self.0.lock().share.database()
     }
 
     /// From its beginning. Whoever read it before gets nothing more. None: there was no room to keep it.

@@ -52,20 +52,24 @@ impl<D: Databases> Front<D> {
         };
         // The name lies in what `into_parts` moves.
         let name = name.map(str::to_owned);
-        let (parts, body) = request.into_parts();
+        let (mut parts, body) = request.into_parts();
         let mut body = match &self.leaders {
             Some(_) => Arrival::anywhere(Body::new(body)),
             None => Arrival::here(Body::new(body)),
         };
         let answer = pipeline::answer(&self.http, name.as_deref(), &parts, &mut body).await;
         let response = answer.unwrap_or_else(IntoResponse::into_response);
-        Ok(match &self.leaders {
-            Some(leaders) if elsewhere::is_wanted(&response, leaders) => match body.whole() {
-                // Rare, and large: every connection has room for what is not boxed here.
-                Some(body) => Box::pin(elsewhere::go_on(&self.here, leaders, &parts, body, response)).await,
-                None => response,
-            },
-            _ => response,
+        let is_wanted = |leaders: &&Arc<dyn Leaders>| elsewhere::is_wanted(&response, leaders);
+        let Some(leaders) = self.leaders.as_ref().filter(is_wanted) else {
+            return Ok(response);
+        };
+        if let Some(database) = body.database {
+            parts.extensions.insert(database);
+        }
+        Ok(match body.whole() {
+            // Rare, and large: every connection has room for what is not boxed here.
+            Some(body) => Box::pin(elsewhere::go_on(&self.here, leaders, &parts, body, response)).await,
+            None => response,
         })
     }
 

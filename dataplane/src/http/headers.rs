@@ -80,28 +80,15 @@ pub fn parse(
             forwarded_from: None,
         });
     }
-    let policy = text(headers, &READ_POLICY)?
-        .map(|name| {
-            name.parse().map_err(|()| {
-                let known = "strong, revocation_safe, session, bounded_staleness, local";
-                invalid(&READ_POLICY, format!("{name:?} is none of {known}"))
-            })
-        })
-        .transpose()?;
     let session = text(headers, &SESSION_TOKEN)?
         .map(|text| token::decode(text, database, key))
         .transpose()
         .map_err(|error| invalid(&SESSION_TOKEN, error.to_string()))?;
     let max_staleness = number(headers, &MAX_STALENESS)?.map(Duration::from_millis);
-    check(policy, session.is_some(), max_staleness.is_some())?;
+    check(named_policy(headers)?, session.is_some(), max_staleness.is_some())?;
     let unsaid = unsaid.options();
     let options = RequestOptions {
-        // A token or a bound alone says which policy is meant.
-        read_policy: policy.unwrap_or(match (session, max_staleness) {
-            (Some(_), _) => ReadPolicy::Session,
-            (None, Some(_)) => ReadPolicy::BoundedStaleness,
-            (None, None) => unsaid.read_policy,
-        }),
+        read_policy: read_policy(headers, unsaid.read_policy)?,
         session,
         min_applied: number(headers, &MIN_APPLIED)?.map(LogIndex),
         read_timeout: number(headers, &READ_TIMEOUT)?.map_or(RequestOptions::READ_TIMEOUT, |ms| {
@@ -117,14 +104,23 @@ pub fn parse(
     })
 }
 
-/// Whether a request takes nothing but the newest state, of a database with this policy.
-pub(super) fn needs_newest(headers: &HeaderMap, unsaid: ReadPolicy) -> bool {
-    let policy = match text(headers, &READ_POLICY) {
-        Ok(Some(name)) => name.parse().unwrap_or_default(),
-        _ if headers.contains_key(SESSION_TOKEN) || headers.contains_key(MAX_STALENESS) => return false,
-        _ => unsaid,
+/// Of a request to a database with the policy `unsaid`. A token or a bound alone says which one is meant.
+pub(super) fn read_policy(headers: &HeaderMap, unsaid: ReadPolicy) -> Result<ReadPolicy, HttpError> {
+    Ok(match named_policy(headers)? {
+        Some(named) => named,
+        None if headers.contains_key(SESSION_TOKEN) => ReadPolicy::Session,
+        None if headers.contains_key(MAX_STALENESS) => ReadPolicy::BoundedStaleness,
+        None => unsaid,
+    })
+}
+
+fn named_policy(headers: &HeaderMap) -> Result<Option<ReadPolicy>, HttpError> {
+    let parse = |name: &str| {
+        let known = "strong, revocation_safe, session, bounded_staleness, local";
+        name.parse()
+            .map_err(|()| invalid(&READ_POLICY, format!("{name:?} is none of {known}")))
     };
-    matches!(policy, ReadPolicy::Strong | ReadPolicy::RevocationSafe)
+    text(headers, &READ_POLICY)?.map(parse).transpose()
 }
 
 /// Who names a policy says what it needs. A database's own policy is good without: a session that has no token yet has seen nothing.

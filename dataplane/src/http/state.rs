@@ -14,23 +14,20 @@ use crate::database::{Admission, Elsewhere, Error, Recorded};
 use crate::hrana::{Answer, Databases, Service, Target, token};
 use crate::http::Pace;
 use crate::peer::Forwarded;
-use crate::room::{GRAIN, Room, Share};
+use crate::room::{Room, Share};
 use axum::Router;
 use axum::extract::Request;
 use axum::middleware::{Next, from_fn};
 use axum::response::IntoResponse;
 use http::request::Parts;
 use http::{HeaderMap, header};
-use orion_api::hrana::{Envelope, Freshness, Idempotency, IdempotencyStatus};
+use orion_api::hrana::{Envelope, Freshness, Idempotency, IdempotencyStatus, ReadPolicy};
 use orion_api::{Code, Kind};
 use std::fmt::Write;
 use std::sync::Arc;
 
 /// A body that takes long to parse: others on the thread would wait for a tenth of a millisecond and more.
 const LARGE_BYTES: usize = 64 << 10;
-
-/// What a request or a step takes in memory until it is answered, however short it is.
-const PART_BYTES: u64 = 512;
 
 /// Settings of the transport.
 #[derive(Clone, Debug)]
@@ -208,9 +205,6 @@ impl<D: Databases> Http<D> {
     ///
     /// All that can refuse a body belongs into `understand`: what it refuses is paid for here, and the rest where its stream is known.
     /// `parts_of` counts the requests and steps that it made.
-    ///
-    /// INVARIANT: what has no room is not kept. Many small parts are larger than their text, so they are let go, and made anew when there is. Tested by
-    /// `many_small_parts_wait_for_their_room`.
     pub(super) async fn receive<T>(
         &self,
         path: Option<&str>,
@@ -233,31 +227,18 @@ impl<D: Databases> Http<D> {
         (admitted.body_share, admitted.asked.options.body_bytes) = (share, bytes.len() as u64);
         // Only now: of those whose body comes later all would go on at once.
         fair::line_up(admitted.database.id()).await;
-        let mut understand = || {
+        let understand = || {
             alone::aside_if(bytes.len() > LARGE_BYTES, || {
                 understand(&mut admitted.asked, &bytes)
             })
         };
-        let understood = match understand() {
-            // Connections bound what small bodies come to.
-            Ok(understood) if bytes.len() as u64 > GRAIN => {
-                let all = (parts_of(&understood) as u64 * PART_BYTES).min(self.bodies.limit());
-                let more = all.saturating_sub(bytes.len() as u64);
-                if admitted.body_share.try_take(more) {
-                    Ok(understood)
-                } else {
-                    drop(understood);
-                    match admitted.body_share.take(more).await {
-                        Ok(()) => understand(),
-                        Err(_) => Err(reading.no_room()),
-                    }
-                }
-            }
-            understood => understood,
-        };
-        match understood {
+        let share = &mut admitted.body_share;
+        match reading
+            .make_parts(share, bytes.len() as u64, understand, parts_of)
+            .await
+        {
             Ok(understood) => {
-                body.was(bytes);
+                body.was(bytes, admitted.database.id());
                 Ok((admitted, understood))
             }
             Err(error) => {
@@ -282,24 +263,20 @@ impl<D: Databases> Http<D> {
 
     /// Whether a name was passed over that the request would wait for.
     fn is_in_doubt(&self, meant: &Meant, found: &Found<D>, headers: &HeaderMap) -> bool {
+        let needs_newest = |database: &D::Database| {
+            let policy = headers::read_policy(headers, database.read_policy());
+            matches!(policy, Ok(ReadPolicy::Strong | ReadPolicy::RevocationSafe))
+        };
         let names = meant.names();
         let missing = match found {
-            Ok((name, _)) => {
-                &names[..names
-                    .iter()
-                    .position(|meant| meant == name)
-                    .unwrap_or(names.len())]
+            Ok((name, database)) if needs_newest(database) => {
+                names.split(|meant| meant == name).next().unwrap_or_default()
             }
             Err(error) if error.code.kind() == Kind::NotFound => names,
-            Err(_) => &[],
+            Ok(_) | Err(_) => &[],
         };
         let may_hear = |grant: Grant| missing.iter().any(|name| grant.may_miss(name).is_ok());
-        !missing.is_empty()
-            && found
-                .as_ref()
-                .ok()
-                .is_none_or(|(_, database)| headers::needs_newest(headers, database.read_policy()))
-            && self.authorize(headers).is_ok_and(may_hear)
+        !missing.is_empty() && self.authorize(headers).is_ok_and(may_hear)
     }
 
     async fn find_here(&self, meant: &Meant) -> Found<D> {

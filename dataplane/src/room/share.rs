@@ -37,6 +37,11 @@ impl Share {
         Share::for_database(&self.room, self.database)
     }
 
+    /// Whose half it counts towards.
+    pub fn database(&self) -> Option<DatabaseId> {
+        self.database
+    }
+
     /// What it is a share of.
     pub fn room(&self) -> &Room {
         &self.room

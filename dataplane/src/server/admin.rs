@@ -219,7 +219,7 @@ impl Admin for NodeAdmin {
         if existing().is_some() {
             // INVARIANT: it may have been dropped, which a member that lags does not know. Tested by
             // `a_member_that_lags_takes_no_dropped_database_for_existing`.
-            self.node.databases.catch_up().await?;
+            crate::database::Databases::catch_up_with(&self.node.of(wish.name.as_str()).group).await?;
         }
         if let Some(existing) = existing() {
             return existing;

@@ -73,7 +73,9 @@ async fn many_small_parts_wait_for_their_room() {
     let server = server(Pace::default(), Duration::from_secs(30)).await;
     let room = &server.http.bodies;
     let mut others = Share::of(room);
-    assert!(others.try_take(14 * MIB as u64));
+    // They have the reserve, and leave room for its body but not for its parts.
+    others.take(15 * MIB as u64 + MIB as u64 / 2).await.expect("room");
+    others.cover(14 * MIB as u64 + MIB as u64 / 2);
     let pipeline = json!({"requests": vec![json!({"type": "get_autocommit"}); 10_000]});
     let mut client = Client::with(&server, &post(&pipeline)).await;
     until("it waits", || room.line() > 0).await;
