@@ -86,15 +86,15 @@ enum Fate {
 pub(super) async fn answer(here: &Here, leaders: &Arc<dyn Leaders>, request: Request<Body>) -> Response {
     let (mut parts, body) = request.into_parts();
     let (response, replay) = run(here, &here.routes, &parts, body).await;
+    if !is_wanted(&response, leaders) {
+        return response;
+    }
     if let Some(database) = replay.database() {
         parts.extensions.insert(database);
     }
-    match is_wanted(&response, leaders) {
-        true => match replay.body() {
-            Some(body) => go_on(here, leaders, &parts, body, response).await,
-            None => no_room(),
-        },
-        false => response,
+    match replay.body() {
+        Some(body) => go_on(here, leaders, &parts, body, response).await,
+        None => no_room(),
     }
 }
 

@@ -64,12 +64,7 @@ impl Hosted {
         }
         // INVARIANT: once all is gone another group may begin under its name, and nothing of that is deleted. Tested by
         // `an_end_that_is_asked_for_again_leaves_a_successor_alone`.
-        if self.is_empty()
-            || self
-                .founder()
-                .await?
-                .is_none_or(|founder| self.group.never_had(founder))
-        {
+        if self.is_empty() || !self.store_knows_group().await? {
             self.is_empty.store(true, Ordering::Relaxed);
             return Ok(());
         }

@@ -224,12 +224,7 @@ impl Hosted {
         }
         // INVARIANT: without databases a member starts on any store (`witness.rs`). With one it would never start there again, nor could it be
         // recovered. Tested by `an_empty_group_takes_no_database_on_another_object_store`.
-        if served == 0
-            && self
-                .founder()
-                .await?
-                .is_none_or(|founder| self.group.never_had(founder))
-        {
+        if served == 0 && !self.store_knows_group().await? {
             return Err(LifecycleError::OtherStore(self.group.name.clone()));
         }
         let operation = operation.unwrap_or_else(Uuid::new_v4);
@@ -287,12 +282,13 @@ impl Hosted {
         self.get(name.as_str())
     }
 
-    /// Who began the group of this name and incarnation that the object store knows.
-    pub(super) async fn founder(&self) -> Result<Option<orion_api::NodeId>, LifecycleError> {
-        Ok(self
+    /// Whether the object store knows a group of this name and incarnation, and one of this group's members began it.
+    pub(super) async fn store_knows_group(&self) -> Result<bool, LifecycleError> {
+        let founder = self
             .chains
             .founder(&self.group.name, self.group.incarnation)
-            .await?)
+            .await?;
+        Ok(founder.is_some_and(|founder| !self.group.never_had(founder)))
     }
 
     /// Ends a database that an earlier incarnation of this group made, and that was lost with it before the archive had it. Its base

@@ -183,31 +183,12 @@ async fn put_secret(stage: &Stage, name: &str, data: Value) {
     put.expect("it is taken");
 }
 
-async fn make_group(stage: &Stage, more: Value) {
-    let mut group = json!({
-        "apiVersion": "orion-db.dev/v1alpha1", "kind": "ReplicationGroup", "metadata": {"name": "main"},
-        "spec": {
-            "memberSets": [{"name": "a", "replicas": 1, "storage": {"size": "1Gi"}}],
-            "objectStore": {"url": "s3://bucket", "workloadIdentity": {"serviceAccountName": "cloud"}}
-        }
-    });
-    for (key, value) in more.as_object().expect("fields of the spec") {
-        group["spec"][key] = value.clone();
-    }
-    let group = serde_json::from_value(group).expect("a group");
-    stage
-        .groups()
-        .create(&PostParams::default(), &group)
-        .await
-        .expect("it is taken");
-}
-
 #[tokio::test(flavor = "multi_thread")]
 async fn a_wrong_secret_is_said_by_its_missing_key_and_mended() {
     let stage = Stage::new().await;
     let _operator = stage.operator(Writes::limited(0));
     let store = json!({"url": "s3://bucket", "credentialsSecret": {"name": "s3"}});
-    make_group(&stage, json!({ "objectStore": store })).await;
+    stage.make_group_with(1, json!({ "objectStore": store })).await;
     let (type_, no) = (condition::CREDENTIALS_VALID, Status::False);
     is_said(&stage, type_, no, reason::SECRET_MISSING, "s3").await;
     put_secret(
@@ -241,11 +222,9 @@ fn certificate(year: i32) -> (String, String) {
 async fn certificates_that_are_of_no_use_are_said_and_mended() {
     let stage = Stage::new().await;
     let _operator = stage.operator(Writes::limited(0));
-    make_group(
-        &stage,
-        json!({"tls": {"issuer": "Secret", "secret": {"name": "tls"}}}),
-    )
-    .await;
+    stage
+        .make_group_with(1, json!({"tls": {"issuer": "Secret", "secret": {"name": "tls"}}}))
+        .await;
     let (type_, no) = (condition::CERTIFICATES_VALID, Status::False);
     is_said(&stage, type_, no, reason::SECRET_MISSING, "tls").await;
     let put = async |certificate: &str, key: &str| {

@@ -27,17 +27,8 @@ fn kind() -> Value {
 }
 
 async fn make_group(stage: &Stage) {
-    let group = json!({
-        "apiVersion": "orion-db.dev/v1alpha1", "kind": "ReplicationGroup", "metadata": {"name": "main"},
-        "spec": {
-            "memberSets": [{"name": "a", "replicas": 3, "storage": {"size": "1Gi"}}],
-            "objectStore": {"url": "s3://bucket", "workloadIdentity": {"serviceAccountName": "cloud"}},
-            "tls": {"issuer": "CertManager", "issuerRef": {"name": "ours", "kind": "ClusterIssuer"}}
-        }
-    });
-    let group = serde_json::from_value(group).expect("a group");
-    let made = stage.groups().create(&PostParams::default(), &group).await;
-    made.expect("it is taken");
+    let tls = json!({"issuer": "CertManager", "issuerRef": {"name": "ours", "kind": "ClusterIssuer"}});
+    stage.make_group_with(3, json!({ "tls": tls })).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -110,20 +110,7 @@ async fn a_new_group_does_not_believe_the_pods_of_the_one_before() {
         stage.cluster.lock().expect("no panic").leader.ok_or(())
     })
     .await;
-    let group = json!({
-        "apiVersion": "orion-db.dev/v1alpha1", "kind": "ReplicationGroup", "metadata": {"name": "main"},
-        "spec": {
-            "memberSets": [{"name": "a", "replicas": 1, "storage": {"size": "1Gi"}}],
-            "objectStore": {"url": "s3://bucket", "workloadIdentity": {"serviceAccountName": "cloud"}},
-            "auth": {"mode": "None"}
-        }
-    });
-    let group = serde_json::from_value(group).expect("a group");
-    stage
-        .groups()
-        .create(&PostParams::default(), &group)
-        .await
-        .expect("it is taken");
+    stage.make_group_with(1, json!({"auth": {"mode": "None"}})).await;
     let operator = stage.operator(Writes::limited(0));
     until("some looks", || async {
         (operator.looks() > 3).then_some(()).ok_or(())

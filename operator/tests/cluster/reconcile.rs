@@ -356,19 +356,8 @@ async fn a_foreign_object_is_reported_and_not_written() {
 async fn a_missing_secret_is_said_and_mended() {
     let stage = Stage::new().await;
     let _operator = stage.operator(Writes::limited(0));
-    let group = json!({
-        "apiVersion": "orion-db.dev/v1alpha1", "kind": "ReplicationGroup", "metadata": {"name": "main"},
-        "spec": {
-            "memberSets": [{"name": "a", "replicas": 1, "storage": {"size": "1Gi"}}],
-            "objectStore": {"url": "s3://bucket", "credentialsSecret": {"name": "s3"}}
-        }
-    });
-    let group = serde_json::from_value(group).expect("a group");
-    stage
-        .groups()
-        .create(&PostParams::default(), &group)
-        .await
-        .expect("it is taken");
+    let store = json!({"url": "s3://bucket", "credentialsSecret": {"name": "s3"}});
+    stage.make_group_with(1, json!({ "objectStore": store })).await;
     stage.group_says(reason::SECRET_MISSING).await;
     let secrets: Api<Secret> = Api::namespaced(stage.client.clone(), &stage.namespace);
     let secret = json!({"metadata": {"name": "s3"}, "stringData": {"AWS_ACCESS_KEY_ID": "x", "AWS_SECRET_ACCESS_KEY": "y"}});

@@ -141,13 +141,21 @@ impl Stage {
     }
 
     pub async fn make_group(&self, replicas: u32) {
-        let group = json!({
+        self.make_group_with(replicas, json!({})).await;
+    }
+
+    /// `more` are fields of the spec, which are added or take the place of the usual ones.
+    pub async fn make_group_with(&self, replicas: u32, more: Value) {
+        let mut group = json!({
             "apiVersion": "orion-db.dev/v1alpha1", "kind": "ReplicationGroup", "metadata": {"name": "main"},
             "spec": {
                 "memberSets": [{"name": "a", "replicas": replicas, "storage": {"size": "1Gi"}}],
                 "objectStore": {"url": "s3://bucket", "workloadIdentity": {"serviceAccountName": "cloud"}}
             }
         });
+        for (key, value) in more.as_object().expect("fields of the spec") {
+            group["spec"][key] = value.clone();
+        }
         let group = serde_json::from_value(group).expect("a group");
         self.groups()
             .create(&PostParams::default(), &group)
