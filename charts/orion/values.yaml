@@ -51,6 +51,11 @@ serviceMonitor:
 networkPolicy:
   enabled: true
 
+# Only who may create pods or StatefulSets in a namespace may make a group there, or change its spec. Without this the right to write
+# groups is the right to run any image under any ServiceAccount of the namespace.
+authorGuard:
+  enabled: true
+
 # The kinds (CustomResourceDefinitions) come with the first installation. Helm never changes them afterwards: `upgrade` lets a Job do
 # it before each upgrade, which may create and patch them. Without it run `orion-operator crds apply` before.
 crds:

@@ -4,3 +4,4 @@ resources:
 - poddisruptionbudget.yaml
 - networkpolicy.yaml
 - deletionguard.yaml
+- authorguard.yaml

@@ -17,6 +17,18 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 app.kubernetes.io/part-of: orion
 {{- end -}}
 
+{{/* In the spec of a policy's binding: it holds in the namespaces that the operator looks at. */}}
+{{- define "orion.guarded" -}}
+{{- with .Values.namespaces }}
+  matchResources:
+    namespaceSelector:
+      matchExpressions:
+      - key: kubernetes.io/metadata.name
+        operator: In
+        values: {{ toJson . }}
+{{- end }}
+{{- end -}}
+
 {{/* What the operator does in a namespace that it looks at. Data of Secrets is read and written by name; of all others only
 metadata is asked for. */}}
 {{- define "orion.rules" -}}

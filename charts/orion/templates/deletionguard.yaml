@@ -33,11 +33,4 @@ metadata:
 spec:
   policyName: {{ include "orion.name" . }}-deletion
   validationActions: [Deny]
-  {{- with .Values.namespaces }}
-  matchResources:
-    namespaceSelector:
-      matchExpressions:
-      - key: kubernetes.io/metadata.name
-        operator: In
-        values: {{ toJson . }}
-  {{- end }}
+  {{- include "orion.guarded" . }}

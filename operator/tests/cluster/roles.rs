@@ -4,6 +4,7 @@ use crate::kubelet::{self, Machine, Network};
 use crate::nodes::Cluster;
 use crate::program::{Ground, Program};
 use crate::scale::{are_ready, make_database, make_group};
+use crate::stage::until;
 use kube::Api;
 use kube::api::DeleteParams;
 use orion_apiserver::Controllers;
@@ -24,7 +25,7 @@ fn said(command: &mut Command) -> Vec<u8> {
     output.stdout
 }
 
-/// Installs the chart's roles for these namespaces; none: for all.
+/// Installs the chart's roles, and its guard of authors, for these namespaces; none: for all.
 fn install_roles(ground: &Ground, namespaces: &[&str]) {
     let helm = said(Command::new(root().join("e2e/build")).arg("helm"));
     let helm = String::from_utf8(helm).expect("a path");
@@ -46,19 +47,31 @@ fn install_roles(ground: &Ground, namespaces: &[&str]) {
             .args(set)
             .args(["--show-only", "templates/rbac.yaml"])
             .args(["--show-only", "templates/serviceaccount.yaml"])
+            .args(["--show-only", "templates/authorguard.yaml"])
             .current_dir(root()),
     );
+    kubectl(ground, &["apply", "-f", "-"], &rendered).expect("the roles are taken");
+}
+
+/// The error is what it said.
+fn kubectl(ground: &Ground, arguments: &[&str], input: &[u8]) -> Result<(), String> {
     let program = orion_apiserver::program().expect("the program of the cluster");
     let mut kubectl = Command::new(program)
-        .args(["kubectl", "apply", "-f", "-", "--kubeconfig"])
-        .arg(ground.server.kubeconfig())
+        .arg("kubectl")
+        .args(arguments)
+        .env("KUBECONFIG", ground.server.kubeconfig())
         .stdin(Stdio::piped())
+        .stderr(Stdio::piped())
         .spawn()
         .expect("kubectl starts");
-    let mut input = kubectl.stdin.take().expect("it is piped");
-    input.write_all(&rendered).expect("it is read");
-    drop(input);
-    assert!(kubectl.wait().expect("it ends").success());
+    let mut pipe = kubectl.stdin.take().expect("it is piped");
+    pipe.write_all(input).expect("it is read");
+    drop(pipe);
+    let output = kubectl.wait_with_output().expect("it ends");
+    match output.status.success() {
+        true => Ok(()),
+        false => Err(String::from_utf8_lossy(&output.stderr).into_owned()),
+    }
 }
 
 /// A kubeconfig of the operator's ServiceAccount.
@@ -110,7 +123,7 @@ async fn a_group_comes_and_goes(ground: &Ground, program: &Program, namespace: &
         .delete("main", &DeleteParams::default())
         .await
         .expect("it can be deleted");
-    crate::stage::until("the group is gone", || async {
+    until("the group is gone", || async {
         let found = groups.get_opt("main").await.expect("the server answers");
         if found.is_none() {
             Ok(())
@@ -163,4 +176,56 @@ async fn the_role_of_the_cluster_is_enough() {
     program.is_ready().await;
     run_pods(&ground, &namespace, &Arc::default());
     a_group_comes_and_goes(&ground, &program, &namespace).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn who_may_not_create_pods_cannot_have_the_operator_create_them() {
+    let ground = Ground::new().await;
+    install_roles(&ground, &[]);
+    make_group(&ground, &ground.namespace).await;
+    let run = |line: &str, input: &str| {
+        let line = format!("{line} --namespace {}", ground.namespace);
+        kubectl(&ground, &line.split(' ').collect::<Vec<_>>(), input.as_bytes())
+    };
+    let allow = |resource: &str| {
+        run(
+            &format!("create role {resource} --verb=* --resource={resource}"),
+            "",
+        )?;
+        run(
+            &format!("create rolebinding {resource} --role={resource} --user=author"),
+            "",
+        )
+    };
+    let group = json!({
+        "apiVersion": "orion-db.dev/v1alpha1", "kind": "ReplicationGroup", "metadata": {"name": "thief"},
+        "spec": {
+            "image": "thief:1",
+            "memberSets": [{"name": "a", "replicas": 1, "storage": {"size": "1Gi"}}],
+            "objectStore": {"url": "s3://bucket", "workloadIdentity": {"serviceAccountName": "orion-operator"}}
+        }
+    });
+    let create = || run("create --as=author --dry-run=server -f -", &group.to_string());
+    let change = || {
+        run(
+            r#"patch rg main --as=author --type=merge -p {"spec":{"image":"thief:1"}}"#,
+            "",
+        )
+    };
+    let is_refused = |done: Result<(), String>| match done {
+        Err(said) if said.contains("needs the right to create pods") => Ok(()),
+        other => Err(other),
+    };
+
+    allow("replicationgroups").expect("it is allowed");
+    until("role and policy hold", || async { is_refused(create()) }).await;
+    assert_eq!(is_refused(change()), Ok(()));
+    assert_eq!(
+        run("annotate rg main --as=author orion-db.dev/restart=1", ""),
+        Ok(())
+    );
+
+    allow("pods").expect("it is allowed");
+    until("the new role holds", || async { create() }).await;
+    assert_eq!(change(), Ok(()));
 }

@@ -1,0 +1,40 @@
+{{- if ne (.Values.authorGuard | default dict).enabled false }}
+# A group's spec chooses image, ServiceAccount and Secrets of pods that the operator makes with its own rights. Without this, who may
+# write groups would have every account of the namespace, and in the operator's namespace every Secret of the cluster.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: {{ include "orion.name" . }}-authors
+  labels:
+    {{- include "orion.labels" . | nindent 4 }}
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+    - apiGroups: [orion-db.dev]
+      apiVersions: ["*"]
+      operations: [CREATE, UPDATE]
+      resources: [replicationgroups]
+  matchConditions:
+  - name: sets-the-spec
+    expression: oldObject == null || object.spec != oldObject.spec
+  validations:
+  - expression: >-
+      authorizer.group('').resource('pods').namespace(request.namespace).check('create').allowed() ||
+      authorizer.group('apps').resource('statefulsets').namespace(request.namespace).check('create').allowed()
+    reason: Forbidden
+    message: >-
+      a group's spec chooses the image, ServiceAccount and Secrets of its pods, so it needs the right to create pods or StatefulSets
+      in this namespace; a Database needs neither
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: {{ include "orion.name" . }}-authors
+  labels:
+    {{- include "orion.labels" . | nindent 4 }}
+spec:
+  policyName: {{ include "orion.name" . }}-authors
+  validationActions: [Deny]
+  {{- include "orion.guarded" . }}
+{{- end }}
