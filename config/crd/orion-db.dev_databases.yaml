@@ -138,6 +138,11 @@ spec:
                     - message: write a time as 500ms, 30s, 5m or 1h30m; a day is 24h
                       rule: "self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$')"
                 type: object
+                x-kubernetes-validations:
+                - message: "limits.size: at least a byte (500m is half of one; write 500M or 500Mi); leave it out for the group's"
+                  rule: "!has(self.size) || !isQuantity(string(self.size)) || quantity(string(self.size)).compareTo(quantity('1')) >= 0"
+                - message: "limits.statementTimeout: more than 0; leave it out for the node's"
+                  rule: "!has(self.statementTimeout) || self.statementTimeout.matches('[1-9]')"
               name:
                 description: Its name in the group; absent for this object's own.
                 maxLength: 128
@@ -457,6 +462,11 @@ spec:
                     - message: write a time as 500ms, 30s, 5m or 1h30m; a day is 24h
                       rule: "self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$')"
                 type: object
+                x-kubernetes-validations:
+                - message: "limits.size: at least a byte (500m is half of one; write 500M or 500Mi); leave it out for the group's"
+                  rule: "!has(self.size) || !isQuantity(string(self.size)) || quantity(string(self.size)).compareTo(quantity('1')) >= 0"
+                - message: "limits.statementTimeout: more than 0; leave it out for the node's"
+                  rule: "!has(self.statementTimeout) || self.statementTimeout.matches('[1-9]')"
               message:
                 description: Why, in one sentence.
                 maxLength: 256

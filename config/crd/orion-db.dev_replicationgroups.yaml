@@ -61,7 +61,7 @@ spec:
                     additionalProperties:
                       maxLength: 63
                       type: string
-                    description: "With `from: Selector`: labels that a namespace must have."
+                    description: "With `from: Selector`: labels that a namespace must have. Without any, no other namespace is let in."
                     maxProperties: 64
                     type: object
                 type: object
@@ -278,6 +278,9 @@ spec:
                     minimum: 1
                     type: integer
                 type: object
+                x-kubernetes-validations:
+                - message: "limits.databaseSize: at least 64Ki (500m is half a byte; write 500M or 500Mi)"
+                  rule: "!has(self.databaseSize) || !isQuantity(string(self.databaseSize)) || quantity(string(self.databaseSize)).compareTo(quantity('64Ki')) >= 0"
               log:
                 default: {}
                 description: The log's archive in the object store.
@@ -525,9 +528,12 @@ spec:
                     - name
                     type: object
                   endpoint:
-                    description: "URL of a server that is not the cloud's own. With http:// nothing is encrypted."
+                    description: "URL of a server that is not the cloud's own, without the bucket. With http:// nothing is encrypted."
                     maxLength: 1024
                     type: string
+                    x-kubernetes-validations:
+                    - message: "write https://host or http://host:port"
+                      rule: "self.matches('^https?://[^/ ?#@]+(/[^ ?#]*)?$')"
                   pathStyle:
                     default: false
                     description: Whether the bucket stands in the path and not in the host's name, as MinIO wants it.
@@ -543,6 +549,8 @@ spec:
                     x-kubernetes-validations:
                     - message: "write s3://bucket/prefix, gs://bucket/prefix, az://container/prefix or file:///folder; the server's address goes into endpoint"
                       rule: "self.matches('^((s3|gs|az)://[^/]+(/.*)?|file:///.+)$')"
+                    - message: no part of the prefix may be empty, . or ..
+                      rule: "!self.matches('^[a-z0-9]+://[^/]+.*(//|/[.][.]?(/|$))')"
                   workloadIdentity:
                     description: A ServiceAccount that the cloud knows, instead of a Secret.
                     properties:
@@ -583,6 +591,11 @@ spec:
                     - message: write an amount as 10Gi, 500Mi, 500m or 1024
                       rule: "string(self).matches('^[+]?([0-9]+([.][0-9]*)?|[.][0-9]+)(([KMGTPE]i)|[numkMGTPE]|([eE][-+]?[0-9]+))?$')"
                 type: object
+                x-kubernetes-validations:
+                - message: "overlay.databaseBytes: at least 8Mi, from which on pages go to the object store"
+                  rule: "!has(self.databaseBytes) || !isQuantity(string(self.databaseBytes)) || quantity(string(self.databaseBytes)).compareTo(quantity('8Mi')) >= 0"
+                - message: "overlay.nodeBytes: at least overlay.databaseBytes; it is 512Mi where it is left out"
+                  rule: "!has(self.databaseBytes) || !has(self.nodeBytes) || !isQuantity(string(self.databaseBytes)) || !isQuantity(string(self.nodeBytes)) || quantity(string(self.nodeBytes)).compareTo(quantity(string(self.databaseBytes))) >= 0"
               podDisruptionBudget:
                 default: true
                 description: Whether evictions are held to the quorum.

@@ -169,9 +169,21 @@ pub enum ReadPolicy {
     Local,
 }
 
+const LIMITS_RULES: [Rule; 2] = [
+    rule(
+        "!has(self.size) || !isQuantity(string(self.size)) || quantity(string(self.size)).compareTo(quantity('1')) >= 0",
+        "limits.size: at least a byte (500m is half of one; write 500M or 500Mi); leave it out for the group's",
+    ),
+    rule(
+        "!has(self.statementTimeout) || self.statementTimeout.matches('[1-9]')",
+        "limits.statementTimeout: more than 0; leave it out for the node's",
+    ),
+];
+
 /// Limits of a database.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
+#[schemars(extend("x-kubernetes-validations" = LIMITS_RULES))]
 pub struct Limits {
     /// Bytes as SQLite sees them; writes beyond are refused.
     #[serde(default, skip_serializing_if = "Option::is_none")]

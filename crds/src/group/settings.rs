@@ -44,7 +44,7 @@ pub struct AllowedNamespaces {
     /// Which namespaces.
     #[serde(default)]
     pub from: From,
-    /// With `from: Selector`: labels that a namespace must have.
+    /// With `from: Selector`: labels that a namespace must have. Without any, no other namespace is let in.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(schema_with = "schema::labels")]
     pub match_labels: BTreeMap<String, String>,
@@ -264,9 +264,28 @@ fn staleness() -> Duration {
 /// A group that may take over.
 pub type StandbyGroup = crate::reference::GroupRef;
 
+/// INVARIANT: here and in [`OVERLAY_RULES`] nothing is taken that a node would not start with: each member gets the new configuration at once, and
+/// reads it at its next restart. Tested by `the_least_that_a_group_may_ask_for_is_the_least_that_a_node_takes`.
+const LIMITS_RULES: [Rule; 1] = [rule(
+    "!has(self.databaseSize) || !isQuantity(string(self.databaseSize)) || quantity(string(self.databaseSize)).compareTo(quantity('64Ki')) >= 0",
+    "limits.databaseSize: at least 64Ki (500m is half a byte; write 500M or 500Mi)",
+)];
+
+const OVERLAY_RULES: [Rule; 2] = [
+    rule(
+        "!has(self.databaseBytes) || !isQuantity(string(self.databaseBytes)) || quantity(string(self.databaseBytes)).compareTo(quantity('8Mi')) >= 0",
+        "overlay.databaseBytes: at least 8Mi, from which on pages go to the object store",
+    ),
+    rule(
+        "!has(self.databaseBytes) || !has(self.nodeBytes) || !isQuantity(string(self.databaseBytes)) || !isQuantity(string(self.nodeBytes)) || quantity(string(self.nodeBytes)).compareTo(quantity(string(self.databaseBytes))) >= 0",
+        "overlay.nodeBytes: at least overlay.databaseBytes; it is 512Mi where it is left out",
+    ),
+];
+
 /// What a group takes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
+#[schemars(extend("x-kubernetes-validations" = LIMITS_RULES))]
 pub struct GroupLimits {
     /// Most databases.
     #[serde(default = "databases")]
@@ -331,6 +350,7 @@ fn archive_retention() -> Duration {
 /// Pages that are committed and not yet in the object store.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
+#[schemars(extend("x-kubernetes-validations" = OVERLAY_RULES))]
 pub struct Overlay {
     /// Most of one database; then its writes wait.
     #[serde(default = "of_a_database")]

@@ -5,9 +5,20 @@ use crate::schema::{Rule, rule};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-const URL_RULES: [Rule; 1] = [rule(
-    "self.matches('^((s3|gs|az)://[^/]+(/.*)?|file:///.+)$')",
-    "write s3://bucket/prefix, gs://bucket/prefix, az://container/prefix or file:///folder; the server's address goes into endpoint",
+const URL_RULES: [Rule; 2] = [
+    rule(
+        "self.matches('^((s3|gs|az)://[^/]+(/.*)?|file:///.+)$')",
+        "write s3://bucket/prefix, gs://bucket/prefix, az://container/prefix or file:///folder; the server's address goes into endpoint",
+    ),
+    rule(
+        "!self.matches('^[a-z0-9]+://[^/]+.*(//|/[.][.]?(/|$))')",
+        "no part of the prefix may be empty, . or ..",
+    ),
+];
+
+const ENDPOINT_RULES: [Rule; 1] = [rule(
+    "self.matches('^https?://[^/ ?#@]+(/[^ ?#]*)?$')",
+    "write https://host or http://host:port",
 )];
 
 const RULES: [Rule; 2] = [
@@ -32,9 +43,9 @@ pub struct ObjectStore {
         extend("x-kubernetes-validations" = URL_RULES)
     )]
     pub url: String,
-    /// URL of a server that is not the cloud's own. With http:// nothing is encrypted.
+    /// URL of a server that is not the cloud's own, without the bucket. With http:// nothing is encrypted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(max = 1024))]
+    #[schemars(length(max = 1024), extend("x-kubernetes-validations" = ENDPOINT_RULES))]
     pub endpoint: Option<String>,
     /// Region of the bucket.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -50,6 +50,18 @@ async fn databases_are_taken_or_refused_with_a_sentence() {
             spec(json!({"limits": {"connections": 0}})),
             Some("limits.connections"),
         ),
+        (
+            spec(json!({"limits": {"size": 0}})),
+            Some("limits.size: at least a byte"),
+        ),
+        (
+            spec(json!({"limits": {"size": "500m"}})),
+            Some("limits.size: at least a byte"),
+        ),
+        (
+            spec(json!({"limits": {"statementTimeout": "0s"}})),
+            Some("more than 0"),
+        ),
         (spec(json!({"adopt": "Existing"})), None),
         (
             spec(json!({"adopt": "app"})),

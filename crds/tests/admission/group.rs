@@ -46,6 +46,38 @@ async fn groups_are_taken_or_refused_with_a_sentence() {
     let reader = json!({"name": "r", "role": "ReadReplica", "replicas": 2, "storage": {"size": 1073741824}});
     let cases: Vec<Case> = vec![
         (json!({}), None),
+        (
+            spec(
+                json!({"overlay": {"databaseBytes": "8Mi", "nodeBytes": 8388608}, "limits": {"databaseSize": "64Ki"}}),
+            ),
+            None,
+        ),
+        (
+            spec(json!({"overlay": {"databaseBytes": "4Mi"}})),
+            Some("at least 8Mi"),
+        ),
+        (
+            spec(json!({"overlay": {"databaseBytes": "1Gi"}})),
+            Some("at least overlay.databaseBytes"),
+        ),
+        (
+            spec(json!({"limits": {"databaseSize": "500m"}})),
+            Some("at least 64Ki"),
+        ),
+        (store(json!({"endpoint": "http://minio:9000"})), None),
+        (
+            store(json!({"endpoint": "minio:9000"})),
+            Some("write https://host"),
+        ),
+        (store(json!({"url": "s3://bucket/a.b/"})), None),
+        (
+            store(json!({"url": "s3://bucket/a//b"})),
+            Some("no part of the prefix may be empty"),
+        ),
+        (
+            store(json!({"url": "s3://bucket/a/../b"})),
+            Some("no part of the prefix may be empty"),
+        ),
         (with_sets(json!([set("a", 1)])), None),
         (with_sets(json!([set("a", 2), set("b", 1), reader])), None),
         (with_sets(json!([set("a", 2)])), Some(SETS)),

@@ -206,6 +206,9 @@ impl ObjectStore {
             }
         };
         let mut config = store::Config::new(url);
+        if let Some(endpoint) = &self.endpoint {
+            http_url("object_store.endpoint", endpoint)?;
+        }
         config.endpoint = self.endpoint;
         config.region = self.region;
         config.path_style = self.path_style.unwrap_or(config.path_style);

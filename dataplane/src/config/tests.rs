@@ -41,6 +41,23 @@ fn every_commented_key_of_the_template_is_known() {
     assert_eq!(config.client_url(), "http://orion.example.com");
 }
 
+/// The rules of `crds/src/group/settings.rs` have these numbers.
+#[test]
+fn the_least_that_a_group_may_ask_for_is_the_least_that_a_node_takes() {
+    let takes = |database: u64, node: u64, size: u64| {
+        let overlays = format!("database_overlay_bytes: {database}, node_overlay_bytes: {node}");
+        Config::parse(&format!(
+            "materialize: {{{overlays}}}\nlimits: {{size_bytes: {size}}}"
+        ))
+        .is_ok()
+    };
+    let (overlay, size) = (8 << 20, 64 << 10);
+    assert!(takes(overlay, overlay, size));
+    assert!(!takes(overlay - 1, overlay, size));
+    assert!(!takes(overlay, overlay - 1, size));
+    assert!(!takes(overlay, overlay, size - 1));
+}
+
 #[test]
 fn unknown_keys_are_refused_by_name() {
     for text in [
@@ -58,6 +75,7 @@ fn unknown_keys_are_refused_by_name() {
 #[test]
 fn values_that_cannot_be_used_are_refused_with_their_key() {
     let cases = [
+        ("object_store: {endpoint: 'minio:9000'}", "object_store.endpoint"),
         ("listen: nowhere", "listen"),
         ("group: Not Valid", "group"),
         ("more_groups: [Not Valid]", "more_groups"),
