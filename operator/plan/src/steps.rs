@@ -136,13 +136,17 @@ impl<'a> Planner<'a> {
             self.phase = Phase::Degraded;
         }
         let keys = self.observed.token_keys.clone();
-        let change = ChangeDatabase {
-            limits: limits_change(&self.observed.database, &made.limits),
+        let keys = ChangeDatabase {
             token_keys: keys.filter(|wished| *wished != made.token_keys),
             ..ChangeDatabase::default()
         };
-        // Apart: a group that writes an older format refuses policies, and takes the rest.
-        for change in [change, policy_change(&self.observed.database, made)] {
+        let limits = ChangeDatabase {
+            limits: limits_change(&self.observed.database, &made.limits),
+            ..ChangeDatabase::default()
+        };
+        // Apart, because a change is refused as a whole: policies by a group that writes an older format, a limit of zero by all.
+        // INVARIANT: nothing else that a spec says keeps a key from being withdrawn. Tested by `keys_change_alone_and_first`.
+        for change in [keys, limits, policy_change(&self.observed.database, made)] {
             if change != ChangeDatabase::default() {
                 self.actions
                     .push(DatabaseAction::Change(made.name.clone(), change));

@@ -27,7 +27,16 @@ struct Named {
 struct Names {
     name: Option<String>,
     namespace: Option<String>,
+    uid: Option<String>,
     resource_version: Option<String>,
+}
+
+/// The object that is gone by this event, if it cannot be read: a copy from the time when it could may be kept.
+pub(super) fn gone<K>(event: &Event<Legible<K>>) -> Option<&ObjectMeta> {
+    match event {
+        Event::Delete(Legible(Err(names))) => Some(names),
+        _ => None,
+    }
 }
 
 /// None if it is of an object that cannot be read.
@@ -52,12 +61,14 @@ impl<'de, K: Resource<DynamicType = ()> + DeserializeOwned> Deserialize<'de> for
         let Names {
             name,
             namespace,
+            uid,
             resource_version,
         } = metadata;
         tracing::warn!(%error, kind = %K::kind(&()), namespace, name, "an object cannot be read, and is left out");
         Ok(Legible(Err(Box::new(ObjectMeta {
             name,
             namespace,
+            uid,
             resource_version,
             ..ObjectMeta::default()
         }))))
@@ -94,5 +105,20 @@ impl<K: Resource<DynamicType = ()>> Resource for Legible<K> {
 
     fn meta_mut(&mut self) -> &mut ObjectMeta {
         self.0.as_mut().map_or_else(|names| &mut **names, K::meta_mut)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use orion_crds::Database;
+
+    #[test]
+    fn the_end_of_an_object_that_cannot_be_read_is_told_by_its_identity() {
+        let text = r#"{"metadata": {"name": "app", "uid": "one"}, "spec": 7}"#;
+        let object: Legible<Database> = serde_json::from_str(text).expect("its names are read");
+        assert_eq!(gone(&Event::Apply(object.clone())), None);
+        let end = Event::Delete(object);
+        assert_eq!(gone(&end).and_then(|names| names.uid.as_deref()), Some("one"));
     }
 }

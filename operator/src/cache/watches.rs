@@ -182,6 +182,9 @@ impl Watches {
             let mut events = Box::pin(events.default_backoff());
             let (mut listing, mut is_first) = (Listing::default(), true);
             while let Some(event) = events.next().await {
+                if let Some(gone) = event.as_ref().ok().and_then(legible::gone) {
+                    store(&caches).gone(&ObjectKey::of(gone), gone.uid.as_deref().unwrap_or_default());
+                }
                 let event = match event.map(legible::event) {
                     Ok(Some(event)) => event,
                     Ok(None) => continue,

@@ -1,5 +1,6 @@
 //! What groups answered to `list databases`: one list for each look at a group, and none for each of its databases.
 
+use super::nodes::LIST_BYTES_MAX;
 use crate::cache::ObjectKey;
 use orion_api::admin::Database as Made;
 use orion_api::client::{Client, Error};
@@ -20,7 +21,7 @@ pub(super) struct Catalog {
 impl Catalog {
     async fn list(client: &Client, group: &str) -> Result<Catalog, Error> {
         let listed = Instant::now();
-        let all = client.all_databases(false).await?;
+        let all = client.clone().taking(LIST_BYTES_MAX).all_databases(false).await?;
         let of_group = all.into_iter().filter(|made| made.group.as_str() == group);
         let by_name = of_group.map(|made| (made.name.to_string(), Arc::new(made)));
         Ok(Catalog {

@@ -1,7 +1,7 @@
 //! Clients of nodes, kept with their connections as long as their pods live.
 
 use super::keys::Key;
-use super::nodes::REPLY;
+use super::nodes::{REPLY, REPLY_BYTES_MAX};
 use super::{Endpoint, Error, unix_now};
 use crate::cache::ObjectKey;
 use crate::names::PEER;
@@ -111,7 +111,8 @@ impl Clients {
             return Ok(Some(known.client.clone()));
         }
         let token = key.map(|key| key.admin_token(unix_now()));
-        let client = Client::trusting(&url, token.as_deref(), &trust)?.within(REPLY);
+        let client = Client::trusting(&url, token.as_deref(), &trust)?;
+        let client = client.within(REPLY).taking(REPLY_BYTES_MAX);
         let fresh = Kept {
             url,
             key: public,

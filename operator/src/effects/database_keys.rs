@@ -138,10 +138,21 @@ impl Look<'_> {
             (Some(group), Some(_)) if !knows_keys(group) => Rotation::OldFormat,
             (_, Some(keys)) => match &keys.foreign {
                 Some(name) => Rotation::NameTaken(name.clone()),
-                None => keys.seen.rotation(&keys.times),
+                None => match keys.seen.rotation(&keys.times) {
+                    Rotation::Done if !self.are_believed(&keys.ring) => {
+                        Rotation::UnderWay("its group has yet to give up the key of before".to_owned())
+                    }
+                    rotation => rotation,
+                },
             },
             (_, None) => Rotation::UnderWay("its group has no key yet".to_owned()),
         }
+    }
+
+    /// Whether the group has these keys of the database and no others, as far as it has said.
+    fn are_believed(&self, ring: &KeyRing) -> bool {
+        let both = ring.token_keys().zip(self.made());
+        both.is_none_or(|(wished, made)| wished == made.token_keys)
     }
 
     /// Takes the next step, if it is time for one. Returns when to look again for the one after it.

@@ -26,7 +26,9 @@ pub(super) fn see_group(
         From::Same => is_same,
         From::All => true,
         From::Selector => {
-            let labels = own_namespace.map(|namespace| &namespace.labels);
+            // No labels select nobody: who takes the last one away does not mean all.
+            let selected = own_namespace.filter(|_| !allowed.match_labels.is_empty());
+            let labels = selected.map(|namespace| &namespace.labels);
             is_same
                 || labels.is_some_and(|labels| {
                     allowed

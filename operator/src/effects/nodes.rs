@@ -27,6 +27,12 @@ const ANSWER: Duration = Duration::from_secs(3);
 /// its own a look would wait for it for minutes, and say meanwhile that all is well.
 pub(super) const REPLY: Duration = Duration::from_secs(10);
 
+/// What a node says of a group or a database has some KiB. Its pod runs whatever image the group names.
+pub(super) const REPLY_BYTES_MAX: usize = 1024 * 1024;
+
+/// The same for all databases of a group, of which there may be 100,000, and for what a script returns.
+pub(super) const LIST_BYTES_MAX: usize = 64 * 1024 * 1024;
+
 /// A member that lacks no more entries has caught up.
 const CAUGHT_UP: u64 = 1000;
 

@@ -1,5 +1,6 @@
 //! The script that a database begins with: read from its ConfigMap, Secret or URL, and run as `orion_plan::Load` says.
 
+use super::nodes::LIST_BYTES_MAX;
 use super::{Error, Shared};
 use crate::plan::SourceSeen;
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
@@ -40,7 +41,10 @@ pub(super) async fn load(
         idempotency_key: Some(load.idempotency_key.clone()),
         ..SqlOptions::default()
     };
-    let client = node.with_database(name.as_str()).within(RUN);
+    let client = node
+        .with_database(name.as_str())
+        .within(RUN)
+        .taking(LIST_BYTES_MAX);
     match client.pipeline(&load.request, &options).await {
         Ok(reply) => Ok(load.ran(&reply.results, before)),
         Err(error) => load

@@ -108,4 +108,10 @@ async fn a_ready_database_learns_that_its_namespace_is_let_in_no_more() {
     let patched = groups.patch("main", &PatchParams::default(), &narrowed).await;
     patched.expect("it is taken");
     is_refused().await;
+    label("c").await;
+    is_ready(&stage).await;
+    let emptied = Patch::Merge(json!({"spec": {"allowedNamespaces": {"matchLabels": {"team": null}}}}));
+    let patched = groups.patch("main", &PatchParams::default(), &emptied).await;
+    patched.expect("it is taken");
+    is_refused().await;
 }

@@ -744,6 +744,22 @@ fn a_database_counts_the_keys_that_it_is_to_and_keeps_them_otherwise() {
 }
 
 #[test]
+fn keys_change_alone_and_first() {
+    let limited = with_id(database(json!({"limits": {"connections": 5}})), ID);
+    let mut seen = observed(limited, Seen::Known(Some(made(ID))));
+    seen.token_keys = Some(TokenKeys {
+        own: vec!["now".to_owned()],
+        with_group: false,
+    });
+    let alone = ChangeDatabase {
+        token_keys: seen.token_keys.clone(),
+        ..ChangeDatabase::default()
+    };
+    let first = DatabaseAction::Change("app".parse().expect("a name"), alone);
+    assert_eq!(plan(&seen).actions.first(), Some(&first));
+}
+
+#[test]
 fn names_from_elsewhere_carry_their_namespace() {
     let own = database(json!({"groupRef": {"name": "main", "namespace": "prod"}}));
     assert_eq!(name_in_group(&own), "app");

@@ -5,7 +5,7 @@ use http::{HeaderMap, Method};
 use serde_json::Value;
 use url::form_urlencoded::{self, Serializer};
 
-use super::{Client, Error};
+use super::{Client, Error, parsed};
 use crate::admin::{
     AppliedObject, ChangeDatabase, ChangeFormatLevel, ChangeLeader, ChangeMembers, CreateDatabase, Database,
     DatabaseChecksum, DatabaseList, Group, GroupList, ListDatabases, Metrics, NodeList, ObjectList, ROOT,
@@ -18,15 +18,19 @@ impl Client {
         self.get(&list_path(query)).await
     }
 
-    /// All databases, page by page.
+    /// All databases, page by page. Together the pages may be as large as one reply ([`Client::taking`]).
     pub async fn all_databases(&self, include_deleted: bool) -> Result<Vec<Database>, Error> {
         let mut query = ListDatabases {
             include_deleted,
             ..ListDatabases::default()
         };
         let mut all = Vec::new();
+        let mut bytes_left = self.reply_bytes_max;
         loop {
-            let page = self.list_databases(&query).await?;
+            let path = format!("{ROOT}{}", list_path(&query));
+            let text = self.clone().taking(bytes_left).text(&path).await?;
+            bytes_left -= text.len();
+            let page: DatabaseList = parsed(text.as_bytes())?;
             all.extend(page.databases);
             if page.next.is_none() || page.next == query.after {
                 return Ok(all);

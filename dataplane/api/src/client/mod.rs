@@ -175,9 +175,7 @@ impl Client {
             None => Vec::new(),
             Some(body) => serde_json::to_vec(body).map_err(|error| Error::Protocol(error.to_string()))?,
         };
-        let reply = self.send(method, url, headers, body.into()).await?;
-        serde_json::from_slice(&reply)
-            .map_err(|error| Error::Protocol(format!("the reply is not as it must be: {error}")))
+        parsed(&self.send(method, url, headers, body.into()).await?)
     }
 
     async fn send(
@@ -280,6 +278,11 @@ impl Client {
     }
 }
 
+fn parsed<T: DeserializeOwned>(reply: &[u8]) -> Result<T, Error> {
+    serde_json::from_slice(reply)
+        .map_err(|error| Error::Protocol(format!("the reply is not as it must be: {error}")))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -294,5 +297,27 @@ mod tests {
         let reply = client.within(Duration::from_millis(50)).text("/livez").await;
         assert!(matches!(reply, Err(Error::Lost { .. })), "{reply:?}");
         assert!(began.elapsed() < REQUEST_TIMEOUT / 2);
+    }
+
+    #[tokio::test]
+    async fn a_list_whose_pages_are_too_much_together_is_given_up() {
+        use std::io::{BufRead, BufReader, Write};
+        let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a free port");
+        let address = listener.local_addr().expect("it has an address");
+        let server = std::thread::spawn(move || {
+            let (mut socket, _) = listener.accept().expect("a client");
+            let lines = BufReader::new(socket.try_clone().expect("a socket")).lines();
+            let requests = lines.map_while(Result::ok).filter(String::is_empty);
+            let answer = |(number, _)| {
+                let page = format!(r#"{{"databases":[],"next":"{number:074}"}}"#);
+                write!(socket, "HTTP/1.1 200 OK\r\ncontent-length: 100\r\n\r\n{page}").ok()
+            };
+            requests.take(50).enumerate().map_while(answer).count()
+        });
+        let client = Client::new(&format!("http://{address}"), None).expect("a URL");
+        let all = client.taking(1000).all_databases(false).await;
+        assert!(matches!(all, Err(Error::Lost { .. })), "{all:?}");
+        let pages = tokio::task::spawn_blocking(|| server.join()).await;
+        assert_eq!(pages.expect("it ends").expect("no panic"), 11);
     }
 }
