@@ -10,7 +10,7 @@
 
 use super::credentials::{self, CredentialsError};
 use super::directory::Directory;
-use object_store::aws::{AmazonS3Builder, S3ConditionalPut};
+use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey, S3ConditionalPut};
 use object_store::azure::MicrosoftAzureBuilder;
 use object_store::gcp::GoogleCloudStorageBuilder;
 use object_store::memory::InMemory;
@@ -26,7 +26,7 @@ use url::Url;
 pub struct Config {
     /// Kind, place and prefix; see the head of this file.
     pub url: Url,
-    /// Another server than the provider's own, as `http(s)://host:port`.
+    /// Another server than the provider's own, as `http(s)://host:port`, without the bucket.
     pub endpoint: Option<String>,
     /// S3's region. `us-east-1` where nothing names one: other servers of that protocol do not care.
     pub region: Option<String>,
@@ -229,7 +229,6 @@ fn open_s3(config: &Config) -> Result<Arc<dyn ObjectStore>, ConfigError> {
         _ => AmazonS3Builder::new().with_region("us-east-1"),
     }
     .with_bucket_name(config.host("the bucket")?)
-    .with_virtual_hosted_style_request(!config.path_style)
     .with_conditional_put(S3ConditionalPut::ETagMatch)
     .with_client_options(config.client()?)
     .with_retry(config.retries());
@@ -239,15 +238,33 @@ fn open_s3(config: &Config) -> Result<Arc<dyn ObjectStore>, ConfigError> {
     if let Some(region) = &config.region {
         builder = builder.with_region(region);
     }
-    if let Some(endpoint) = &config.endpoint {
-        builder = builder.with_endpoint(endpoint);
-    }
+    let of_environment = builder.get_config_value(&AmazonS3ConfigKey::Endpoint);
+    builder = match config.endpoint.clone().or(of_environment) {
+        None => builder.with_virtual_hosted_style_request(!config.path_style),
+        Some(server) => {
+            let hosted = virtual_host(&server, config.host("the bucket")?).filter(|_| !config.path_style);
+            builder
+                .with_virtual_hosted_style_request(hosted.is_some())
+                .with_endpoint(hosted.unwrap_or(server))
+        }
+    };
     builder = match &config.credentials {
         Credentials::Environment => builder,
         Credentials::Directory(directory) => builder.with_credentials(credentials::s3(directory)?),
         Credentials::Keys { id, secret } => builder.with_access_key_id(id).with_secret_access_key(&secret.0),
     };
     Ok(Arc::new(builder.build()?))
+}
+
+/// The server's URL with the bucket in its host's name; None where it has an address and no name.
+///
+/// INVARIANT: every request names the bucket. `object_store` takes an endpoint as having it already, and the server would then take the first
+/// part of the prefix for it. Tested by `the_bucket_is_named_in_the_host_or_in_the_path`.
+pub(super) fn virtual_host(server: &str, bucket: &str) -> Option<String> {
+    let mut url = Url::parse(server).ok()?;
+    let host = format!("{bucket}.{}", url.domain()?);
+    url.set_host(Some(&host)).ok()?;
+    Some(url.as_str().trim_end_matches('/').to_owned())
 }
 
 fn open_google(config: &Config) -> Result<Arc<dyn ObjectStore>, ConfigError> {

@@ -239,3 +239,35 @@ async fn upkeep_reads_in_pieces_what_others_read_at_once() {
     let short = read_in_pieces(&file, 0..1).expect_err("it is not so long");
     assert_eq!(short.kind(), std::io::ErrorKind::UnexpectedEof);
 }
+
+#[tokio::test]
+async fn the_bucket_is_named_in_the_host_or_in_the_path() {
+    use tokio::io::{AsyncBufReadExt, BufReader};
+    let hosted = config::virtual_host("https://s3.example.com:9000", "bucket");
+    assert_eq!(hosted.as_deref(), Some("https://bucket.s3.example.com:9000"));
+
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0")
+        .await
+        .expect("a port");
+    let mut config = Config::new("s3://bucket/prefix".parse().expect("a URL"));
+    config.endpoint = Some(format!("http://{}", listener.local_addr().expect("bound")));
+    config.allow_http = true;
+    config.credentials = Credentials::Keys {
+        id: "id".into(),
+        secret: config::Secret("secret".into()),
+    };
+    let store = Store::open(&config).expect("it opens");
+    let first_line = async {
+        let (socket, _) = listener.accept().await.expect("a client");
+        BufReader::new(socket)
+            .lines()
+            .next_line()
+            .await
+            .expect("a request")
+    };
+    let path = Path::from("object");
+    tokio::select! {
+        got = store.get(&path) => panic!("nobody answers: {got:?}"),
+        line = first_line => assert_eq!(line.as_deref(), Some("GET /bucket/prefix/object HTTP/1.1")),
+    }
+}
