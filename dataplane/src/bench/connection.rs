@@ -7,7 +7,7 @@ use std::time::Duration;
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
 
-use super::outcome::{Expect, Outcome};
+use super::outcome::{Outcome, judge};
 use super::reply::{Reader, Status};
 
 /// Longest wait between attempts to connect again.
@@ -46,7 +46,7 @@ impl Connection {
 
     /// Sends one request and says what became of it. A connection that cannot be made is an error like
     /// others, after a growing pause, so that a server that is away is not met with a storm.
-    pub(crate) async fn exchange(&mut self, request: &[u8], expect: Expect) -> Outcome {
+    pub(crate) async fn exchange(&mut self, request: &[u8]) -> Outcome {
         if self.connect().await.is_err() {
             self.backoff = (self.backoff * 2).clamp(Duration::from_millis(1), BACKOFF_MAX);
             tokio::time::sleep(self.backoff).await;
@@ -54,7 +54,7 @@ impl Connection {
         }
         self.backoff = Duration::ZERO;
         match self.request(request).await {
-            Ok(status) => expect.judge(status.code, self.reader.body()),
+            Ok(status) => judge(status.code, self.reader.body()),
             Err(error) if error.kind() == io::ErrorKind::InvalidData => {
                 Outcome::Unknown("MALFORMED_REPLY".into())
             }

@@ -23,7 +23,7 @@ use super::tally::{Tally, Window};
 use super::target::Target;
 use super::workload::{Generator, Workload};
 
-/// How long a request that was sent before the end may still take.
+/// How long a request that was due before the end may still take.
 const GRACE: Duration = Duration::from_secs(30);
 /// The pacer wakes at most this often, and then releases all that is due.
 const PACE_MIN: Duration = Duration::from_micros(50);
@@ -60,7 +60,12 @@ impl Load {
         });
         let pacer = shared.pace.is_some().then(|| {
             let shared = shared.clone();
-            std::thread::spawn(move || shared.pace.as_ref().map(|pace| pace.release_until(window.end)))
+            std::thread::spawn(move || {
+                shared
+                    .pace
+                    .as_ref()
+                    .map(|pace| pace.release_until(window.end, shared.load.connections))
+            })
         });
         let threads = self.threads.clamp(1, self.connections.max(1));
         let workers: Vec<_> = (0..threads)
@@ -117,19 +122,20 @@ impl Pace {
 
     /// A thread of its own releases what is due: the runtime's timers tick in milliseconds, which would be
     /// most of the latency that is to be measured.
-    fn release_until(&self, end: Instant) {
+    fn release_until(&self, end: Instant, connections: usize) {
         let mut released = 0u64;
         loop {
             let now = Instant::now();
-            if now >= end {
-                return self.due.close();
-            }
             let elapsed = now.saturating_duration_since(self.begin).as_secs_f64();
             let due = (elapsed / self.interval) as u64 + u64::from(now >= self.begin);
             self.due.add_permits((due - released.min(due)) as usize);
             released = released.max(due);
+            if now >= end {
+                // What is due is still sent. Then each connection gets a request that is due after the end, and stops.
+                return self.due.add_permits(connections);
+            }
             let next = self.begin + Duration::from_secs_f64(released as f64 * self.interval);
-            std::thread::sleep(next.saturating_duration_since(now).max(PACE_MIN));
+            std::thread::sleep(next.min(end).saturating_duration_since(now).max(PACE_MIN));
         }
     }
 }
@@ -169,7 +175,7 @@ async fn drive(shared: &Shared, number: usize, tally: &RefCell<Tally>) {
             return;
         }
         let asked = generator.next(&mut request);
-        let exchange = tokio::time::timeout_at(last, connection.exchange(&request, asked.expect));
+        let exchange = tokio::time::timeout_at(last, connection.exchange(&request));
         let outcome = exchange
             .await
             .unwrap_or_else(|_| Outcome::Unknown("CLIENT_TIMEOUT".into()));

@@ -7,6 +7,7 @@
 //! connections. The disk is measured in the same run, because no figure means anything without it.
 
 mod connection;
+mod create;
 mod disk;
 mod load;
 mod options;
@@ -35,16 +36,19 @@ use report::{Report, RowCheck};
 
 /// Runs `orion bench`.
 pub fn run(options: &Options, out: &mut impl Write) -> anyhow::Result<()> {
-    let (workload, settings) = match options.plan()? {
+    let (report, common) = match options.plan()? {
         options::Plan::Suite(options) => return suite::run(options, out),
-        options::Plan::One(workload, settings) => (workload, settings),
+        options::Plan::Create(count, common) => {
+            let disk = common.measure_disk()?;
+            let report = create::measure(&common.target()?, count)?;
+            (Report { disk, ..report }, common)
+        }
+        options::Plan::One(workload, settings) => {
+            let load = settings.load(workload)?;
+            (measure(&load, settings.common.measure_disk()?)?, &settings.common)
+        }
     };
-    let disk = match settings.disk_time().is_zero() {
-        true => None,
-        false => Some(disk::measure(&settings.disk, settings.disk_time())?),
-    };
-    let report = measure(&settings.load(workload)?, disk)?;
-    match settings.output {
+    match common.output {
         options::Output::Table => report.write(out)?,
         options::Output::Json => writeln!(out, "{}", serde_json::to_string_pretty(&report)?)?,
     }

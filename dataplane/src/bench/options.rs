@@ -1,16 +1,21 @@
 //! The command line of `orion bench`.
 
+use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::bail;
 
+use super::disk::{self, Disk};
 use super::load::Load;
 use super::suite::SuiteOptions;
 use super::target::Target;
 use super::workload::Workload;
 
-/// Measure a server.
+/// An open loop's requests a second.
+const RATES: RangeInclusive<f64> = 0.001..=1e8;
+
+/// Measure a server. The tables `bench_insert` and `bench_select` stay in its database, and so do the databases `bench-<number>`.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Options {
     #[command(subcommand)]
@@ -44,8 +49,14 @@ enum Command {
         #[command(flatten)]
         settings: Settings,
     },
-    /// Create databases.
-    Create(Settings),
+    /// Create databases, one after the other, and drop them again.
+    Create {
+        /// How many databases.
+        #[arg(long, short = 'n', default_value_t = super::create::DATABASES)]
+        databases: u32,
+        #[command(flatten)]
+        common: Common,
+    },
     /// Measure the whole table of docs/benchmarks.md against servers that are started for it.
     Suite(SuiteOptions),
 }
@@ -55,13 +66,15 @@ enum Command {
 pub(crate) enum Plan<'a> {
     /// One workload.
     One(Workload, &'a Settings),
+    /// So many databases are created.
+    Create(u32, &'a Common),
     /// All of them.
     Suite(&'a SuiteOptions),
 }
 
-/// What all workloads share.
+/// Whom to ask, and what to report.
 #[derive(Clone, Debug, clap::Args)]
-pub(crate) struct Settings {
+pub(crate) struct Common {
     /// The server, with the database as its path if not the default one.
     #[arg(long, env = "ORION_URL", default_value = "http://127.0.0.1:8091")]
     pub(crate) url: String,
@@ -71,6 +84,22 @@ pub(crate) struct Settings {
     /// Bearer token.
     #[arg(long, env = "ORION_AUTH_TOKEN", hide_env_values = true)]
     pub(crate) token: Option<String>,
+    /// Directory on the disk to measure with 4 KiB append + fdatasync.
+    #[arg(long, default_value = ".")]
+    pub(crate) disk: PathBuf,
+    /// Seconds to measure the disk; 0 leaves it out.
+    #[arg(long, default_value_t = 1.0)]
+    pub(crate) disk_seconds: f64,
+    /// Format of the result.
+    #[arg(long, short, value_enum, default_value_t = Output::Table)]
+    pub(crate) output: Output,
+}
+
+/// What all workloads share.
+#[derive(Clone, Debug, clap::Args)]
+pub(crate) struct Settings {
+    #[command(flatten)]
+    pub(crate) common: Common,
     /// Keep-alive connections.
     #[arg(long, short, default_value_t = 1)]
     pub(crate) connections: usize,
@@ -86,15 +115,6 @@ pub(crate) struct Settings {
     /// Open loop: requests a second over all connections, with latency from when each was due.
     #[arg(long, short)]
     pub(crate) rate: Option<f64>,
-    /// Directory on the disk to measure with 4 KiB append + fdatasync.
-    #[arg(long, default_value = ".")]
-    pub(crate) disk: PathBuf,
-    /// Seconds to measure the disk; 0 leaves it out.
-    #[arg(long, default_value_t = 1.0)]
-    pub(crate) disk_seconds: f64,
-    /// Format of the result.
-    #[arg(long, short, value_enum, default_value_t = Output::Table)]
-    pub(crate) output: Output,
 }
 
 /// Format of the result.
@@ -125,20 +145,18 @@ impl Options {
                 values: false,
                 settings,
             } => (Workload::Bulk(*rows), settings),
-            Command::Databases { databases: 0, .. } => bail!("--databases must be at least 1"),
+            Command::Databases { databases: 0, .. } | Command::Create { databases: 0, .. } => {
+                bail!("--databases must be at least 1")
+            }
             Command::Databases { databases, settings } => (Workload::Databases(*databases), settings),
-            Command::Create(settings) => (Workload::Create, settings),
+            Command::Create { databases, common } => return Ok(Plan::Create(*databases, common)),
         };
         Ok(Plan::One(workload, settings))
     }
 }
 
-impl Settings {
-    /// A run of `workload` with these settings.
-    pub(crate) fn load(&self, workload: Workload) -> anyhow::Result<Load> {
-        if self.connections == 0 || self.rate.is_some_and(|rate| !(rate > 0.0 && rate.is_finite())) {
-            bail!("--connections and --rate must be more than 0");
-        }
+impl Common {
+    pub(crate) fn target(&self) -> anyhow::Result<Target> {
         let url = match &self.database {
             None => self.url.clone(),
             Some(name) => {
@@ -147,8 +165,28 @@ impl Settings {
                 url.to_string()
             }
         };
+        Target::new(&url, self.token.clone())
+    }
+
+    pub(crate) fn measure_disk(&self) -> anyhow::Result<Option<Disk>> {
+        let time = Duration::try_from_secs_f64(self.disk_seconds).unwrap_or_default();
+        (!time.is_zero())
+            .then(|| disk::measure(&self.disk, time))
+            .transpose()
+    }
+}
+
+impl Settings {
+    /// A run of `workload` with these settings.
+    pub(crate) fn load(&self, workload: Workload) -> anyhow::Result<Load> {
+        if self.connections == 0 || self.duration <= 0.0 {
+            bail!("--connections and --duration must be more than 0");
+        }
+        if self.rate.is_some_and(|rate| !RATES.contains(&rate)) {
+            bail!("--rate must be between {} and {}", RATES.start(), RATES.end());
+        }
         Ok(Load {
-            target: Target::new(&url, self.token.clone())?,
+            target: self.common.target()?,
             workload,
             connections: self.connections,
             threads: self.threads,
@@ -156,9 +194,5 @@ impl Settings {
             duration: Duration::try_from_secs_f64(self.duration)?,
             rate: self.rate,
         })
-    }
-
-    pub(crate) fn disk_time(&self) -> Duration {
-        Duration::try_from_secs_f64(self.disk_seconds).unwrap_or_default()
     }
 }

@@ -15,31 +15,20 @@ pub(crate) enum Outcome {
     Unknown(String),
 }
 
-/// What is expected of a good reply.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Expect {
-    /// A Hrana pipeline with this many results, all of them good.
-    Results(u32),
-    /// Any 2xx.
-    Success,
-}
+/// Of every pipeline: its statement or batch, and its `close`.
+const RESULTS: usize = 2;
 
-impl Expect {
-    /// Judges a reply. The usual good one is recognised without parsing: inside a JSON string every quote is
-    /// escaped, so `"error"` and `"message"` with bare quotes can only be keys or values of the protocol.
-    pub(crate) fn judge(self, code: u16, body: &[u8]) -> Outcome {
-        if !(200..300).contains(&code) {
-            return transport_error(code, body);
-        }
-        let Expect::Results(count) = self else {
-            return Outcome::Done;
-        };
-        let is_clean = find(body, b"\"error\"").is_none() && find(body, b"\"message\"").is_none();
-        if is_clean && count_of(body, b"\"type\":\"ok\"") == count as usize {
-            return Outcome::Done;
-        }
-        judge_slowly(body, count as usize)
+/// Judges the reply to a pipeline. The usual good one is recognised without parsing: inside a JSON string every quote is
+/// escaped, so `"error"` and `"message"` with bare quotes can only be keys or values of the protocol.
+pub(crate) fn judge(code: u16, body: &[u8]) -> Outcome {
+    if !(200..300).contains(&code) {
+        return transport_error(code, body);
     }
+    let is_clean = find(body, b"\"error\"").is_none() && find(body, b"\"message\"").is_none();
+    if is_clean && count_of(body, b"\"type\":\"ok\"") == RESULTS {
+        return Outcome::Done;
+    }
+    judge_slowly(body, RESULTS)
 }
 
 fn count_of(body: &[u8], needle: &[u8]) -> usize {
@@ -129,7 +118,7 @@ mod tests {
     const GOOD: &str = r#"{"baton":null,"base_url":null,"results":[{"type":"ok","response":{"type":"execute","result":{"cols":[],"rows":[[{"type":"text","value":"\"error\""}]]}}},{"type":"ok","response":{"type":"close"}}]}"#;
 
     fn judge(code: u16, body: &str) -> Outcome {
-        Expect::Results(2).judge(code, body.as_bytes())
+        super::judge(code, body.as_bytes())
     }
 
     #[test]
@@ -169,6 +158,5 @@ mod tests {
         );
         assert_eq!(judge(503, "busy"), Outcome::Unknown("HTTP_503".into()));
         assert_eq!(judge(404, ""), Outcome::Refused("HTTP_404".into()));
-        assert_eq!(Expect::Success.judge(201, b""), Outcome::Done);
     }
 }

@@ -93,7 +93,7 @@ impl Report {
             connections,
             rate: None,
             seconds,
-            ops_per_second: (tally.reads.len() + tally.writes.len()) as f64 / seconds,
+            ops_per_second: tally.operations as f64 / seconds,
             rows_per_second: tally.rows as f64 / seconds,
             reads: Latency::of(&tally.reads),
             writes: Latency::of(&tally.writes),
@@ -109,12 +109,19 @@ impl Report {
         self.errors.values().sum()
     }
 
+    /// Whether its figures can meet a target: they are of successes only, and say nothing where others failed or rows are missing.
+    pub(crate) fn is_sound(&self) -> bool {
+        self.errors.is_empty() && self.rows.is_none_or(|rows| rows.ok)
+    }
+
     /// For people.
     pub(crate) fn write(&self, out: &mut impl Write) -> io::Result<()> {
         write!(
             out,
             "{}, {} connections, {} s",
-            self.workload, self.connections, self.seconds
+            self.workload,
+            self.connections,
+            (self.seconds * 1e3).round() / 1e3
         )?;
         match self.rate {
             Some(rate) => writeln!(
@@ -193,7 +200,7 @@ mod tests {
         for nanos in [1_000_000, 2_000_000, 3_000_000] {
             tally.writes.saturating_record(nanos);
         }
-        tally.rows = 3;
+        (tally.operations, tally.rows) = (3, 3);
         tally.errors.insert("ORION_OVERLOADED".into(), 2);
         let mut report = Report::new("insert", 64, Duration::from_secs(3), &tally);
         report.rows = Some(RowCheck {

@@ -5,12 +5,13 @@ use anyhow::{Context, bail};
 use serde_json::{Value, json};
 
 use super::connection::Connection;
-use super::outcome::{Expect, Outcome};
+use super::outcome::{Outcome, judge};
 use super::target::Target;
 use super::workload::{INSERT_TABLE, SELECT_ROWS, SELECT_TABLE, Workload, database_names};
 
 /// Rows of one statement that fills the table to select from.
 const FILL_ROWS: u64 = 10_000;
+const DATABASES: &str = "/_orion/v1/databases";
 /// Connections that make and count many databases.
 const PARALLEL: usize = 16;
 
@@ -38,7 +39,7 @@ impl Session {
             .await
             .context("the server does not answer")?;
         let reply = self.connection.body();
-        match Expect::Results(2).judge(status.code, reply) {
+        match judge(status.code, reply) {
             Outcome::Done => {
                 let mut reply: Value = serde_json::from_slice(reply)?;
                 Ok(reply["results"][0]["response"]["result"].take())
@@ -55,23 +56,30 @@ impl Session {
 
     /// Creates a database unless it is there.
     pub(crate) async fn create_database(&mut self, name: &str) -> anyhow::Result<()> {
-        let mut request = Vec::new();
         let body = json!({"name": name}).to_string();
-        self.target
-            .head("POST", "/_orion/v1/databases")
-            .render(&mut request, |out| out.extend(body.into_bytes()));
-        let status = self
-            .connection
-            .request(&request)
-            .await
-            .context("the server does not answer")?;
-        match status.code {
-            200..=299 | 409 => Ok(()),
-            code => bail!(
-                "cannot create {name:?} ({code}): {}",
-                String::from_utf8_lossy(self.connection.body())
-            ),
+        let created = self.manage("POST", DATABASES, &body, 409).await;
+        created.with_context(|| format!("cannot create {name:?}"))
+    }
+
+    /// Drops a database unless it is gone.
+    pub(crate) async fn drop_database(&mut self, name: &str) -> anyhow::Result<()> {
+        let dropped = self
+            .manage("DELETE", &format!("{DATABASES}/{name}"), "", 404)
+            .await;
+        dropped.with_context(|| format!("cannot drop {name:?}"))
+    }
+
+    /// A call of the admin API. The status `already` says that it was so before.
+    async fn manage(&mut self, method: &str, path: &str, body: &str, already: u16) -> anyhow::Result<()> {
+        let mut request = Vec::new();
+        let head = self.target.head(method, path);
+        head.render(&mut request, |out| out.extend_from_slice(body.as_bytes()));
+        let status = self.connection.request(&request).await;
+        let code = status.context("the server does not answer")?.code;
+        if !(200..300).contains(&code) && code != already {
+            bail!("{code}: {}", String::from_utf8_lossy(self.connection.body()));
         }
+        Ok(())
     }
 
     /// Rows in `table`.

@@ -1,5 +1,5 @@
-//! What one thread counted, and how threads' counts are put together. Only operations that end within the
-//! measured window are in the histograms; acknowledged rows are counted always, because they must be found.
+//! What one thread counted, and how threads' counts are put together. The rate is of operations that end within the
+//! measured window. The histograms are of those that were due within it, whenever they end: a stall at its end would else leave no trace. Acknowledged rows are counted always, because they must be found.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -19,6 +19,12 @@ pub(crate) struct Window {
     pub(crate) end: Instant,
 }
 
+impl Window {
+    fn has(&self, moment: Instant) -> bool {
+        (self.start..self.end).contains(&moment)
+    }
+}
+
 /// Counts of one thread or of all.
 #[derive(Clone, Debug)]
 pub(crate) struct Tally {
@@ -28,6 +34,8 @@ pub(crate) struct Tally {
     pub(crate) writes: Histogram<u64>,
     /// Errors of the whole run, by code.
     pub(crate) errors: BTreeMap<String, u64>,
+    /// Operations acknowledged within the window.
+    pub(crate) operations: u64,
     /// Rows acknowledged within the window.
     pub(crate) rows: u64,
     /// Rows that must be found.
@@ -47,6 +55,7 @@ impl Tally {
             reads: histogram(),
             writes: histogram(),
             errors: BTreeMap::new(),
+            operations: 0,
             rows: 0,
             acknowledged: 0,
             unknown: 0,
@@ -60,8 +69,11 @@ impl Tally {
             Outcome::Done => {
                 self.acknowledged += rows;
                 let now = Instant::now();
-                if now >= window.start && now < window.end {
+                if window.has(now) {
+                    self.operations += 1;
                     self.rows += rows;
+                }
+                if window.has(sent) {
                     let histogram = match asked.class {
                         Class::Read => &mut self.reads,
                         Class::Write => &mut self.writes,
@@ -88,6 +100,7 @@ impl Tally {
         for (code, count) in &other.errors {
             *self.errors.entry(code.clone()).or_default() += count;
         }
+        self.operations += other.operations;
         self.rows += other.rows;
         self.acknowledged += other.acknowledged;
         self.unknown += other.unknown;
@@ -97,14 +110,12 @@ impl Tally {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::bench::outcome::Expect;
 
     #[test]
     fn errors_are_never_operations_and_late_rows_still_count_as_acknowledged() {
         let asked = Asked {
             class: Class::Write,
             rows: 3,
-            expect: Expect::Success,
         };
         let now = Instant::now();
         let open = Window {

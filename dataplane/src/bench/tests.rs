@@ -11,6 +11,9 @@ use tokio::net::{TcpListener, TcpStream};
 
 use super::*;
 
+/// Longer than warm-up and window of a test.
+const STALL: std::time::Duration = std::time::Duration::from_millis(400);
+
 /// What the mock does with its n-th insert.
 #[derive(Clone, Copy)]
 enum Mood {
@@ -21,12 +24,15 @@ enum Mood {
     Silent,
     /// Every tenth is acknowledged and not applied.
     Liar,
+    /// The first is answered when the window has ended.
+    Stalled,
     /// Every reply says `connection: close`.
     Closing,
 }
 
 struct Mock {
     address: SocketAddr,
+    counts: Arc<Counts>,
     // Dropped with the mock, which ends its tasks.
     _runtime: tokio::runtime::Runtime,
 }
@@ -35,6 +41,7 @@ struct Mock {
 struct Counts {
     inserts: AtomicU64,
     rows: AtomicU64,
+    drops: AtomicU64,
 }
 
 impl Mock {
@@ -49,13 +56,15 @@ impl Mock {
             .expect("a port");
         let address = listener.local_addr().expect("bound");
         let counts = Arc::new(Counts::default());
+        let shared = counts.clone();
         runtime.spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
-                tokio::spawn(serve(stream, mood, counts.clone()));
+                tokio::spawn(serve(stream, mood, shared.clone()));
             }
         });
         Mock {
             address,
+            counts,
             _runtime: runtime,
         }
     }
@@ -64,12 +73,17 @@ impl Mock {
 async fn serve(mut stream: TcpStream, mood: Mood, counts: Arc<Counts>) -> Option<()> {
     let mut buffer = Vec::new();
     loop {
-        let body = read_request(&mut stream, &mut buffer).await?;
+        let (head, body) = read_request(&mut stream, &mut buffer).await?;
+        let is_drop = head.starts_with("DELETE /_orion/v1/databases/bench-create-");
+        counts.drops.fetch_add(u64::from(is_drop), Ordering::Relaxed);
         let number = if body.contains("INSERT") {
             counts.inserts.fetch_add(1, Ordering::Relaxed)
         } else {
             1
         };
+        if matches!(mood, Mood::Stalled) && number == 0 {
+            tokio::time::sleep(STALL).await;
+        }
         let tenth = number % 10 == 0;
         let is_applied = body.contains("INSERT") && !(tenth && matches!(mood, Mood::Busy | Mood::Liar));
         counts.rows.fetch_add(u64::from(is_applied), Ordering::Relaxed);
@@ -112,14 +126,14 @@ fn good_reply(body: &str, mood: Mood, rows: u64) -> String {
     }
 }
 
-async fn read_request(stream: &mut TcpStream, buffer: &mut Vec<u8>) -> Option<String> {
+async fn read_request(stream: &mut TcpStream, buffer: &mut Vec<u8>) -> Option<(String, String)> {
     loop {
         let text = String::from_utf8_lossy(buffer).into_owned();
         if let Some((head, body)) = text.split_once("\r\n\r\n") {
             let length: usize = head.rsplit_once("content-length:")?.1.trim().parse().ok()?;
             if body.len() >= length {
                 buffer.drain(..head.len() + 4 + length);
-                return Some(body[..length].to_owned());
+                return Some((head.to_owned(), body[..length].to_owned()));
             }
         }
         if stream.read_buf(buffer).await.ok()? == 0 {
@@ -210,7 +224,31 @@ fn an_open_loop_keeps_its_rate() {
     let (report, ok) = bench(Mood::Fine, "insert -c 8 --rate 1000");
     assert!(ok && report.rate == Some(1000.0));
     let count = report.writes.expect("writes").count;
-    assert!((1..=210).contains(&count), "{count} of 200 in 0.2 s");
+    assert!((199..=201).contains(&count), "{count} of 200 in 0.2 s");
+}
+
+#[test]
+fn a_stall_that_outlasts_the_window_is_charged_to_all_that_were_due() {
+    let (report, _) = bench(Mood::Stalled, "insert --rate 100");
+    let writes = report.writes.expect("writes");
+    assert!((19..=21).contains(&writes.count), "{writes:?}");
+    assert!(writes.p50_ms >= 150.0, "{writes:?}");
+    assert_eq!(report.ops_per_second, 0.0);
+}
+
+#[test]
+fn a_slow_open_loop_ends_with_its_window() {
+    let (report, ok) = bench(Mood::Fine, "insert -c 2 --rate 0.001");
+    assert!(ok && report.writes.is_none());
+}
+
+#[test]
+fn databases_that_were_created_are_dropped() {
+    let mock = Mock::start(Mood::Fine);
+    let target = target::Target::new(&format!("http://{}", mock.address), None).expect("a URL");
+    let report = create::measure(&target, 7).expect("all are made");
+    assert_eq!(report.writes.expect("writes").count, 7);
+    assert_eq!(mock.counts.drops.load(Ordering::Relaxed), 7);
 }
 
 #[test]

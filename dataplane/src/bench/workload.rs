@@ -1,9 +1,8 @@
 //! What is asked: the workloads, and the generator that writes the next request's bytes. Plain Hrana over
-//! HTTP as any client would send it; nothing here is special to this server but the admin API of `create`.
+//! HTTP as any client would send it; nothing here is special to this server.
 
 use std::sync::Arc;
 
-use super::outcome::Expect;
 use super::payload::Random;
 use super::target::{Head, Target};
 
@@ -43,8 +42,6 @@ pub(crate) enum Workload {
     BulkValues(u32),
     /// Inserts, round-robin over these databases.
     Databases(u32),
-    /// Creates databases through the admin API.
-    Create,
 }
 
 impl Workload {
@@ -57,7 +54,6 @@ impl Workload {
             Workload::Bulk(_) => "bulk",
             Workload::BulkValues(_) => "bulk-values",
             Workload::Databases(_) => "databases",
-            Workload::Create => "create",
         }
     }
 
@@ -66,7 +62,7 @@ impl Workload {
     }
 
     pub(crate) fn inserts(&self) -> bool {
-        !matches!(self, Workload::Select | Workload::Create)
+        *self != Workload::Select
     }
 }
 
@@ -88,7 +84,6 @@ pub(crate) struct Asked {
     pub(crate) class: Class,
     /// Rows that are in the table afterwards if the request is acknowledged.
     pub(crate) rows: u32,
-    pub(crate) expect: Expect,
 }
 
 /// Writes requests. One for each connection; the heads are shared.
@@ -127,7 +122,6 @@ impl Generator {
                 .iter()
                 .map(|name| target.pipeline(Some(name)))
                 .collect(),
-            Workload::Create => vec![target.head("POST", "/_orion/v1/databases")],
             _ => vec![target.pipeline(None)],
         })
     }
@@ -144,7 +138,6 @@ impl Generator {
             Workload::Mixed => select(head, random, out),
             Workload::Bulk(rows) => bulk(head, random, rows, out),
             Workload::BulkValues(rows) => bulk_values(head, random, rows, out),
-            Workload::Create => create(head, random, out),
         }
     }
 }
@@ -158,7 +151,6 @@ fn insert(head: &Head, random: &mut Random, out: &mut Vec<u8>) -> Asked {
     Asked {
         class: Class::Write,
         rows: 1,
-        expect: Expect::Results(2),
     }
 }
 
@@ -172,7 +164,6 @@ fn select(head: &Head, random: &mut Random, out: &mut Vec<u8>) -> Asked {
     Asked {
         class: Class::Read,
         rows: 0,
-        expect: Expect::Results(2),
     }
 }
 
@@ -195,7 +186,6 @@ fn bulk(head: &Head, random: &mut Random, rows: u32, out: &mut Vec<u8>) -> Asked
     Asked {
         class: Class::Write,
         rows,
-        expect: Expect::Results(2),
     }
 }
 
@@ -213,17 +203,6 @@ fn bulk_values(head: &Head, random: &mut Random, rows: u32, out: &mut Vec<u8>) -
     Asked {
         class: Class::Write,
         rows,
-        expect: Expect::Results(2),
-    }
-}
-
-fn create(head: &Head, random: &mut Random, out: &mut Vec<u8>) -> Asked {
-    let name = format!(r#"{{"name":"bench-create-{:016x}"}}"#, random.next());
-    head.render(out, |out| out.extend_from_slice(name.as_bytes()));
-    Asked {
-        class: Class::Write,
-        rows: 0,
-        expect: Expect::Success,
     }
 }
 
@@ -278,7 +257,6 @@ mod tests {
             .expect("SQL")
             .to_owned();
         assert_eq!(sql.matches("('").count(), 3);
-        assert!(body_of(&Workload::Create)["name"].is_string());
     }
 
     #[test]

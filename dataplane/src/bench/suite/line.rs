@@ -74,10 +74,10 @@ impl Line {
         Line::note(work, format!("not measured: {error:#}"))
     }
 
-    /// A run whose operations a second must reach `least`, and `also` hold. Lost rows never meet a target.
+    /// A run whose operations a second must reach `least`, and `also` hold. Errors and lost rows never meet a target.
     pub(super) fn of(work: &str, report: &Report, least: f64, also: Option<(&str, bool)>) -> Line {
         let mut target = format!("≥ {least:.0}/s");
-        let mut met = report.ops_per_second >= least && report.rows.is_none_or(|rows| rows.ok);
+        let mut met = report.ops_per_second >= least && report.is_sound();
         if let Some((text, holds)) = also {
             target = format!("{target}, {text}");
             met &= holds;
@@ -148,11 +148,19 @@ mod tests {
     use std::time::Duration;
 
     #[test]
-    fn a_line_with_lost_rows_never_meets_its_target() {
+    fn a_line_with_errors_or_lost_rows_never_meets_its_target() {
         let mut report = Report::new("insert", 1, Duration::from_secs(1), &Tally::new());
         report.ops_per_second = 100.0;
         let met = |report: &Report| Line::of("x", report, 10.0, None).met;
         assert_eq!(met(&report), Some(true));
+        let errors = [("ORION_OVERLOADED".to_owned(), 1)].into();
+        assert_eq!(
+            met(&Report {
+                errors,
+                ..report.clone()
+            }),
+            Some(false)
+        );
         report.rows = Some(RowCheck {
             acknowledged: 2,
             unknown: 0,

@@ -8,7 +8,7 @@ use crate::bench::session;
 use crate::bench::workload::Workload;
 
 const MIB: u64 = 1 << 20;
-/// What is freed after the start, or after a run, is given back by then.
+/// What is freed after the start is given back by then.
 const SETTLE: Duration = Duration::from_secs(2);
 const DATABASES: u32 = 10_000;
 const ACTIVE: u32 = 100;
@@ -23,8 +23,11 @@ pub(super) fn measure(suite: &Suite) -> anyhow::Result<Vec<Line>> {
     runtime.block_on(session::create_databases(&server.target, DATABASES - 1))?;
     let load = suite.load(&server.target, Workload::Databases(ACTIVE), 64);
     let report = crate::bench::measure(&load, None)?;
-    std::thread::sleep(SETTLE);
-    let mut active = line("memory, 10,000 databases, 100 active", server.memory()?, 300);
+    let mut active = line(
+        "memory, 10,000 databases, 100 active, at most",
+        server.peak_memory()?,
+        300,
+    );
     active.append(&super::line::summary(&report));
     lines.push(active);
     lines.push(idle(&mut server).unwrap_or_else(|error| Line::failed(IDLE, &error)));

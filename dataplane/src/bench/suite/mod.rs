@@ -26,7 +26,7 @@ use line::Line;
 /// Options of the suite.
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct SuiteOptions {
-    /// Directory on the disk to measure; each server's data goes below it and is removed afterwards.
+    /// Directory on the disk to measure; each server's data goes below it (`orion-bench-*`), and is removed unless the suite is interrupted.
     #[arg(long, default_value = ".")]
     dir: PathBuf,
     /// Seconds of each measurement.

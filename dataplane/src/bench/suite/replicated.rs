@@ -37,12 +37,11 @@ pub(super) fn measure(suite: &Suite) -> anyhow::Result<Vec<Line>> {
         None,
     ));
     let many = run(Workload::Insert, 256)?;
-    let no_errors = ("no errors", many.error_count() == 0);
     lines.push(Line::of(
         "three nodes: insert, 256 connections",
         &many,
         18_000.0,
-        Some(no_errors),
+        None,
     ));
     lines.push(Line::of(
         "three nodes: point select, strong, 64 connections at the leader",
@@ -63,7 +62,12 @@ pub(super) fn measure(suite: &Suite) -> anyhow::Result<Vec<Line>> {
         "three nodes: insert, 64 connections at a follower",
         summary(&passed_on),
     ));
-    lines.push(open_loop(suite, &nodes, leader, insert.ops_per_second / 2.0)?);
+    lines.push(open_loop(
+        suite,
+        &nodes,
+        leader,
+        insert.ops_per_second.max(many.ops_per_second) / 2.0,
+    )?);
     lines.push(hand_overs(suite, &nodes)?);
     lines.push(failovers(&mut nodes)?);
     Ok(lines)
@@ -174,7 +178,7 @@ fn open_loop(suite: &Suite, nodes: &Nodes, leader: usize, rate: f64) -> anyhow::
         &format!("three nodes: open loop at {rate:.0}/s, insert p99"),
         summary(&report),
         "p99 ≤ 15 ms",
-        p99 <= 15.0,
+        report.is_sound() && p99 <= 15.0,
     ))
 }
 
@@ -194,12 +198,11 @@ fn hand_overs(suite: &Suite, nodes: &Nodes) -> anyhow::Result<Line> {
     let report = running.join().map_err(|_| anyhow!("the client panicked"))??;
     let longest = report.writes.map_or(f64::MAX, |writes| writes.max_ms);
     let failed = report.error_count();
-    let lost = report.rows.is_some_and(|rows| !rows.ok);
     Ok(Line::new(
         &format!("three nodes: {HAND_OVERS} hand-overs beside 8 connections, longest write"),
         format!("{longest:.0} ms, {failed} failed: {}", summary(&report)),
         "≤ 100 ms, none failed",
-        longest <= 100.0 && failed == 0 && !lost,
+        report.is_sound() && longest <= 100.0,
     ))
 }
 
@@ -210,8 +213,8 @@ fn failovers(nodes: &mut Nodes) -> anyhow::Result<Line> {
         let leader = nodes.leader()?;
         let other = (leader + 1) % nodes.children.len();
         nodes.write(other)?;
-        nodes.children[leader].kill()?;
         let killed = Instant::now();
+        nodes.children[leader].kill()?;
         nodes.write(other)?;
         times.push(killed.elapsed().as_secs_f64());
         nodes.children[leader].restart()?;

@@ -5,10 +5,10 @@ use std::time::{Duration, Instant};
 use super::hostile::{Hostile, Tenant};
 use super::line::summary;
 use super::{Child, Line, Suite, memory};
-use crate::bench::disk;
 use crate::bench::load::Load;
 use crate::bench::report::Report;
 use crate::bench::workload::Workload;
+use crate::bench::{create, disk};
 
 const LOG_BYTES: &str = "orion_log_written_bytes_total";
 const ARCHIVE_OBJECTS: &str = "orion_archive_objects_total";
@@ -16,9 +16,9 @@ const OPEN_LOOP_P99_MS: f64 = 5.0;
 
 /// Everything of a single database.
 pub(super) fn one_database(suite: &Suite) -> anyhow::Result<Vec<Line>> {
+    let mut lines = vec![create(suite)?];
     let server = suite.server()?;
     let run = |workload, connections| measure(suite, &suite.load(&server.target, workload, connections));
-    let mut lines = vec![create(&run(Workload::Create, 1)?)];
     let (objects, began) = (server.metric(ARCHIVE_OBJECTS)?, Instant::now());
     lines.extend(insert_alone(suite, &server)?);
     let (objects, seconds) = (
@@ -34,13 +34,7 @@ pub(super) fn one_database(suite: &Suite) -> anyhow::Result<Vec<Line>> {
     let insert = run(Workload::Insert, 64)?;
     lines.push(Line::of("insert, 64 connections", &insert, 30_000.0, None));
     let many = run(Workload::Insert, 256)?;
-    let no_errors = ("no errors", many.error_count() == 0);
-    lines.push(Line::of(
-        "insert, 256 connections",
-        &many,
-        35_000.0,
-        Some(no_errors),
-    ));
+    lines.push(Line::of("insert, 256 connections", &many, 35_000.0, None));
     lines.push(Line::of(
         "point select, strong, 1 connection",
         &run(Workload::Select, 1)?,
@@ -69,7 +63,11 @@ pub(super) fn one_database(suite: &Suite) -> anyhow::Result<Vec<Line>> {
         "bulk, one statement of 1,000 rows",
         &run(Workload::BulkValues(1000), 1)?,
     ));
-    lines.extend(open_loop(suite, &server, insert.ops_per_second / 2.0)?);
+    lines.extend(open_loop(
+        suite,
+        &server,
+        insert.ops_per_second.max(many.ops_per_second) / 2.0,
+    )?);
     drop(server);
     lines.push(select_with_token(suite)?);
     Ok(lines)
@@ -101,7 +99,7 @@ pub(super) fn many_databases(suite: &Suite) -> anyhow::Result<Vec<Line>> {
         10_000.0,
         None,
     ));
-    lines.push(memory::line("memory after that", server.memory()?, 500));
+    lines.push(memory::line("most memory meanwhile", server.peak_memory()?, 500));
     Ok(lines)
 }
 
@@ -110,19 +108,24 @@ fn measure(suite: &Suite, load: &Load) -> anyhow::Result<Report> {
     crate::bench::measure(load, Some(disk))
 }
 
-fn create(report: &Report) -> Line {
+fn create(suite: &Suite) -> anyhow::Result<Line> {
+    let report = create::measure(&suite.server()?.target, create::DATABASES)?;
     let p50 = report.writes.map_or(f64::MAX, |writes| writes.p50_ms);
-    Line::new("create a database", summary(report), "p50 ≤ 3 ms", p50 <= 3.0)
+    Ok(Line::new(
+        "create a database",
+        summary(&report),
+        "p50 ≤ 3 ms",
+        p50 <= 3.0,
+    ))
 }
 
 fn bulk(work: &str, report: &Report) -> Line {
     let rows = report.rows_per_second;
-    let ok = report.rows.is_some_and(|rows| rows.ok);
     Line::new(
         work,
         format!("{rows:.0} rows/s: {}", summary(report)),
         "≥ 300k rows/s",
-        ok && rows >= 300_000.0,
+        report.is_sound() && rows >= 300_000.0,
     )
 }
 
@@ -161,12 +164,20 @@ fn open_loop(suite: &Suite, server: &Child, rate: f64) -> anyhow::Result<Vec<Lin
         &format!("open loop at {rate:.0}/s, insert p99"),
         summary(&alone),
         &format!("p99 ≤ {OPEN_LOOP_P99_MS} ms"),
-        p99(&alone) <= OPEN_LOOP_P99_MS,
+        alone.is_sound() && p99(&alone) <= OPEN_LOOP_P99_MS,
     )];
     for tenant in Tenant::ALL {
-        let beside = crate::bench::measure_beside(&load, None, || Hostile::start(&server.target, tenant))?;
+        let work = format!("the same beside {}", tenant.name());
+        let beside =
+            match crate::bench::measure_beside(&load, None, || Hostile::start(&server.target, tenant)) {
+                Ok(report) => report,
+                Err(error) => {
+                    lines.push(Line::failed(&work, &error));
+                    continue;
+                }
+            };
         lines.push(Line::new(
-            &format!("the same beside {}", tenant.name()),
+            &work,
             format!(
                 "p50 {:.1} ×, p99 {:.1} ×: {}",
                 p50(&beside) / p50(&alone),
@@ -175,7 +186,7 @@ fn open_loop(suite: &Suite, server: &Child, rate: f64) -> anyhow::Result<Vec<Lin
             ),
             &format!("p99 ≤ 2 × and ≤ {} ms", 2.0 * OPEN_LOOP_P99_MS),
             // A run that missed its own target is no measure.
-            p99(&beside) <= 2.0 * p99(&alone).min(OPEN_LOOP_P99_MS),
+            beside.is_sound() && p99(&beside) <= 2.0 * p99(&alone).min(OPEN_LOOP_P99_MS),
         ));
     }
     Ok(lines)
