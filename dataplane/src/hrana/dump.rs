@@ -77,10 +77,16 @@ impl Dump {
                 Code::ResponseTooLarge,
                 format!("the dump would be larger than {BYTES_MAX} bytes"),
             )),
-            Some(DumpError::Sql(error)) if error.kind() == crate::sql::Kind::Gone => {
-                Err((Code::DatabaseNotFound, error.to_string()))
+            Some(DumpError::Sql(error)) => {
+                let code = match error.kind() {
+                    sql::Kind::Gone => Code::DatabaseNotFound,
+                    sql::Kind::Corrupt => Code::Corrupt,
+                    // It would say the same the next time.
+                    sql::Kind::Invalid => Code::InvalidRequest,
+                    _ => Code::Unavailable,
+                };
+                Err((code, error.to_string()))
             }
-            Some(DumpError::Sql(error)) => Err((Code::Unavailable, error.to_string())),
         }
     }
 }

@@ -228,7 +228,7 @@ impl Connection {
         let began = Instant::now();
         let result = self.enter(|connection| {
             connection.arm(budget, began);
-            connection.admit_text(sql)?;
+            connection.admit_text(sql, For::Running)?;
             // Behind a zero SQLite does not look: else it copies all that is left for each statement, and takes its length for the
             // statement's.
             let left = [&sql[*ran..], "\0"].concat();
@@ -275,17 +275,23 @@ impl Connection {
     /// INVARIANT: no long text is prepared where only what is brief may run. Tested by
     /// `what_may_take_long_in_one_call_is_not_brief`.
     /// INVARIANT: statements that fail before they run end with their time too. Tested by `what_fails_before_it_runs_has_its_time_too`.
-    pub(super) fn admit_text(&self, sql: &str) -> Result<(), Error> {
+    pub(super) fn admit_text(&self, sql: &str, purpose: For) -> Result<(), Error> {
         let is_long = sql.len() > BRIEF_SQL_BYTES;
         if self.watch.is_brief_over() || (is_long && self.watch.is_brief()) {
             self.link.set_wants_patience();
             return Err(Error::interrupted());
         }
         // Not a short one, which may be a ROLLBACK.
-        if is_long && self.watch.is_over() {
-            return Err(self.ended_by_watch());
+        if !is_long || !self.watch.is_over() {
+            return Ok(());
         }
-        Ok(())
+        let error = self.ended_by_watch();
+        if purpose != For::Running || self.inner.is_autocommit() {
+            return Err(error);
+        }
+        // It may be a write, and one whose time is over takes its transaction along: else a COMMIT behind it would commit a part.
+        self.undo_transaction();
+        Err(self.after_loss(Facts::default(), error))
     }
 
     /// What the statement is and asks for, without running it.
@@ -449,17 +455,20 @@ impl Connection {
     /// Ends the transaction, if one is open, undoing it.
     pub fn rollback(&mut self) {
         self.lost_transaction.replace(None);
-        let link = Arc::clone(&self.link);
-        link.run(|| {
-            self.policy.begin_internal();
-            self.watch.disarm();
-            if !self.inner.is_autocommit() && self.inner.execute_batch("ROLLBACK").is_err() {
-                // Only a statement that still runs can be in the way, and none outlives a call.
-                self.inner.flush_prepared_statement_cache();
-                let _ = self.inner.execute_batch("ROLLBACK");
-            }
+        self.link.run(|| {
+            self.undo_transaction();
             self.after_statement();
         });
+    }
+
+    fn undo_transaction(&self) {
+        self.policy.begin_internal();
+        self.watch.disarm();
+        if !self.inner.is_autocommit() && self.inner.execute_batch("ROLLBACK").is_err() {
+            // Only a statement that still runs can be in the way, and none outlives a call.
+            self.inner.flush_prepared_statement_cache();
+            let _ = self.inner.execute_batch("ROLLBACK");
+        }
         debug_assert!(self.inner.is_autocommit());
     }
 

@@ -1,13 +1,13 @@
 //! The SQL text of a database, as `.dump` of SQLite's shell writes it: run on an empty database, it makes an
 //! equal one.
 //!
-//! Format: foreign keys off, one transaction; for each table its CREATE and its rows; `sqlite_sequence` and
-//! `sqlite_stat1`; then indexes, triggers and views. A virtual table is its CREATE VIRTUAL TABLE and the rows
+//! Format: foreign keys off, one transaction; for each table its CREATE and its rows; views; virtual tables, which may look at those when they are made;
+//! `sqlite_sequence` and `sqlite_stat1`; then indexes and triggers. A virtual table is its CREATE VIRTUAL TABLE and the rows
 //! that it shows; its shadow tables are left out, because creating it makes them. (The shell writes the shadow
 //! tables' rows by way of `writable_schema`, which is denied here.) Reals are written so that they come
 //! back bit by bit, texts quoted, and those with a NUL as a cast blob, because SQL text ends at a NUL.
 //!
-//! LIMIT: what an FTS5 table without content has indexed is not in it. In the dump of a connection, as in all its results, bytes of a text
+//! LIMIT: what a full-text table without content has indexed is not in it. In the dump of a connection, as in all its results, bytes of a text
 //! that are no UTF-8 are U+FFFD.
 
 use super::arguments::borrowed;
@@ -166,38 +166,47 @@ impl<S: Source, W: Write> Dump<'_, S, W> {
                 self.statement(&format!("PRAGMA {name}={set}"))?;
             }
         }
-        let tables = self.rows(
-            "SELECT l.name, s.sql, l.type = 'virtual' FROM sqlite_schema s JOIN pragma_table_list l ON l.name = s.name
-             WHERE l.schema = 'main' AND s.type = 'table' AND l.type IN ('table', 'virtual')
-               AND s.name NOT LIKE 'sqlite\\_%' ESCAPE '\\' ORDER BY s.rowid",
+        self.tables(false)?;
+        self.made_by("type = 'view'", &Args::NONE)?;
+        self.tables(true)?;
+        self.internal_table("sqlite_sequence", "DELETE FROM sqlite_sequence")?;
+        self.internal_table("sqlite_stat1", "ANALYZE sqlite_schema")?;
+        self.made_by(
+            match self.purpose {
+                For::Reading => "type IN ('index', 'trigger')",
+                For::Copying => "type = 'trigger'",
+            },
             &Args::NONE,
+        )
+    }
+
+    /// The plain or the virtual ones, each with its rows.
+    fn tables(&mut self, is_virtual: bool) -> Result<(), DumpError> {
+        let kind = if is_virtual { "virtual" } else { "table" };
+        let tables = self.rows(
+            "SELECT l.name, s.sql FROM sqlite_schema s JOIN pragma_table_list l ON l.name = s.name
+             WHERE l.schema = 'main' AND s.type = 'table' AND l.type = ?
+               AND s.name NOT LIKE 'sqlite\\_%' ESCAPE '\\' ORDER BY s.rowid",
+            &Args::positional(vec![Value::Text(kind.to_owned())]),
         )?;
         for row in tables {
-            if let [Value::Text(name), Value::Text(sql), Value::Integer(is_virtual)] = row.as_slice() {
+            if let [Value::Text(name), Value::Text(sql)] = row.as_slice() {
                 self.statement(sql)?;
                 if self.purpose == For::Copying {
                     let args = Args::positional(vec![Value::Text(name.clone())]);
                     self.made_by("type = 'index' AND tbl_name = ?", &args)?;
                 }
-                self.table(name, *is_virtual != 0)?;
+                self.table(name, is_virtual)?;
             }
         }
-        self.internal_table("sqlite_sequence", "DELETE FROM sqlite_sequence")?;
-        self.internal_table("sqlite_stat1", "ANALYZE sqlite_schema")?;
-        self.made_by(
-            match self.purpose {
-                For::Reading => "type IN ('index', 'trigger', 'view')",
-                For::Copying => "type IN ('trigger', 'view')",
-            },
-            &Args::NONE,
-        )
+        Ok(())
     }
 
     /// Shadow tables are left out, and SQLite knows them by their names alone. FTS5 and FTS4 number the columns of their own.
     fn must_hide_no_table(&mut self) -> Result<(), Error> {
         let hidden = "SELECT s.name FROM pragma_table_list s WHERE s.schema = 'main' AND s.type = 'shadow' AND s.name GLOB '*_content'
                       AND 2 > (SELECT count(*) FROM pragma_table_info(s.name) c
-                               WHERE (c.cid = 0 AND c.name IN ('id', 'docid')) OR (c.cid = 1 AND c.name GLOB 'c0*'))";
+                               WHERE (c.cid = 0 AND c.name IN ('id', 'docid')) OR (c.cid = 1 AND c.name GLOB 'c[0-9]*'))";
         let hidden = self.rows(hidden, &Args::NONE)?;
         let Some([Value::Text(table)]) = hidden.first().map(Vec::as_slice) else {
             return Ok(());
@@ -282,6 +291,17 @@ impl<S: Source, W: Write> Dump<'_, S, W> {
         }
         if is_virtual {
             self.settings(name, &table)?;
+            // Of a full-text index without content some forms cannot even be scanned.
+            let probe = self
+                .source
+                .rows(&format!("SELECT * FROM {table} LIMIT 1"), &Args::NONE);
+            let is_blind =
+                probe.is_err_and(|error| error.code() == Code::Sqlite(rusqlite::ffi::SQLITE_ERROR));
+            if is_blind && self.purpose == For::Reading {
+                return Ok(self
+                    .out
+                    .write_all(b"-- Its rows cannot be read, and are left out.\n")?);
+            }
         }
         let list = columns.join(",");
         let Dump {

@@ -42,7 +42,7 @@ pub(super) struct Facts {
     pub(super) transaction: Option<TransactionStep>,
     /// It leaves or asks for state of the connection that a following user could see.
     pub(super) touches_connection: bool,
-    /// It asks for the counters, which begin anew with each user of a shared connection.
+    /// It asks for the counters, or sets `busy_timeout`, which begin anew with each user of a shared connection.
     pub(super) asks_counters: bool,
     /// It calls a function that may take long in one call, in which nothing can end it.
     pub(super) may_hold: bool,
@@ -101,6 +101,9 @@ pub(super) fn note(facts: &mut Facts, context: &AuthContext<'_>, runs: bool) {
     facts.analyzes |= is_main && analyzes(&context.action);
     // FTS5 asks for it with each search, and shows it to nobody.
     facts.touches_connection |= !runs && asks_data_version(&context.action);
+    // FTS5 sets what it keeps of a table, such as its rank, and does not forget that at a ROLLBACK.
+    facts.touches_connection |= runs
+        && matches!(context.action, AuthAction::Insert { table_name } if table_name.ends_with("_config"));
     match context.action {
         AuthAction::Insert { .. } => facts.inserts = true,
         AuthAction::Select => facts.selects = true,
@@ -248,6 +251,10 @@ fn asks_counters(action: &AuthAction<'_>) -> bool {
         AuthAction::Function { function_name } => COUNTERS
             .iter()
             .any(|name| function_name.eq_ignore_ascii_case(name)),
+        AuthAction::Pragma {
+            pragma_name,
+            pragma_value: Some(_),
+        } => pragmas::rule(pragma_name).1 == pragmas::Rule::BusyTimeout,
         _ => false,
     }
 }

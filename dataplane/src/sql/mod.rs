@@ -22,6 +22,7 @@ mod options;
 mod policy;
 mod pragmas;
 mod prepare;
+mod quietly;
 mod result;
 mod schema;
 mod statement;

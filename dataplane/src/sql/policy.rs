@@ -236,7 +236,10 @@ impl Policy {
         value: Option<&str>,
     ) -> bool {
         let (name, rule) = pragmas::rule(name);
+        // Only a database without pages takes it, and then SQLite keeps it for the connection's first table, whoever makes that.
+        let stays = name == "page_size" && value.is_some() && self.link.bytes_in_use().is_none();
         let facts = &mut self.state.lock().facts;
+        facts.touches_connection |= stays;
         match (rule, value) {
             (Rule::Kept, Some(_)) => true,
             (Rule::Off, Some(value)) => pragmas::is_off(value),

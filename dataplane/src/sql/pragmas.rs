@@ -50,7 +50,8 @@ const RULES: [(&str, Rule); 69] = [
     ("default_cache_size", Rule::Kept),
     ("defer_foreign_keys", Rule::Connection),
     ("empty_result_callbacks", Rule::Connection),
-    ("encoding", Rule::Database),
+    // Always UTF-8. SQLite takes another one also where a file without tables has its own, and then writes a schema that it cannot read.
+    ("encoding", Rule::Kept),
     ("foreign_key_check", Rule::Database),
     ("foreign_key_list", Rule::Database),
     ("foreign_keys", Rule::Connection),
@@ -128,7 +129,7 @@ pub(super) fn touches_connection(name: &str, is_set: bool) -> bool {
 /// Whether it acts when SQLite prepares it, so that describing it must not prepare it as it stands.
 pub(super) fn acts_when_prepared(name: &str) -> bool {
     let (name, rule) = rule(name);
-    matches!(rule, Rule::Connection | Rule::File) || ["auto_vacuum", "encoding"].contains(&name)
+    matches!(rule, Rule::Connection | Rule::File) || name == "auto_vacuum"
 }
 
 /// The ways to say "off" that are taken.

@@ -62,7 +62,7 @@ impl Drop for Prepared<'_> {
 
 impl Connection {
     pub(super) fn prepare(&self, sql: &str, purpose: For) -> Result<Prepared<'_>, Error> {
-        self.admit_text(sql)?;
+        self.admit_text(sql, purpose)?;
         let text = match is_begin_read_only(sql) {
             true => BEGIN_READ_ONLY,
             false => sql.trim(),

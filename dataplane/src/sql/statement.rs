@@ -5,13 +5,13 @@ use super::connection::Connection;
 use super::error::Circumstances;
 use super::facts::{Facts, TransactionStep};
 use super::functions::{self, polygons};
+use super::quietly::quietly;
 use super::result::{Column, StatementResult};
 use super::{Code, Error, Kind, Value, schema};
 use bytes::Bytes;
 use rusqlite::types::ValueRef;
 use rusqlite::{Row, Statement, StatementStatus};
 use std::ffi::c_int;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Instant;
 
 /// What a value, a column or a parameter costs in a result besides its bytes.
@@ -148,7 +148,7 @@ impl Connection {
     }
 
     /// An error for whose reason SQLite rolled back the whole transaction, unless a constraint asked for that.
-    fn after_loss(&self, facts: Facts, error: Error) -> Error {
+    pub(super) fn after_loss(&self, facts: Facts, error: Error) -> Error {
         let is_over = self.inner.is_autocommit() && facts.transaction.is_none();
         if !is_over || self.link.wants_patience() || error.kind() == Kind::Constraint {
             return error;
@@ -291,8 +291,7 @@ pub(super) fn columns(statement: &Statement<'_>) -> Vec<Column> {
             .map(|typed| column(typed.name(), typed.decl_type()))
             .collect()
     };
-    catch_unwind(AssertUnwindSafe(typed))
-        .unwrap_or_else(|_| statement.column_names().map(|name| column(name, None)).collect())
+    quietly(typed).unwrap_or_else(|| statement.column_names().map(|name| column(name, None)).collect())
 }
 
 /// The row's values; `None` if they exceed the budget.

@@ -7,6 +7,7 @@
 //!
 //! INVARIANT: nobody learns how much, or which row, the connection's user before wrote
 //! (`counters_before_the_first_write_are_those_of_a_fresh_connection`).
+//! LIMIT: but for one case. In a user's first write, a trigger that fires for a second row finds in `changes()` the count of the user before, not 0.
 
 #![allow(unsafe_code, reason = "SQLite's C interface of functions")]
 

@@ -142,3 +142,27 @@ fn a_table_that_is_named_like_a_shadow_is_not_left_out_silently() {
         assert!(crate::causes::text(&refused).contains("f_content"), "{refused:?}");
     }
 }
+
+#[test]
+fn full_text_tables_of_every_form_are_dumped_so_that_they_can_be_made() {
+    for using in [
+        "fts4(a, content='')",
+        "fts5(a, content='', columnsize=0)",
+        "fts5(a, b UNINDEXED, content='', contentless_unindexed=1)",
+        "fts4(content=v)",
+    ] {
+        let (_, mut connection) = writer();
+        script(
+            &mut connection,
+            "CREATE TABLE c (a); INSERT INTO c VALUES ('x'); CREATE VIEW v AS SELECT rowid, a FROM c",
+        );
+        script(&mut connection, &format!("CREATE VIRTUAL TABLE f USING {using}"));
+        if using.contains("''") {
+            script(&mut connection, "INSERT INTO f (rowid, a) VALUES (1, 'x')");
+        }
+        let (_, mut copy) = writer();
+        script(&mut copy, &dumped(&mut connection));
+        let schema = "SELECT name, sql FROM sqlite_schema ORDER BY name";
+        assert_eq!(rows(&mut copy, schema), rows(&mut connection, schema), "{using}");
+    }
+}

@@ -358,6 +358,25 @@ fn what_fails_before_it_runs_has_its_time_too() {
     assert_eq!(late.expect_err("its time is over").kind(), Kind::Deadline);
 }
 
+#[test]
+fn a_long_write_whose_time_is_over_takes_its_transaction_along() {
+    let (_, mut connection) = writer();
+    script(&mut connection, "CREATE TABLE t (v)");
+    let padded = format!("{} INSERT INTO t VALUES (2)", " ".repeat(20_000));
+    for is_script in [false, true] {
+        script(&mut connection, "BEGIN; INSERT INTO t VALUES (1)");
+        let over = &mut Budget::lasting(Duration::ZERO, u64::MAX);
+        let late = match is_script {
+            true => connection.sequence(&padded, over),
+            false => connection.execute(&padded, &Args::NONE, true, over).map(drop),
+        };
+        assert_eq!(late.expect_err("its time is over").kind(), Kind::Deadline);
+        error(&mut connection, "INSERT INTO t VALUES (3)");
+        error(&mut connection, "COMMIT");
+        assert_eq!(integer(&mut connection, "SELECT count(*) FROM t"), 0);
+    }
+}
+
 /// What a database in use costs, many of which are open on a node: lookaside, cached pages and statements, schema.
 #[test]
 fn an_idle_connection_holds_little_memory() {

@@ -249,3 +249,44 @@ fn what_a_pragma_leaves_in_the_temporary_schema_nobody_else_finds() {
         assert!(connection.is_marked(), "{sql}");
     }
 }
+
+#[test]
+fn no_encoding_is_taken_that_would_spoil_the_schema() {
+    let (memory, mut connection) = writer();
+    script(&mut connection, "CREATE TABLE x(a); DROP TABLE x");
+    let mut other = open_writer(&memory);
+    script(
+        &mut other,
+        "BEGIN; SELECT * FROM sqlite_schema; PRAGMA encoding='UTF-16le'; ROLLBACK",
+    );
+    script(&mut other, "CREATE TABLE t(a); INSERT INTO t VALUES ('hello')");
+    let read = rows(
+        &mut open_writer(&memory),
+        "SELECT a, encoding FROM t, pragma_encoding",
+    );
+    assert_eq!(read, [[text("hello"), text("UTF-8")]]);
+}
+
+#[test]
+fn what_outlasts_a_rollback_is_not_left_to_the_next_user() {
+    let (memory, mut connection) = writer();
+    script(&mut connection, "PRAGMA page_size=512");
+    assert!(
+        connection.is_marked(),
+        "it would be the size of another user's first table"
+    );
+    script(&mut connection, "CREATE VIRTUAL TABLE f USING fts5(a)");
+    for (sql, stays) in [
+        ("INSERT INTO f VALUES ('x')", false),
+        ("INSERT INTO f (f, rank) VALUES ('rank', 'nope()')", true),
+    ] {
+        let mut connection = open_writer(&memory);
+        script(&mut connection, &format!("BEGIN; {sql}; ROLLBACK"));
+        assert_eq!(connection.is_marked(), stays, "{sql}");
+    }
+    let timeout = connection.classify("PRAGMA busy_timeout=5000", &budget());
+    assert!(
+        timeout.expect("it compiles").touches_connection,
+        "it holds for the stream"
+    );
+}

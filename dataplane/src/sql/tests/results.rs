@@ -318,7 +318,8 @@ fn a_full_text_search_marks_nothing() {
         &mut writer,
         "CREATE VIRTUAL TABLE f USING fts5 (x); INSERT INTO f VALUES ('a')",
     );
-    for mut connection in [open_reader(&memory), writer] {
+    // Not the one that made the table: it has prepared what changes FTS5's settings, and would do so unseen.
+    for mut connection in [open_reader(&memory), super::fixture::open_writer(&memory)] {
         assert_eq!(integer(&mut connection, "SELECT rowid FROM f ('a')"), 1);
         assert!(!connection.is_marked());
     }
