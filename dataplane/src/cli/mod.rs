@@ -11,6 +11,7 @@ mod recover;
 mod remote;
 mod server;
 mod shell;
+mod terminal;
 mod token;
 mod transfer;
 
@@ -18,6 +19,8 @@ use std::io::Write;
 use std::process::ExitCode;
 
 use clap::Parser;
+
+use terminal::Harmless;
 
 /// Many SQLite databases as one replicated service.
 #[derive(Debug, Parser)]
@@ -57,7 +60,7 @@ enum Command {
 /// Runs the command line.
 pub fn main() -> ExitCode {
     let line = Line::parse();
-    let mut out = std::io::stdout();
+    let mut out = Harmless::new(std::io::stdout());
     let result = match line.command {
         Command::Server(options) => server::run(options),
         Command::Cli(options) => shell::run(&options, &mut out),
@@ -76,7 +79,11 @@ pub fn main() -> ExitCode {
         Err(error) if is_closed_pipe(&error) => ExitCode::SUCCESS,
         Err(error) => {
             // Nobody is left to tell if this fails too.
-            let _ = writeln!(std::io::stderr(), "orion: {error:#}{}", hint::of(&error));
+            let _ = writeln!(
+                Harmless::new(std::io::stderr()),
+                "orion: {error:#}{}",
+                hint::of(&error)
+            );
             let of_server = error.downcast_ref::<crate::server::Error>();
             of_server.map_or(ExitCode::FAILURE, |error| ExitCode::from(error.exit_code()))
         }

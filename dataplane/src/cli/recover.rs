@@ -211,7 +211,7 @@ async fn must_be_gone(
     let has_log = std::fs::read_dir(&log).is_ok_and(|mut files| files.next().is_some());
     anyhow::ensure!(
         !has_log,
-        "{} has a log: start the server with it, or, if it is not of this group's newest life, use an empty data directory (--force recovers all the same; what only that disk has is lost then)",
+        "{} has a log: start the server with it, or, if it is not of this group's newest life or never joined the group, stop the server and use an empty data directory (--force recovers all the same; what only that disk has is lost then)",
         config.data_dir.display()
     );
     let url = config.client_url();

@@ -10,6 +10,7 @@ use orion_api::admin::{CreateDatabase, Database};
 use orion_api::client::{Client, Error, SqlOptions};
 use orion_api::hrana::{self, Outcome, PipelineRequest, Request};
 use orion_api::{DatabaseName, Kind};
+use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::mpsc;
 use uuid::Uuid;
 
@@ -23,6 +24,28 @@ const PART_BYTES: usize = 4 << 20;
 const ATTEMPTS: u32 = 10;
 const PAUSE: Duration = Duration::from_secs(1);
 
+/// Ctrl-C and SIGTERM as errors, after which what is half-way is taken away.
+struct Signals([Signal; 2]);
+
+impl Signals {
+    fn catch() -> io::Result<Signals> {
+        Ok(Signals([
+            signal(SignalKind::interrupt())?,
+            signal(SignalKind::terminate())?,
+        ]))
+    }
+
+    /// Fails if one comes before the work is done, or has come since they are caught.
+    async fn unless(self, work: impl Future<Output = anyhow::Result<()>>) -> anyhow::Result<()> {
+        let [mut interrupt, mut terminate] = self.0;
+        tokio::select! {
+            done = work => done,
+            _ = interrupt.recv() => anyhow::bail!("interrupted"),
+            _ = terminate.recv() => anyhow::bail!("terminated"),
+        }
+    }
+}
+
 /// Writes one version of a database to a new file, which has its name only when it is whole.
 pub(super) async fn export(client: &Client, name: &DatabaseName, path: &Path) -> anyhow::Result<()> {
     anyhow::ensure!(!path.exists(), "{} is there already", path.display());
@@ -30,7 +53,8 @@ pub(super) async fn export(client: &Client, name: &DatabaseName, path: &Path) ->
         .prefix(".orion-export-")
         .tempfile_in(folder_of(path));
     let mut part = part.with_context(|| format!("{} cannot be written", path.display()))?;
-    client.copy_database(name, |piece| part.write_all(&piece)).await?;
+    let copy = async { Ok(client.copy_database(name, |piece| part.write_all(&piece)).await?) };
+    Signals::catch()?.unless(copy).await?;
     part.as_file().sync_all()?;
     part.persist_noclobber(path)?;
     sync_name(path)?;
@@ -47,9 +71,10 @@ pub(super) async fn import(
     let operation = Uuid::new_v4();
     // Never one that is there already.
     wish.idempotency_key.get_or_insert_with(|| operation.to_string());
+    let signals = Signals::catch()?;
     let made = client.create_database(&wish).await?;
-    let filled = fill(&client.with_database(made.name.as_str()), path, operation).await;
-    if let Err(error) = filled {
+    let database = client.with_database(made.name.as_str());
+    if let Err(error) = signals.unless(fill(&database, path, operation)).await {
         let dropped = client.drop_database(&made.name).await;
         return Err(match dropped {
             Ok(_) => error.context(format!("nothing of {} was kept", path.display())),

@@ -2,8 +2,9 @@
 
 use crate::running::{PATIENCE, Running, config};
 use rusqlite::Connection;
+use rustix::process::{Pid, Signal, kill_process};
 use std::path::Path;
-use std::process::{Command, Output};
+use std::process::{Command, Output, Stdio};
 
 /// A file as applications have them: with everything that a dump may forget.
 const CONTENT: &str = "
@@ -195,5 +196,34 @@ async fn of_a_file_that_cannot_be_imported_nothing_stays() {
             .expect("listed")
             .is_empty()
     );
+    running.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn of_an_import_that_is_interrupted_nothing_stays() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let running = Running::start(config(dir.path(), "")).await.expect("starts");
+    let file = dir.path().join("shop.db");
+    let locked = Connection::open(&file).expect("a file");
+    let lock = "CREATE TABLE t (v); BEGIN EXCLUSIVE";
+    locked
+        .execute_batch(lock)
+        .expect("the import cannot end before the signal");
+    let import = Command::new(env!("CARGO_BIN_EXE_orion"))
+        .args(["db", "--url", &running.url(), "import", "shop"])
+        .arg(&file)
+        .stderr(Stdio::piped())
+        .spawn()
+        .expect("it runs");
+    let (client, name) = (&running.client, "shop".parse().expect("a name"));
+    let made = async { while client.get_database(&name).await.is_err() {} };
+    tokio::time::timeout(PATIENCE, made).await.expect("it is made");
+    kill_process(Pid::from_child(&import), Signal::INT).expect("it is there");
+    let ended = tokio::task::spawn_blocking(|| import.wait_with_output()).await;
+    let said = ended.expect("no panic").expect("it ends").stderr;
+    let said = String::from_utf8_lossy(&said);
+    assert!(said.contains("was kept: interrupted"), "{said}");
+    let left = client.all_databases(false).await.expect("the list");
+    assert!(left.iter().all(|database| database.name != name), "{left:?}");
     running.stop().await;
 }

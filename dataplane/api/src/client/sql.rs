@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use bytes::Bytes;
 use http::{HeaderMap, HeaderName, HeaderValue, Method};
 
 use super::{Client, Error, Stream};
@@ -98,6 +99,12 @@ impl Client {
     /// Begins a stream: a connection that lasts over several calls, for transactions.
     pub fn stream(&self) -> Stream {
         Stream::new(self.clone())
+    }
+
+    /// Gives the database as SQL to `take`, piece by piece.
+    pub async fn dump(&self, take: impl FnMut(Bytes) -> std::io::Result<()>) -> Result<(), Error> {
+        self.download(format!("{}{}/dump", self.root, self.database), take)
+            .await
     }
 
     async fn once(&self, request: Request, options: &SqlOptions) -> Result<Response, Error> {

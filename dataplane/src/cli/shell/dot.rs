@@ -38,14 +38,20 @@ pub(super) enum Dot {
 
 /// Reads a line that begins with a dot.
 pub(super) fn parse(line: &str) -> Result<Dot, String> {
-    let mut words = line.split_whitespace();
-    let name = words.next().unwrap_or_default();
-    let argument = words.next().map(|word| word.trim_end_matches(';').to_owned());
-    if let Some(extra) = words.next() {
-        return Err(format!("{name} does not take {extra:?} too"));
-    }
+    let line = line.trim_end_matches(';');
+    let (name, rest) = line.split_once(char::is_whitespace).unwrap_or((line, ""));
+    let rest = rest.trim();
+    let quoted = |quote| rest.strip_prefix(quote)?.strip_suffix(quote);
+    let argument = match (
+        quoted('"').or_else(|| quoted('\'')),
+        rest.split_whitespace().nth(1),
+    ) {
+        (Some(whole), _) => Some(whole.to_owned()),
+        (None, Some(extra)) => return Err(format!("{name} does not take {extra:?} too")),
+        (None, None) => (!rest.is_empty()).then(|| rest.to_owned()),
+    };
     let needed = |what: &str| argument.clone().ok_or_else(|| format!("{name} needs {what}"));
-    let dot = match name.trim_end_matches(';') {
+    let dot = match name {
         ".create" => Dot::Create(needed("a name")?),
         ".databases" => Dot::Databases,
         ".dump" => Dot::Dump,
@@ -87,6 +93,7 @@ mod tests {
     fn commands_are_read_or_explained() {
         assert_eq!(parse(".use  app"), Ok(Dot::Use("app".into())));
         assert_eq!(parse(".schema"), Ok(Dot::Schema(None)));
+        assert_eq!(parse(".schema \"my t\";"), Ok(Dot::Schema(Some("my t".into()))));
         assert_eq!(parse(".mode csv"), Ok(Dot::Mode(Some(Mode::Csv))));
         assert_eq!(parse(".exit;"), Ok(Dot::Quit));
         for (line, word) in [

@@ -50,12 +50,44 @@ pub(super) fn run(options: &Options, out: &mut impl Write) -> anyhow::Result<()>
 
 async fn script(session: &mut Session, input: impl BufRead, out: &mut impl Write) -> anyhow::Result<()> {
     // Not `lines`: a CR before the LF may be part of a text.
-    for line in input.split(b'\n') {
-        if session.line(&String::from_utf8(line?)?, out).await? == Flow::Quit {
-            break;
+    let lines = input.split(b'\n');
+    let ran = async {
+        for (number, line) in lines.enumerate() {
+            let line = String::from_utf8(line?)?;
+            // Editors on Windows begin a file with a byte order mark.
+            let unmarked = line.strip_prefix('\u{feff}').filter(|_| number == 0);
+            if session.line(unmarked.unwrap_or(&line), out).await? == Flow::Quit {
+                break;
+            }
         }
+        session.end(out).await
+    };
+    ran.await.map_err(|error| match super::is_closed_pipe(&error) {
+        // For a command that only prints it is no failure.
+        true => anyhow::anyhow!("the output was closed; what follows in the script did not run"),
+        false => error,
+    })
+}
+
+/// What was typed or pasted at once, until Ctrl-C.
+async fn entered(session: &mut Session, text: &str, out: &mut impl Write) -> anyhow::Result<Flow> {
+    let lines = async {
+        for line in text.split('\n') {
+            if session.line(line, out).await? == Flow::Quit {
+                return Ok(Flow::Quit);
+            }
+        }
+        Ok(Flow::GoOn)
+    };
+    tokio::select! {
+        flow = lines => return flow,
+        _ = tokio::signal::ctrl_c() => {}
     }
-    session.end(out).await
+    session.discard_pending();
+    anyhow::bail!(
+        "interrupted, and a write may be done or not: {}",
+        session.lose_stream()
+    )
 }
 
 fn converse(
@@ -85,16 +117,16 @@ fn converse(
         };
         if !line.trim().is_empty() {
             editor.add_history_entry(line.as_str())?;
+            if let Some(path) = &history {
+                let _ = editor.append_history(path); // losing history is no failure of the shell
+            }
         }
-        match runtime.block_on(session.line(&line, out)) {
+        match runtime.block_on(entered(session, &line, out)) {
             Ok(Flow::GoOn) => {}
             Ok(Flow::Quit) => break,
             Err(error) => writeln!(out, "error: {error:#}{}", hint::of(&error))?,
         }
         out.flush()?;
-    }
-    if let Some(path) = &history {
-        let _ = editor.save_history(path); // losing history is no failure of the shell
     }
     session.discard_pending();
     runtime.block_on(session.end(out))

@@ -12,11 +12,14 @@ use orion_api::{Code, Value};
 
 use super::dot::{self, Dot, HELP};
 use super::render::{self, Mode};
-use super::splitter::{is_blank, take_statements};
+use super::splitter::{Splitter, words};
 use crate::cli::db;
 
 const TABLES: &str = "SELECT name FROM sqlite_schema WHERE type IN ('table', 'view') AND name NOT LIKE 'sqlite!_%' ESCAPE '!' ORDER BY name";
-const SCHEMA: &str = "SELECT sql FROM sqlite_schema WHERE sql IS NOT NULL AND (?1 IS NULL OR tbl_name = ?1 COLLATE NOCASE) ORDER BY tbl_name, type DESC, name";
+/// Without what SQLite makes by itself, and would refuse to be told: its own tables, and those of virtual ones.
+const SCHEMA: &str = "SELECT sql FROM sqlite_schema WHERE sql IS NOT NULL AND (?1 IS NULL OR tbl_name = ?1 COLLATE NOCASE) \
+    AND name NOT LIKE 'sqlite!_%' ESCAPE '!' AND name NOT IN (SELECT name FROM pragma_table_list WHERE type = 'shadow') \
+    ORDER BY tbl_name, type NOT IN ('table', 'view'), type, name";
 
 /// Whether to read on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,13 +28,21 @@ pub(super) enum Flow {
     Quit,
 }
 
+/// The transaction, as the user believes it to be.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Transaction {
+    None,
+    Open,
+    /// It ended with its stream, and the user has not ended it yet.
+    Lost,
+}
+
 /// A shell's state.
 pub(super) struct Session {
     client: Client,
     stream: Stream,
-    in_transaction: bool,
-    /// Lines of a statement that has not ended.
-    pending: String,
+    transaction: Transaction,
+    pending: Splitter,
     mode: Mode,
     timer: bool,
 }
@@ -41,8 +52,8 @@ impl Session {
         Session {
             stream: client.stream(),
             client,
-            in_transaction: false,
-            pending: String::new(),
+            transaction: Transaction::None,
+            pending: Splitter::default(),
             mode,
             timer: false,
         }
@@ -51,8 +62,12 @@ impl Session {
     /// What to show before the next line.
     pub(super) fn prompt(&self) -> String {
         let database = self.client.database().unwrap_or("orion");
-        let mark = if self.in_transaction { "*" } else { "" };
-        match is_blank(&self.pending) {
+        let mark = match self.transaction {
+            Transaction::None => "",
+            Transaction::Open => "*",
+            Transaction::Lost => "!",
+        };
+        match self.pending.is_blank() {
             true => format!("{database}{mark}> "),
             false => format!(
                 "{:>width$}",
@@ -64,20 +79,28 @@ impl Session {
 
     /// Forgets what was typed of a statement.
     pub(super) fn discard_pending(&mut self) {
-        self.pending.clear();
+        self.pending = Splitter::default();
+    }
+
+    /// The stream is gone or of no use, and with it its transaction, pragmas and TEMP tables. Says so.
+    pub(super) fn lose_stream(&mut self) -> &'static str {
+        self.stream.forget();
+        if self.transaction == Transaction::None {
+            return "the connection is gone, with its pragmas and TEMP tables";
+        }
+        self.transaction = Transaction::Lost;
+        "the connection is gone, with its transaction, pragmas and TEMP tables"
     }
 
     /// Takes one line.
     pub(super) async fn line(&mut self, line: &str, out: &mut impl Write) -> anyhow::Result<Flow> {
-        if is_blank(&self.pending) && line.trim_start().starts_with('.') {
-            self.pending.clear();
+        if self.pending.is_blank() && line.trim_start().starts_with('.') {
+            self.discard_pending();
             return self
                 .dot(dot::parse(line.trim()).map_err(anyhow::Error::msg)?, out)
                 .await;
         }
-        self.pending.push_str(line);
-        self.pending.push('\n');
-        for sql in take_statements(&mut self.pending) {
+        for sql in self.pending.line(line) {
             self.statement(sql, out).await?;
         }
         Ok(Flow::GoOn)
@@ -85,11 +108,10 @@ impl Session {
 
     /// The input is over: a last statement may lack its semicolon. An open transaction is rolled back.
     pub(super) async fn end(&mut self, out: &mut impl Write) -> anyhow::Result<()> {
-        let last = std::mem::take(&mut self.pending);
-        if !is_blank(&last) {
-            self.statement(last.trim().to_owned(), out).await?;
+        if let Some(last) = self.pending.take_rest() {
+            self.statement(last, out).await?;
         }
-        let was_open = self.in_transaction;
+        let was_open = self.transaction == Transaction::Open;
         self.stream.close().await?;
         match was_open {
             true => Err(anyhow::Error::msg(
@@ -100,6 +122,20 @@ impl Session {
     }
 
     async fn statement(&mut self, sql: String, out: &mut impl Write) -> anyhow::Result<()> {
+        if self.transaction == Transaction::Lost {
+            // INVARIANT: nothing of a lost transaction commits by itself. Tested by `nothing_runs_unasked_after_a_stream_has_expired`.
+            let first: Vec<String> = words(&sql).take(3).map(str::to_ascii_lowercase).collect();
+            match first.iter().map(String::as_str).collect::<Vec<_>>()[..] {
+                ["begin", ..] => self.transaction = Transaction::None,
+                ["rollback"] | ["rollback", "transaction"] => {
+                    self.transaction = Transaction::None;
+                    return Ok(());
+                }
+                _ => anyhow::bail!(
+                    "the transaction ended with its connection; nothing runs before ROLLBACK or BEGIN"
+                ),
+            }
+        }
         let start = Instant::now();
         let result = self.execute(Statement::new(sql)).await?;
         let elapsed = start.elapsed();
@@ -115,28 +151,21 @@ impl Session {
         Ok(())
     }
 
-    /// Runs a statement on the stream. One that is gone is replaced, if nothing was open on it: an expired
-    /// stream has certainly not run the statement.
+    /// Runs a statement on the stream. Never on a new one in its place: without `PRAGMA foreign_keys=OFF`, or a TEMP table that hides
+    /// another, it would do something else. A stream that held nothing does not expire.
     async fn execute(&mut self, statement: Statement) -> anyhow::Result<StatementResult> {
-        match self.try_execute(statement.clone()).await {
+        let was_open = self.stream.is_open();
+        match self.try_execute(statement).await {
             Err(error) if error.code() == Some(Code::StreamExpired) => {
-                self.stream.forget();
-                if std::mem::take(&mut self.in_transaction) {
-                    anyhow::bail!(
-                        "the transaction was open for too long and was rolled back (STREAM_EXPIRED)"
-                    );
-                }
-                Ok(self.try_execute(statement).await?)
+                anyhow::bail!(
+                    "the statement did not run: {} (STREAM_EXPIRED)",
+                    self.lose_stream()
+                )
             }
-            Err(error) => {
-                // Without its stream the transaction is over, whatever the server still holds.
-                if !self.stream.is_open() {
-                    self.stream.forget();
-                    self.in_transaction = false;
-                }
-                Err(error.into())
+            Err(error) if was_open && !self.stream.is_open() => {
+                Err(anyhow::Error::from(error).context(self.lose_stream()))
             }
-            Ok(result) => Ok(result),
+            result => Ok(result?),
         }
     }
 
@@ -148,7 +177,11 @@ impl Session {
         let mut outcomes = outcomes.into_iter();
         let (first, second) = (outcomes.next(), outcomes.next());
         if let Some(Outcome::Ok(Response::GetAutocommit { is_autocommit })) = second {
-            self.in_transaction = !is_autocommit;
+            self.transaction = if is_autocommit {
+                Transaction::None
+            } else {
+                Transaction::Open
+            };
         }
         match first {
             Some(Outcome::Ok(Response::Execute(result))) => Ok(result),
@@ -177,13 +210,10 @@ impl Session {
                 self.print_column(Statement::new(SCHEMA).with_args(vec![table]), ";", out)
                     .await?;
             }
-            Dot::Dump => {
-                let path = self
-                    .client
-                    .database()
-                    .map_or_else(|| "/dump".into(), |name| format!("/{name}/dump"));
-                out.write_all(self.client.text(&path).await?.as_bytes())?;
-            }
+            Dot::Dump => match self.client.dump(|piece| out.write_all(&piece)).await {
+                Err(Error::Write(error)) => return Err(error.into()),
+                dumped => dumped?,
+            },
             Dot::System(None) => {
                 db::groups(&self.client.list_groups().await?.groups).print(out)?;
                 db::nodes(&self.client.list_nodes().await?).print(out)?;
@@ -200,7 +230,7 @@ impl Session {
 
     /// Goes to another database after asking it for a sign of life, so that a wrong name is seen at once.
     async fn go_to(&mut self, name: &str) -> anyhow::Result<()> {
-        if self.in_transaction {
+        if self.transaction != Transaction::None {
             anyhow::bail!("a transaction is open here: COMMIT or ROLLBACK it first");
         }
         let client = self.client.with_database(name);

@@ -29,36 +29,61 @@ const NEXT: [[u8; 8]; 8] = [
     [1, 7, 5, 5, 5, 5, 5, 5],
 ];
 
-/// Takes whole statements off the front of `text`; what is left needs more lines.
-pub(super) fn take_statements(text: &mut String) -> Vec<String> {
-    let mut statements = Vec::new();
-    let (mut start, mut at, mut state) = (0, 0, START);
-    let mut is_empty = true;
-    while let Some((token, length)) = token(&text.as_bytes()[at..]) {
-        at += length;
-        is_empty &= matches!(token, Token::Space | Token::Semicolon);
-        state = NEXT[state as usize][token as usize];
-        if token == Token::Semicolon && state == START {
-            if !is_empty {
-                statements.push(text[start..at].trim().to_owned());
-            }
-            (start, is_empty) = (at, true);
-        }
-    }
-    text.drain(..start);
-    statements
+/// Lines of a statement that has not ended, and how far they are read: no line is read twice.
+#[derive(Default)]
+pub(super) struct Splitter {
+    text: String,
+    /// Where the next token begins.
+    at: usize,
+    state: u8,
+    /// There is more before `at` than space, comments and semicolons.
+    has_words: bool,
 }
 
-/// Whether there is nothing in `text` but space, comments and semicolons.
-pub(super) fn is_blank(text: &str) -> bool {
-    let mut at = 0;
-    while let Some((token, length)) = token(&text.as_bytes()[at..]) {
-        if !matches!(token, Token::Space | Token::Semicolon) {
-            return false;
+impl Splitter {
+    /// Takes a line, and gives the statements that end in it.
+    pub(super) fn line(&mut self, line: &str) -> Vec<String> {
+        self.text.push_str(line);
+        self.text.push('\n');
+        let (mut statements, mut start) = (Vec::new(), 0);
+        while let Some((token, length)) = token(&self.text.as_bytes()[self.at..]) {
+            self.at += length;
+            self.has_words |= !matches!(token, Token::Space | Token::Semicolon);
+            self.state = NEXT[self.state as usize][token as usize];
+            if token == Token::Semicolon && self.state == START {
+                if std::mem::take(&mut self.has_words) {
+                    statements.push(self.text[start..self.at].trim().to_owned());
+                }
+                start = self.at;
+            }
         }
-        at += length;
+        self.text.drain(..start);
+        self.at -= start;
+        statements
     }
-    at == text.len()
+
+    /// Whether no statement has begun.
+    pub(super) fn is_blank(&self) -> bool {
+        !self.has_words && self.at == self.text.len()
+    }
+
+    /// The statement that has begun, if one has. Nothing is left.
+    pub(super) fn take_rest(&mut self) -> Option<String> {
+        let rest = std::mem::take(self);
+        (!rest.is_blank()).then(|| rest.text.trim().to_owned())
+    }
+}
+
+/// The tokens of a statement, without space, comments and semicolons.
+pub(super) fn words(sql: &str) -> impl Iterator<Item = &str> {
+    let mut rest = sql;
+    let tokens = std::iter::from_fn(move || {
+        let (token, length) = token(rest.as_bytes())?;
+        let word;
+        (word, rest) = rest.split_at(length);
+        Some((token, word))
+    });
+    tokens.filter_map(|(token, word)| (!matches!(token, Token::Space | Token::Semicolon)).then_some(word))
 }
 
 /// The first token and its length; none at the end, or if the token does not end yet.
@@ -104,9 +129,9 @@ mod tests {
     use super::*;
 
     fn split(text: &str) -> (Vec<String>, String) {
-        let mut rest = text.to_owned();
-        let statements = take_statements(&mut rest);
-        (statements, rest)
+        let mut splitter = Splitter::default();
+        let statements = text.lines().flat_map(|line| splitter.line(line)).collect();
+        (statements, splitter.take_rest().unwrap_or_default())
     }
 
     #[test]
@@ -133,9 +158,19 @@ mod tests {
 
     #[test]
     fn what_is_open_waits() {
-        for text in ["SELECT 'a", "SELECT 1 /* ;", "SELECT 1", "-- ;"] {
+        for text in ["SELECT 'a", "SELECT 1 /* ;", "SELECT 1", "/* x"] {
             assert_eq!(split(text), (vec![], text.to_owned()));
         }
-        assert!(is_blank(" ;\n/* x */ -- y\n") && !is_blank("SELECT") && !is_blank("/* x"));
+        assert_eq!(split(" ;\n/* x */ -- ;\n"), (vec![], String::new()));
+    }
+
+    #[test]
+    fn no_line_is_read_twice() {
+        let mut splitter = Splitter::default();
+        for line in ["INSERT INTO t VALUES", "(1, 'a;'),", "(2, 'b')"] {
+            assert!(splitter.line(line).is_empty());
+            assert_eq!(splitter.at, splitter.text.len());
+        }
+        assert_eq!(splitter.line(";").len(), 1);
     }
 }

@@ -190,25 +190,65 @@ async fn a_script_stops_at_its_first_error_and_says_so() {
 }
 
 #[tokio::test]
-async fn an_expired_stream_is_replaced_unless_a_transaction_was_open() {
+async fn nothing_runs_unasked_after_a_stream_has_expired() {
     let directory = tempfile::tempdir().expect("a directory");
     let (url, server) = serve(directory.path()).await;
     let mut session = Session::new(Client::new(&url, None).expect("valid"), Mode::List);
     let mut out = Vec::new();
-    session.line("CREATE TABLE t(a);", &mut out).await.expect("ran");
-    server.streams.lock().clear();
-    session
-        .line("INSERT INTO t VALUES (1);", &mut out)
-        .await
-        .expect("ran on a new stream");
-    session.line("BEGIN;", &mut out).await.expect("ran");
-    assert_eq!(session.prompt(), "orion*> ");
-    server.streams.lock().clear();
-    let error = session.line("SELECT 1;", &mut out).await.expect_err("lost");
-    assert!(error.to_string().contains("rolled back"));
-    assert_eq!(session.prompt(), "orion> ");
-    session.line("SELECT a", &mut out).await.expect("waits");
-    assert_eq!(session.prompt(), "  ...> ");
+    let insert = "INSERT INTO t VALUES (1);";
+    // Each line, whether the stream has expired before it, what it is told, and the next prompt.
+    for (line, expires, error, prompt) in [
+        ("CREATE TABLE t(a); CREATE TEMP TABLE t(a);", false, "", "orion> "),
+        (insert, true, "did not run", "orion> "),
+        ("BEGIN;", false, "", "orion*> "),
+        ("SELECT 1;", true, "with its transaction", "orion!> "),
+        (insert, false, "nothing runs before", "orion!> "),
+        ("ROLLBACK TO s;", false, "nothing runs before", "orion!> "),
+        ("/* well */ rollback;", false, "", "orion> "),
+        ("SELECT count(*)", false, "", "  ...> "),
+        ("FROM t;", false, "", "orion> "),
+    ] {
+        if expires {
+            server.streams.lock().clear();
+        }
+        let said = session
+            .line(line, &mut out)
+            .await
+            .err()
+            .map(|error| error.to_string());
+        let said = said.unwrap_or_default();
+        assert!(
+            said.contains(error) && said.is_empty() == error.is_empty(),
+            "{line}: {said}"
+        );
+        assert_eq!(session.prompt(), prompt, "{line}");
+    }
+    assert_eq!(out, b"0\n");
+}
+
+#[tokio::test]
+async fn a_script_whose_output_is_closed_has_failed() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let (url, _server) = serve(directory.path()).await;
+    let mut session = Session::new(Client::new(&url, None).expect("valid"), Mode::List);
+    let (_, mut closed) = std::io::pipe()
+        .map(|(reader, writer)| (drop(reader), writer))
+        .expect("a pipe");
+    let ran = script(&mut session, &b"SELECT 1;\nCREATE TABLE t(a);"[..], &mut closed).await;
+    assert!(!crate::cli::is_closed_pipe(
+        &ran.expect_err("its rest did not run")
+    ));
+}
+
+#[tokio::test]
+async fn a_schema_can_be_run_again() {
+    let made = "\u{feff}CREATE TABLE t(a INTEGER PRIMARY KEY AUTOINCREMENT);\nCREATE VIRTUAL TABLE f USING fts5(a);\n\
+                CREATE TRIGGER g AFTER INSERT ON t BEGIN SELECT 1; END;\nCREATE INDEX i ON t (a);\n.schema";
+    let (schema, result) = shell(made).await;
+    result.expect("no error");
+    let (again, result) = shell(&format!("\u{feff}.timer off\n{schema}.schema")).await;
+    result.expect("no error");
+    assert_eq!((again.lines().count(), again), (4, schema));
 }
 
 #[tokio::test]
