@@ -112,7 +112,9 @@ async fn a_base_on_s3_is_exact_and_a_cold_read_is_fast() {
     let warm = bases(&store);
     let first = materialize(&warm, database, 1, 40).await.expect("materialize");
     let second = materialize(&warm, database, 2, 20).await.expect("materialize");
-    warm.merge(database, EPOCH).await.expect("compact");
+    warm.merge(database, EPOCH, orion::base::Tables::Due)
+        .await
+        .expect("compact");
     warm.collect_garbage(database, EPOCH).await.expect("collect");
     let third = materialize(&warm, database, 3, 1).await.expect("materialize");
     for (at, number, version) in [

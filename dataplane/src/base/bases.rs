@@ -164,10 +164,15 @@ impl Bases {
         super::garbage::delete_checkpoint(self, at).await
     }
 
-    /// Merges tables where that makes reads cheaper, until there is nothing left to merge, and now and then deletes what
+    /// Merges tables until there is nothing left to merge, and now and then deletes what
     /// nothing needs. What checkpoints hold does not change. Beside an open writer, which learns of it with its next checkpoint.
-    pub async fn merge(&self, database: DatabaseId, epoch: Epoch) -> Result<(), Error> {
-        super::merge::merge(self, database, epoch).await
+    pub async fn merge(
+        &self,
+        database: DatabaseId,
+        epoch: Epoch,
+        tables: super::Tables,
+    ) -> Result<(), Error> {
+        super::merge::merge(self, database, epoch, tables).await
     }
 
     /// Ends merges early, those that are under way and later ones: the node stops. The next leader does the rest.

@@ -48,6 +48,14 @@ pub enum Error {
         #[source]
         source: Option<Box<slatedb::Error>>,
     },
+    /// A merge of its tables was tried many times.
+    #[error(
+        "the tables of {database} cannot be merged: one may be damaged, and the log says what SlateDB found"
+    )]
+    MergeFails {
+        /// Whose base.
+        database: DatabaseId,
+    },
     /// The checkpoint does not exist (any more).
     #[error("checkpoint {} of {}, epoch {}, version {}, is gone", .0.id, .0.database, .0.epoch, .0.version)]
     CheckpointGone(Checkpoint),
@@ -85,7 +93,7 @@ impl Error {
     pub fn kind(&self) -> Kind {
         match self {
             Error::Fenced { .. } => Kind::Fenced,
-            Error::Corrupt { .. } => Kind::Corrupt,
+            Error::Corrupt { .. } | Error::MergeFails { .. } => Kind::Corrupt,
             Error::CheckpointGone(_) => Kind::NotFound,
             Error::Format { .. } => Kind::Invalid,
             Error::Store(error) => of_store(error.kind()),

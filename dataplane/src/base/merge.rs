@@ -1,7 +1,7 @@
 //! Merging the tables of a base, one merge of a database at a time, beside its writer.
 
 use super::bases::Bases;
-use super::{Error, compaction};
+use super::{Error, Tables, compaction};
 use orion_api::{DatabaseId, Epoch};
 use parking_lot::Mutex;
 use std::collections::HashMap;
@@ -48,10 +48,15 @@ impl Merging {
 }
 
 /// See [`Bases::merge`].
-pub(super) async fn merge(bases: &Bases, database: DatabaseId, epoch: Epoch) -> Result<(), Error> {
+pub(super) async fn merge(
+    bases: &Bases,
+    database: DatabaseId,
+    epoch: Epoch,
+    tables: Tables,
+) -> Result<(), Error> {
     let merging = &bases.0.merging;
     let turn = merging.turn(database).await;
-    let merged = compaction::compact(bases, database, epoch).await;
+    let merged = compaction::compact(bases, (database, epoch), tables).await;
     drop(turn);
     if !merging.may_collect(database, bases.0.options.garbage_age / 3, Instant::now()) {
         return merged;

@@ -43,6 +43,7 @@ mod writer;
 
 pub use bases::{Bases, Options};
 pub use checkpoint::Checkpoint;
+pub use compaction::Tables;
 pub use error::{Error, Kind};
 pub use format::{Header, StoredPage};
 #[cfg(test)]

@@ -12,7 +12,7 @@ use super::bases::{Bases, bounded};
 use super::checkpoint::{self, Checkpoint, Kept};
 use super::format::{self, Header};
 use super::no_wal::NoWal;
-use super::{Error, compaction};
+use super::{Error, Tables, compaction};
 use crate::clock::now_ms;
 use crate::page::{Image, PageNo};
 use crate::pause;
@@ -324,7 +324,7 @@ impl Writer {
     pub async fn compact(&mut self) -> Result<(), Error> {
         let bases = self.bases.clone();
         let _turn = bases.0.merging.turn(self.database).await;
-        compaction::compact(&bases, self.database, self.epoch).await?;
+        compaction::compact(&bases, self.base(), Tables::Due).await?;
         self.refresh().await
     }
 
@@ -386,7 +386,7 @@ impl Writer {
             // Somebody merges, or did: there may be room already.
             self.refresh().await?;
             if turn.is_ok() && self.tables() >= tables {
-                compaction::compact(&bases, self.database, self.epoch).await?;
+                compaction::compact(&bases, self.base(), Tables::Due).await?;
                 return self.refresh().await;
             }
         }

@@ -209,6 +209,9 @@ impl Config {
         options.drop_retention = self.materialize.dropped_retention;
         options.databases_max = self.limits.databases;
         options.database = self.database_options();
+        // A transaction reads one checkpoint to its end.
+        let longest = self.transactions.total.saturating_mul(2);
+        options.base.outdated_for = options.base.outdated_for.max(longest);
         options.overlay_node_bytes = self.materialize.node_overlay_bytes;
         options.flush_bytes = self.materialize.flush_bytes;
         options.flush_age = self.materialize.age;

@@ -1,7 +1,7 @@
 //! One materialization of one database.
 
 use super::Error;
-use crate::base::{self, Checkpoint, Header, Writer};
+use crate::base::{self, Checkpoint, Header, Tables, Writer};
 use crate::clock::now_ms;
 use crate::entry::{self, Kind};
 use crate::group::{self, Group};
@@ -11,6 +11,7 @@ use crate::pause;
 use bytes::Bytes;
 use orion_api::Version;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Instant;
 
 /// Pages resolved at once: bounds what a large overlay takes in memory.
@@ -20,10 +21,27 @@ const PAGES_AT_ONCE: usize = 1024;
 /// and its next materialization waits for them.
 const GIVEN_UP_WHILE_WRITTEN: usize = 3;
 
+/// Fewer pages that a database gives up do not pay for the requests of a merge.
+const FREED_PAGES_MIN: u32 = 256;
+
 /// A base that is kept open between materializations.
 pub(crate) struct OpenBase {
     pub(crate) writer: Writer,
     pub(crate) used: Instant,
+    /// By half or more, since that was last asked.
+    has_shrunk: bool,
+}
+
+impl OpenBase {
+    /// The merge that would pay now.
+    ///
+    /// LIMIT: the newest checkpoint holds the tables of before a merge, until the database is written to again.
+    pub(super) fn take_merge(&mut self) -> Option<Tables> {
+        match std::mem::take(&mut self.has_shrunk) {
+            true => Some(Tables::All),
+            false => self.writer.needs_compaction().then_some(Tables::Due),
+        }
+    }
 }
 
 /// Runs steps 1 to 6 for one database. Answers the version that is materialized now.
@@ -46,6 +64,14 @@ async fn attempt(
     database: &Arc<group::Database>,
     open: &mut Option<OpenBase>,
 ) -> Result<Version, Error> {
+    // INVARIANT: a page that cannot be read does not fill the object store with those before it, at each attempt. Tested by
+    // `attempts_with_a_page_that_cannot_be_read_write_nothing`.
+    if database.is_stuck.load(Ordering::Relaxed) {
+        let snapshot = database.published.load_full();
+        for part in changed(&snapshot).chunks(PAGES_AT_ONCE) {
+            resolve(&group.pages, &snapshot, part.to_vec()).await?;
+        }
+    }
     let base = match open {
         Some(base) => base,
         // INVARIANT: the base of a dropped database is not opened, here or to tidy it: after its purge that would make a new one, which
@@ -56,6 +82,7 @@ async fn attempt(
             open.insert(OpenBase {
                 writer,
                 used: Instant::now(),
+                has_shrunk: false,
             })
         }
     };
@@ -86,6 +113,10 @@ async fn attempt(
     };
     group.write(Kind::Materialized(materialized)).await?;
     base.used = Instant::now();
+    let freed = snapshot
+        .base_page_count
+        .saturating_sub(snapshot.extent.page_count);
+    base.has_shrunk |= freed >= snapshot.extent.page_count.max(FREED_PAGES_MIN);
     if let Some(before) = &snapshot.checkpoint {
         base.writer.replaced(before);
     }
@@ -136,11 +167,14 @@ pub(crate) async fn store(
     Ok(writer.checkpoint(snapshot.version).await?)
 }
 
+fn changed(snapshot: &Snapshot) -> Vec<(PageNo, Version)> {
+    snapshot.slots().map(|(no, slot)| (no, slot.version)).collect()
+}
+
 /// What changed, and what is gone.
 async fn write_pages(pages: &Arc<Pages>, snapshot: &Arc<Snapshot>, writer: &mut Writer) -> Result<(), Error> {
     fail::fail_point!("materialize::before_pages");
-    let changed: Vec<(PageNo, Version)> = snapshot.slots().map(|(no, slot)| (no, slot.version)).collect();
-    for part in changed.chunks(PAGES_AT_ONCE) {
+    for part in changed(snapshot).chunks(PAGES_AT_ONCE) {
         let images = resolve(pages, snapshot, part.to_vec()).await?;
         writer.put_pages(images).await?;
     }
@@ -202,7 +236,8 @@ pub(crate) async fn tidy(group: &Arc<Group>, database: &Arc<group::Database>) ->
 
 /// Gives up checkpoints that were outdated for so long that no reader can have them.
 ///
-/// INVARIANT: never the one that the log names. Tested by `only_the_newest_checkpoint_stays`.
+/// INVARIANT: never the one that the log names, nor one that a copy is taken of here. Tested by `only_the_newest_checkpoint_stays` and
+/// `a_copy_that_takes_long_keeps_its_checkpoint`.
 async fn give_up_outdated(
     group: &Arc<Group>,
     database: &Arc<group::Database>,
@@ -213,7 +248,7 @@ async fn give_up_outdated(
         if before >= GIVEN_UP_WHILE_WRITTEN && database.published.load().changed_since.is_some() {
             break;
         }
-        if checkpoint.id == current.id {
+        if checkpoint.id == current.id || group.pages.walked.has(&checkpoint) {
             continue;
         }
         let unpin = entry::Unpin {

@@ -1,6 +1,7 @@
 //! Merging the tables of bases, beside the materializations: a merge of several GiB takes minutes, in which the
 //! database's overlay would fill up, and its writers would be refused.
 
+use crate::base::Tables;
 use crate::causes;
 use crate::group::Group;
 use orion_api::DatabaseId;
@@ -14,7 +15,7 @@ const AT_ONCE: usize = 2;
 /// What is merged, and what waits for it.
 pub(super) struct Merges {
     group: Arc<Group>,
-    waiting: VecDeque<DatabaseId>,
+    waiting: VecDeque<(DatabaseId, Tables)>,
     under_way: Vec<DatabaseId>,
     tasks: JoinSet<DatabaseId>,
 }
@@ -30,9 +31,10 @@ impl Merges {
     }
 
     /// Merges the tables of this database when it is its turn: once, however often it was wanted until then.
-    pub(super) fn want(&mut self, database: DatabaseId) {
-        if !self.waiting.contains(&database) {
-            self.waiting.push_back(database);
+    pub(super) fn want(&mut self, database: DatabaseId, tables: Tables) {
+        match self.waiting.iter_mut().find(|(id, _)| *id == database) {
+            Some((_, wanted)) => *wanted = tables.max(*wanted),
+            None => self.waiting.push_back((database, tables)),
         }
         self.begin();
     }
@@ -65,8 +67,11 @@ impl Merges {
 
     fn begin(&mut self) {
         while self.tasks.len() < AT_ONCE
-            && let Some(next) = self.waiting.iter().position(|id| !self.under_way.contains(id))
-            && let Some(id) = self.waiting.remove(next)
+            && let Some(next) = self
+                .waiting
+                .iter()
+                .position(|(id, _)| !self.under_way.contains(id))
+            && let Some((id, tables)) = self.waiting.remove(next)
         {
             let Some(database) = self.group.catalog.get(id).filter(|it| it.is_active()) else {
                 continue;
@@ -74,7 +79,7 @@ impl Merges {
             self.under_way.push(id);
             let bases = self.group.pages.bases.clone();
             self.tasks.spawn(async move {
-                if let Err(error) = bases.merge(id, database.epoch).await {
+                if let Err(error) = bases.merge(id, database.epoch, tables).await {
                     let error = causes::text(&error);
                     tracing::warn!(database = %id, error, "merging a base's tables did not get to its end; it goes on after the next materialization");
                 }

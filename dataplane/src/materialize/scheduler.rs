@@ -60,8 +60,8 @@ pub(crate) struct Scheduler {
     ///
     /// LIMIT: whoever leads next does not know of them; those of a database that is never written to again stay.
     untidy: HashMap<DatabaseId, Instant>,
-    /// Those whose materialization found damage.
-    stuck: HashSet<DatabaseId>,
+    /// Those whose materialization found damage, and their last pause.
+    stuck: HashMap<DatabaseId, Duration>,
     /// Those whose time it is, the most urgent first.
     due: VecDeque<Arc<group::Database>>,
     /// Those of them, and of those under way, whose writers wait.
@@ -78,6 +78,9 @@ type Ended = (Option<OpenBase>, Result<Version, Error>);
 /// Pause after a failed attempt.
 const RETRY_AFTER: Duration = Duration::from_secs(2);
 
+/// After damage it doubles up to this: each attempt takes one of the places of all databases, and may leave an object.
+const STUCK_RETRY_MAX: Duration = Duration::from_secs(300);
+
 impl Scheduler {
     pub(crate) fn new(group: Arc<Group>, groups: Arc<Groups>, options: Options) -> Scheduler {
         let merges = Merges::new(Arc::clone(&group));
@@ -88,7 +91,7 @@ impl Scheduler {
             open: HashMap::new(),
             retry_after: HashMap::new(),
             untidy: HashMap::new(),
-            stuck: HashSet::new(),
+            stuck: HashMap::new(),
             due: VecDeque::new(),
             urgent: HashSet::new(),
             tasks: JoinSet::new(),
@@ -188,15 +191,18 @@ impl Scheduler {
         let id = self.busy.remove(&task)?;
         let failure = match ended {
             Ok((_, (open, result))) => {
-                if let Some(open) = open {
-                    if open.writer.needs_compaction() {
-                        self.merges.want(id);
+                if let Some(mut open) = open {
+                    if let Some(tables) = open.take_merge() {
+                        self.merges.want(id, tables);
                     }
                     self.open.insert(id, open);
                 }
                 match &result {
                     Ok(_) => drop(self.stuck.remove(&id)),
-                    Err(error) if error.is_of_damage() => drop(self.stuck.insert(id)),
+                    Err(error) if error.is_of_damage() => {
+                        let longer = |pause: &mut Duration| *pause = (*pause * 2).min(STUCK_RETRY_MAX);
+                        self.stuck.entry(id).and_modify(longer).or_insert(RETRY_AFTER);
+                    }
                     Err(_) => {}
                 }
                 result.err().map(|error| causes::text(&error))
@@ -205,7 +211,8 @@ impl Scheduler {
         };
         if let Some(error) = failure {
             tracing::warn!(database = %id, error, "a database was not materialized; it will be tried again");
-            self.retry_after.insert(id, Instant::now() + RETRY_AFTER);
+            let pause = self.stuck.get(&id).copied().unwrap_or(RETRY_AFTER);
+            self.retry_after.insert(id, Instant::now() + pause);
         }
         Some(id)
     }
@@ -214,7 +221,7 @@ impl Scheduler {
     fn count_stuck(&mut self) {
         let (catalog, leads) = (&self.group.catalog, self.group.serves());
         let mut bytes = 0;
-        self.stuck.retain(|id| {
+        self.stuck.retain(|id, _| {
             let Some(database) = catalog.get(*id) else {
                 return false;
             };

@@ -5,6 +5,7 @@ use super::read_ahead::ReadAhead;
 use super::slot::{Content, Prior, Slot};
 use super::snapshot::Snapshot;
 use super::waits::Waits;
+use super::walk::Walked;
 use crate::base::{self, Bases, Checkpoint, StoredPage};
 use crate::page::{self, Delta, Extent, Image, PageNo};
 use crate::vfs::{ReadError, View};
@@ -26,6 +27,7 @@ const DISCARD_AFTER: Duration = Duration::from_millis(20);
 pub(crate) struct Pages {
     pub(crate) cache: PageCache,
     pub(crate) bases: Arc<Bases>,
+    pub(crate) walked: Walked,
     pub(super) read_ahead: ReadAhead,
     runtime: Handle,
     waits: Waits,
@@ -45,6 +47,7 @@ impl Pages {
             read_ahead: ReadAhead::new(cache.capacity()),
             cache,
             bases,
+            walked: Walked::default(),
             runtime,
             waits: Waits::new(base_timeout),
         }

@@ -5,12 +5,13 @@
 
 use super::pages::zeros;
 use super::{Pages, Snapshot};
-use crate::base;
+use crate::base::{self, Checkpoint};
 use crate::page::{Image, PageNo};
 use crate::vfs::ReadError;
+use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::ops::RangeInclusive;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 /// Pages that are in memory at a time. As many as the base gives at once.
 const AT_ONCE: u32 = 256;
@@ -40,12 +41,35 @@ impl WalkError {
     }
 }
 
+/// Checkpoints that walks on this node read: a large database and a slow client take longer than an outdated one is kept.
+#[derive(Default)]
+pub(crate) struct Walked(Mutex<Vec<Weak<Checkpoint>>>);
+
+impl Walked {
+    /// For as long as the answer lives.
+    fn hold(&self, checkpoint: Checkpoint) -> Arc<Checkpoint> {
+        let held = Arc::new(checkpoint);
+        let mut all = self.0.lock();
+        all.retain(|other| other.strong_count() > 0);
+        all.push(Arc::downgrade(&held));
+        held
+    }
+
+    pub(crate) fn has(&self, checkpoint: &Checkpoint) -> bool {
+        let all = self.0.lock();
+        all.iter()
+            .filter_map(Weak::upgrade)
+            .any(|held| *held == *checkpoint)
+    }
+}
+
 /// Goes through the pages of a snapshot.
 pub(crate) struct Walk {
     pages: Arc<Pages>,
     snapshot: Arc<Snapshot>,
     /// The first page that was not given; none behind the last.
     next: Option<u32>,
+    _held: Option<Arc<Checkpoint>>,
 }
 
 impl Walk {
@@ -54,6 +78,7 @@ impl Walk {
             pages: Arc::clone(pages),
             snapshot: Arc::clone(snapshot),
             next: Some(1),
+            _held: snapshot.checkpoint.as_deref().map(|at| pages.walked.hold(*at)),
         }
     }
 

@@ -154,7 +154,7 @@ async fn a_writer_goes_on_beside_a_merge() {
             materialize(&mut writer, version, 1..=40).await;
         }
         let before = version;
-        let merge = bases.merge(writer.database(), EPOCH);
+        let merge = bases.merge(writer.database(), EPOCH, Tables::Due);
         let write = async {
             for _ in 0..5 {
                 version += 1;

@@ -113,3 +113,24 @@ async fn a_base_that_is_wiped_under_its_writer_is_not_built_upon() {
         assert_eq!(error.kind(), Kind::Corrupt, "{area:?}: {error:?}");
     }
 }
+
+#[tokio::test]
+async fn a_merge_of_a_damaged_table_gives_up() {
+    let (store, directory) = directory();
+    let bases = Bases::new(store, options());
+    let database = DatabaseId::random();
+    let mut writer = bases.writer(database, EPOCH).await.expect("open");
+    materialize(&mut writer, 1, 1..=12).await;
+    let mut objects = Vec::new();
+    files(directory.path(), &mut objects);
+    let is_table = |path: &&PathBuf| path.extension().is_some_and(|extension| extension == "sst");
+    let table = objects.iter().find(is_table).expect("a table");
+    let mut bytes = std::fs::read(table).expect("read");
+    bytes[5000] ^= 1;
+    std::fs::write(table, bytes).expect("write");
+    for version in 2..6 {
+        materialize(&mut writer, version, 1..=12).await;
+    }
+    let merged = bases.merge(database, EPOCH, Tables::Due).await;
+    assert_eq!(merged.expect_err("it cannot be read").kind(), Kind::Corrupt);
+}

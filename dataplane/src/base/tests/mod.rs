@@ -4,7 +4,7 @@ mod checkpoints;
 mod cost;
 mod damage;
 
-use super::{Bases, Checkpoint, Header, Options, Writer};
+use super::{Bases, Checkpoint, Header, Options, Tables, Writer};
 use crate::page::{Chain, Extent, Image, PageNo, PageSize};
 use crate::store::{Config, Store};
 use bytes::Bytes;

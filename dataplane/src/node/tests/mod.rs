@@ -6,6 +6,7 @@ mod policies;
 mod several;
 mod tidied;
 mod token_keys;
+mod upkeep;
 
 use super::{LifecycleError, Node, Options};
 use crate::database::{Progress, RequestOptions, Work};

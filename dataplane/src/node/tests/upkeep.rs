@@ -1,0 +1,122 @@
+//! What stays in the object store, and what goes.
+
+use super::{PATIENCE, insert, options, run, with_table};
+use crate::base::{self, Checkpoint};
+use crate::materialize::{materialize, tidy};
+use crate::node::Node;
+use crate::overlay::Walk;
+use object_store::ObjectMeta;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
+
+/// By the scheduler, as it is now.
+async fn stored(node: &Node) -> Checkpoint {
+    let group = &node.home.group;
+    let database = group.catalog.find("app").expect("there");
+    let written = database.published.load().version;
+    let checkpoint = || database.published.load().checkpoint.as_deref().copied();
+    group.catalog.ask_for_materialization(database.id);
+    let done = group.wait_applied(|| checkpoint().is_some_and(|at| at.version >= written));
+    tokio::time::timeout(PATIENCE, done).await.expect("materialized");
+    checkpoint().expect("it has one")
+}
+
+/// Of all bases.
+async fn objects(node: &Node) -> Vec<ObjectMeta> {
+    let all = node.store().objects().list(Some(&"db".into()));
+    futures::TryStreamExt::try_collect(all).await.expect("listed")
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_copy_that_takes_long_keeps_its_checkpoint() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let mut options = options(dir.path());
+    options.base.outdated_for = Duration::ZERO;
+    let node = Node::start(options).await.expect("starts");
+    with_table(&node, "app").await;
+    let first = stored(&node).await;
+    let group = &node.home.group;
+    let database = group.catalog.find("app").expect("there");
+    let is_kept = async || {
+        tidy(group, &database).await.expect("tidied");
+        let all = group.pages.bases.checkpoints(database.id, database.epoch).await;
+        all.expect("asked").contains(&first)
+    };
+    let mut walk = Walk::new(&group.pages, &database.published.load_full());
+    insert(&node, "app", 1).await;
+    stored(&node).await;
+    assert!(is_kept().await);
+    assert_eq!(walk.next(|no, _| no).await.expect("read").len(), 2);
+    drop(walk);
+    assert!(!is_kept().await);
+    node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_database_that_shrank_gives_its_room_back() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let mut options = options(dir.path());
+    options.base.outdated_for = Duration::ZERO;
+    options.base.garbage_age = Duration::from_secs(1);
+    let node = Node::start(options).await.expect("starts");
+    with_table(&node, "app").await;
+    insert(&node, "app", 3).await;
+    run(
+        &node,
+        "app",
+        &["CREATE TABLE large AS SELECT randomblob(3000000)"],
+    )
+    .await;
+    stored(&node).await;
+    let bytes = async || objects(&node).await.iter().map(|object| object.size).sum::<u64>();
+    assert!(bytes().await > 3_000_000);
+    run(&node, "app", &["DROP TABLE large", "VACUUM"]).await;
+    stored(&node).await;
+    let group = &node.home.group;
+    let database = group.catalog.find("app").expect("there");
+    let merged = async { while base::tables(&group.pages.bases, database.id, database.epoch).await > 0 {} };
+    tokio::time::timeout(PATIENCE, merged)
+        .await
+        .expect("its two tables are merged");
+    insert(&node, "app", 1).await;
+    let last = stored(&node).await;
+    let given_back = async {
+        while bytes().await > 1_000_000 {
+            tidy(group, &database).await.expect("tidied");
+        }
+    };
+    tokio::time::timeout(PATIENCE, given_back)
+        .await
+        .expect("its pages go");
+    assert_eq!(
+        group.pages.bases.header(&last).await.expect("read").version,
+        last.version
+    );
+    assert_eq!(super::count(&node, "app").await, 4);
+    node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn attempts_with_a_page_that_cannot_be_read_write_nothing() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let node = Node::start(options(dir.path())).await.expect("starts");
+    with_table(&node, "app").await;
+    insert(&node, "app", 3).await;
+    stored(&node).await;
+    // A difference against a page of the base, which no cache has after the restart.
+    insert(&node, "app", 1).await;
+    node.stop().await;
+    drop(node);
+    let node = Node::start(options(dir.path())).await.expect("starts again");
+    let tables = objects(&node).await.into_iter().map(|object| object.location);
+    let tables = tables.filter(|path| path.extension() == Some("sst"));
+    node.store().delete_all(tables.collect()).await.expect("deleted");
+    let group = &node.home.group;
+    let database = group.catalog.find("app").expect("there");
+    database.is_stuck.store(true, Relaxed);
+    let before = objects(&node).await.len();
+    let failed = materialize(group, &database, &mut None).await;
+    assert!(failed.expect_err("its base is gone").is_of_damage());
+    assert_eq!(objects(&node).await.len(), before);
+    node.stop().await;
+}
