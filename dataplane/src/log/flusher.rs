@@ -594,6 +594,11 @@ impl Flusher {
                 self.core.files.lock().remove(&segment.sequence);
                 self.core.spare.give_back(&segment.path, segment.len);
                 fail::fail_point!("log::after_free");
+                // CRASH: it is gone for good before the next one goes. If it came back alone, the gap would be taken for damage.
+                if let Err(error) = super::segment::sync_parent(&segment.path) {
+                    tracing::warn!(%error, "purged segments of the log stay until its next write");
+                    return;
+                }
             }
         }
     }

@@ -109,22 +109,28 @@ pub(super) struct Frame<'a> {
     pub(super) len: usize,
 }
 
-/// Whether the header of frame `number` is at `at`, whatever follows it.
-pub(super) fn begins(segment: &[u8], at: usize, number: u64) -> bool {
-    let header = segment.get(at..at + HEADER);
-    header.is_some_and(|header| u32_at(header, 0) == MAGIC && u64_at(header, 8) == number)
+/// What looks like the header of a frame.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Claim {
+    pub(super) number: u64,
+    /// Of its payload.
+    pub(super) length: usize,
+}
+
+/// The header at `at`, whatever follows it.
+pub(super) fn claim(segment: &[u8], at: usize) -> Option<Claim> {
+    let header = segment.get(at..at.checked_add(HEADER)?)?;
+    (u32_at(header, 0) == MAGIC).then(|| Claim {
+        number: u64_at(header, 8),
+        length: u32_at(header, 4) as usize,
+    })
 }
 
 /// The frame at `at`, if there is a valid one with this salt.
 pub(super) fn read(segment: &[u8], at: usize, salt: u64) -> Option<Frame<'_>> {
-    let header = segment.get(at..at.checked_add(HEADER)?)?;
-    if u32_at(header, 0) != MAGIC {
-        return None;
-    }
-    let length = u32_at(header, 4) as usize;
-    let number = u64_at(header, 8);
+    let Claim { number, length } = claim(segment, at)?;
     let payload = segment.get(at + HEADER..(at + HEADER).checked_add(length)?)?;
-    (checksum(salt, number, payload) == u64_at(header, 16)).then(|| Frame {
+    (checksum(salt, number, payload) == u64_at(segment, at + 16)).then(|| Frame {
         number,
         payload,
         len: (HEADER + length).next_multiple_of(ALIGNMENT),

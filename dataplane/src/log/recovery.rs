@@ -202,7 +202,7 @@ impl Recovered {
         if !is_last && frames == 0 {
             return Err(corrupt(segment, at, "a segment before the last holds nothing"));
         }
-        if is_last && frame::begins(bytes, at, self.next_frame) {
+        if is_last && frame::claim(bytes, at).is_some_and(|claim| claim.number == self.next_frame) {
             tracing::warn!(
                 file = %segment.path.display(),
                 offset = at,
@@ -265,10 +265,21 @@ impl Recovered {
 }
 
 /// Offset of a valid frame of this life of the segment, with `number` or a later one, behind `at`.
+///
+/// INVARIANT: its time grows no faster than the segment. Behind the log's end lie clients' bytes, of the segment's life before, and each
+/// eighth of them may claim to begin a frame of many MiB. Tested by `bytes_that_look_like_frames_do_not_hold_up_a_start`.
+/// LIMIT: behind such bytes only empty frames are found, such as the seal.
 fn valid_frame_after(bytes: &[u8], at: usize, salt: u64, number: u64) -> Option<usize> {
-    (at..bytes.len())
-        .step_by(frame::ALIGNMENT)
-        .find(|&at| frame::read(bytes, at, salt).is_some_and(|frame| frame.number >= number))
+    let mut to_sum = 4 * bytes.len();
+    (at..bytes.len()).step_by(frame::ALIGNMENT).find(|&at| {
+        let may_be =
+            |claim: &frame::Claim| claim.number >= number && claim.length <= to_sum.min(bytes.len() - at);
+        let Some(claim) = frame::claim(bytes, at).filter(may_be) else {
+            return false;
+        };
+        to_sum -= claim.length;
+        frame::read(bytes, at, salt).is_some()
+    })
 }
 
 fn corrupt(segment: &Segment, at: usize, detail: &str) -> Error {
@@ -276,5 +287,21 @@ fn corrupt(segment: &Segment, at: usize, detail: &str) -> Error {
         path: segment.path.clone(),
         offset: at as u64,
         detail: detail.to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Summed one by one, these claims are 6 TiB.
+    #[test]
+    fn bytes_that_look_like_frames_do_not_hold_up_a_start() {
+        let seal = frame::Builder::new().finish(9, 1).to_vec();
+        let claim = [&seal[..4], &(4u32 << 20).to_le_bytes()].concat();
+        let mut bytes = claim.repeat(1 << 21);
+        assert_eq!(valid_frame_after(&bytes, 0, 1, 9), None);
+        bytes.extend(seal);
+        assert_eq!(valid_frame_after(&bytes, 0, 1, 9), Some(8 << 21));
     }
 }

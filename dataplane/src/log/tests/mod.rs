@@ -458,11 +458,12 @@ async fn an_append_of_many_entries_is_cut_into_frames_and_told_at_the_end() {
         append(&mut log, expected.clone()).await.expect("durable");
         let flushes = disk.counters().flushes.load(std::sync::atomic::Ordering::Relaxed);
         assert!(flushes >= 5, "{flushes} frames of 4 MiB");
-        for path in segments(dir.path()) {
-            let len = std::fs::metadata(&path).expect("a segment").len();
-            assert!(len <= 8 << 20, "{len} bytes");
-        }
         assert_eq!(read(&mut log, 0..100).await, content(&expected));
+    }
+    // Closed: an open log may free a segment between the list and the look.
+    for path in segments(dir.path()) {
+        let len = std::fs::metadata(&path).expect("a segment").len();
+        assert!(len <= 8 << 20, "{len} bytes");
     }
     let disk = Disk::open(dir.path(), options).expect("opens");
     assert_eq!(read(&mut disk.group("a"), 0..100).await, content(&expected));
