@@ -183,8 +183,11 @@ impl Database {
             epoch: 1,
             ..entry::Create::default()
         };
-        Database::new(&create, DatabaseId::from_bytes([0; 16]), DatabaseName::of_views())
+        Database::new(&create, Database::VIEWS, DatabaseName::of_views())
     }
+
+    /// Its id.
+    pub(crate) const VIEWS: DatabaseId = DatabaseId::from_bytes([0; 16]);
 
     /// The end of its chain of owners, which a group in this incarnation adds.
     pub(crate) fn tombstone(&self, group: &GroupName, incarnation: Incarnation, operation: Uuid) -> Owner {

@@ -117,7 +117,7 @@ pub(crate) struct Group {
     /// Until then no vote is given, because one that was given before a restart is forgotten.
     pub(super) votes_from: Instant,
     /// See [`Start::committed_below`].
-    committed_below: u64,
+    pub(super) committed_below: u64,
     /// Bytes applied when the newest local snapshot was taken.
     pub(super) snapshot_bytes: AtomicU64,
 }
@@ -157,6 +157,14 @@ impl Group {
         })?;
         let catalog = Arc::new(Catalog::default());
         let snapshot_path = dir.join(snapshot_file::NAME);
+        // CRASH: the last life may have ended before the name of its snapshot was durable, and this one purges the log up to it.
+        if snapshot_path.exists() {
+            crate::durable::sync_name(&snapshot_path).map_err(|source| Error::Io {
+                what: "sync",
+                path: dir.clone(),
+                source,
+            })?;
+        }
         let path = snapshot_path.clone();
         let machine = Machine::new(Arc::clone(&catalog), Arc::clone(&pages), path, format_level);
         log.set_replicated(peers.is_some());
@@ -181,7 +189,8 @@ impl Group {
         let watch = async { Leadership::watch(&raft, lease, peers.clone()) };
         let leadership = tasks.scope(watch).await;
         let is_known = raft.is_initialized().await.map_err(|error| stopped(&error))?;
-        let others = raft.voter_ids().any(|voter| voter != node.0);
+        // INVARIANT: who joins and has a vote but no membership yet is not the only voter. Tested by `who_lacks_what_is_archived_starts_and_votes_only_for_who_has_it`.
+        let others = !raft.voter_ids().eq([node.0]);
         let newest = log
             .get_log_state()
             .await
@@ -232,6 +241,10 @@ impl Group {
             (true, false) if is_behind => {
                 group.stop().await;
                 return Err(Error::Behind);
+            }
+            (true, true) if group.peers.is_none() && group.raft.voter_ids().next().is_some() => {
+                group.stop().await;
+                return Err(Error::OfSeveral);
             }
             (false, _) if group.peers.is_none() => group.initialize(String::new()).await?,
             (false, _) => group.raft.runtime_config().elect(true),

@@ -128,6 +128,11 @@ impl Member for Group {
         if Instant::now() < self.votes_from && !request.leadership_transfer {
             return Err(Gone("this voter was started again and does not vote yet".into()));
         }
+        // INVARIANT: nobody is voted for who lacks what the archive has. A disk from a backup has forgotten what it acknowledged, and would
+        // make a majority with a member that never had it. Tested by `who_lacks_what_is_archived_starts_and_votes_only_for_who_has_it`.
+        if request.last_log_id.map_or(0, |id| id.index + 1) < self.committed_below {
+            return Err(Gone("the candidate lacks entries that the archive has".into()));
+        }
         let voted = match pre {
             true => self.raft.pre_vote(request).await,
             false => self.raft.vote(request).await,

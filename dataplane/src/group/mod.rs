@@ -79,6 +79,11 @@ pub enum Error {
         "the log archive in the object store is newer than this data directory; a leader sends the rest, but if all members were restored from a backup, run `orion recover` and start with empty directories; if object_store.url was changed, change it back"
     )]
     Behind,
+    /// It has no way to the others.
+    #[error(
+        "this data directory is of a group with other voters: configure `cluster`; if they are lost for good, see `orion recover`"
+    )]
+    OfSeveral,
     /// Raft stopped, or cannot start.
     #[error("Raft stopped: {0}")]
     Stopped(String),

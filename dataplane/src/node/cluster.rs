@@ -53,7 +53,7 @@ enum Error {
     #[error("the group was begun by node {0}, and none of the peers knows its leader")]
     NobodyLeads(NodeId),
     #[error(
-        "the group of this name in the object store was begun by node {0}, which is none of those that answer here"
+        "the group of this name in the object store was begun by node {0}, which is none of those that answer here; if all its disks are lost, stop the servers and run `orion recover`"
     )]
     Elsewhere(NodeId),
     #[error(
@@ -180,6 +180,8 @@ impl Companion {
             && place.format_level == self.group.reads_format
             && is_complete
             && metrics.current_leader.is_some()
+            // Both may be of before a restart: who is not called may be known under another address, or not at all.
+            && self.group.is_in_touch()
     }
 
     /// Says to all whose address is known where this node is; answers what they know.

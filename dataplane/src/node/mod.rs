@@ -394,7 +394,10 @@ impl Node {
                 .iter()
                 .any(|hosted| hosted.group.catalog.get(id).is_some())
         };
-        if name.parse().is_ok_and(has) {
+        if name
+            .parse()
+            .is_ok_and(|id| id == group::Database::VIEWS || has(id))
+        {
             return Err(LifecycleError::Name(format!(
                 "\"{name}\" is the id of another database; choose another name"
             )));

@@ -3,6 +3,7 @@
 use super::{integer, maybe, text};
 use crate::node::{Hosted, Node};
 use orion_api::NodeId;
+use orion_api::admin::Role;
 use rusqlite::types::Value;
 
 pub(super) const CATALOG: &str = "database_id TEXT, name TEXT, state TEXT, \"group\" TEXT, epoch INTEGER, \
@@ -56,8 +57,12 @@ fn of_group(node: &Node, hosted: &Hosted) -> Vec<Vec<Value>> {
     };
     let rows = hosted.list(false).into_iter().flat_map(|info| {
         let voters = &voters;
-        members.nodes().map(move |(id, _)| {
-            let role = if voters.contains(id) { "voter" } else { "learner" };
+        members.nodes().map(move |(id, member)| {
+            let role = match member.role {
+                _ if voters.contains(id) => "voter",
+                Role::ReadReplica => "read_replica",
+                Role::Voter | Role::Learner => "learner",
+            };
             let mut row = vec![
                 text(info.id),
                 text(&info.name),

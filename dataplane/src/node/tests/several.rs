@@ -954,6 +954,33 @@ async fn a_replica_that_lost_its_disk_takes_the_place_of_its_old_id() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_member_that_gave_a_wrong_address_corrects_it() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let addresses = [free_address(), free_address(), free_address()];
+    let mut nodes = group(dir.path(), &addresses).await;
+    for advertised in [free_address(), addresses[2]] {
+        nodes.pop().expect("the third").stop().await;
+        let mut options = options_of(dir.path(), &addresses, 2);
+        options.cluster.as_mut().expect("of several").advertise = advertised.to_string();
+        nodes.push(Node::start(options).await.expect("starts"));
+        let is_known = || members_of(&nodes[0]).get(&nodes[2].id().0) == Some(&advertised.to_string());
+        wait(&nodes[0], "the group has its address", is_known).await;
+    }
+    stop(nodes).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_member_of_several_does_not_start_as_a_node_alone() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let addresses = [free_address(), free_address(), free_address()];
+    stop(group(dir.path(), &addresses).await).await;
+    let mut alone = options_of(dir.path(), &addresses, 0);
+    alone.cluster = None;
+    let refused = Node::start(alone).await.expect_err("it could never lead");
+    assert!(crate::causes::text(&refused).contains("`cluster`"), "{refused}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn an_only_member_notes_that_it_has_moved() {
     let dir = tempfile::tempdir().expect("a folder");
     stop(group(dir.path(), &[free_address()]).await).await;

@@ -149,11 +149,13 @@ async fn no_database_is_named_as_the_id_of_another() {
     let (node, admin) = start(dir.path()).await;
     admin.create_database(wish("app")).await.expect("created");
     let id = node.get("app").expect("there").id.to_string();
-    let refused = admin
-        .create_database(wish(&id))
-        .await
-        .expect_err("its tokens would open the other");
-    assert!(refused.message.contains("id of another"), "{refused}");
+    for id in [id, crate::group::Database::VIEWS.to_string()] {
+        let refused = admin
+            .create_database(wish(&id))
+            .await
+            .expect_err("its tokens would open the other");
+        assert!(refused.message.contains("id of another"), "{refused}");
+    }
     let unused = orion_api::DatabaseId::random().to_string();
     admin.create_database(wish(&unused)).await.expect("created");
     node.stop().await;
