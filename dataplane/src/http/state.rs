@@ -10,7 +10,7 @@ use super::resolve::{self, Meant};
 use super::status::HttpError;
 use crate::alone;
 use crate::auth::{AuthError, Grant, SharedAuth};
-use crate::database::{Admission, Elsewhere, Error, Recorded};
+use crate::database::{Admission, Elsewhere, Error, Purpose, Recorded};
 use crate::hrana::{Answer, Databases, Service, Target, token};
 use crate::http::Pace;
 use crate::peer::Forwarded;
@@ -139,7 +139,10 @@ impl<D: Databases> Http<D> {
     ) -> Result<Admitted<D::Database>, HttpError> {
         self.check_page(parts)?;
         let meant = resolve::meant(&parts.headers, &parts.uri, path);
+        let purpose = parts.extensions.get().copied().unwrap_or_default();
         let found = match &meant {
+            // Its first attempt has caught up, with a leader that may be dead by now.
+            Ok(meant) if purpose == Purpose::Look => self.find_here(meant).await,
             Ok(meant) => self.find(meant, &parts.headers).await,
             Err(error) => Err(error.clone()),
         };
@@ -163,7 +166,7 @@ impl<D: Databases> Http<D> {
         };
         let mut asked = headers::parse(&parts.headers, database.id(), unsaid, database.secret())?;
         asked.options.admission = Admission::Token(keys);
-        asked.options.purpose = parts.extensions.get().copied().unwrap_or_default();
+        asked.options.purpose = purpose;
         asked.forwarded_from = parts.extensions.get::<Forwarded>().map(|forwarded| forwarded.0);
         Ok(Admitted {
             database,
@@ -251,6 +254,8 @@ impl<D: Databases> Http<D> {
     /// INVARIANT: a name is taken for missing only by a node that has caught up: else one that lags would say that a database is not there, or
     /// answer from the next that the request may mean. Who takes older data takes older names, and who may not hear of a name does not wait
     /// for it. Tested by `a_member_that_lags_takes_no_name_for_missing`.
+    ///
+    /// LIMIT: any of the node's groups may have the name, so one without a leader fails such requests for the databases of all.
     async fn find(&self, meant: &Meant, headers: &HeaderMap) -> Found<D> {
         let was_current = self.databases.is_current();
         let found = self.find_here(meant).await;

@@ -1,6 +1,6 @@
 //! The other routes, which database a request means, and who may ask.
 
-use super::fixture::{closed, plain, serve, serve_these, value};
+use super::fixture::{Server, closed, plain, serve, serve_these, value};
 use crate::auth::{Auth, Claims, Grant, SigningKey, StaticToken, Verifier};
 use crate::database::{self, Access};
 use crate::hrana::Databases;
@@ -8,6 +8,7 @@ use crate::hrana::fake::Fake;
 use crate::http::HttpSettings;
 use orion_api::Code;
 use serde_json::json;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 #[tokio::test]
@@ -331,6 +332,19 @@ impl Databases for Lagging {
     }
 }
 
+async fn serve_lagging() -> Server<Lagging> {
+    let databases = Lagging {
+        app: Fake::new(),
+        main: Fake::new(),
+        has_caught_up: AtomicBool::new(false),
+    };
+    let settings = HttpSettings {
+        default_database: Some("main".into()),
+        ..HttpSettings::default()
+    };
+    serve_these(databases, settings, Auth::Disabled).await
+}
+
 #[tokio::test]
 async fn a_node_catches_up_before_it_passes_over_a_name() {
     let host = ("host", "app.db.example");
@@ -342,16 +356,7 @@ async fn a_node_catches_up_before_it_passes_over_a_name() {
         ("/main/v2/pipeline", &[host], false),
         ("/v2/pipeline", &[], false),
     ] {
-        let databases = Lagging {
-            app: Fake::new(),
-            main: Fake::new(),
-            has_caught_up: AtomicBool::new(false),
-        };
-        let settings = HttpSettings {
-            default_database: Some("main".into()),
-            ..HttpSettings::default()
-        };
-        let server = serve_these(databases, settings, Auth::Disabled).await;
+        let server = serve_lagging().await;
         let reply = server
             .send("POST", path, headers, closed(&["SELECT 1"]).to_string())
             .await;
@@ -363,4 +368,16 @@ async fn a_node_catches_up_before_it_passes_over_a_name() {
         );
         assert_eq!(found, (200, is_app, is_app), "{path} {headers:?}");
     }
+}
+
+#[tokio::test]
+async fn a_look_at_a_request_whose_reply_was_lost_needs_no_leader() {
+    use tower::ServiceExt;
+    let server = serve_lagging().await;
+    let request = http::Request::post("/v2/pipeline").header("host", "app.db.example");
+    let request = request.body(axum::body::Body::from(closed(&["SELECT 1"]).to_string()));
+    let looks = crate::http::looks(Arc::clone(&server.http));
+    let Ok(reply) = looks.oneshot(request.expect("a request")).await;
+    let has_caught_up = server.http.databases.has_caught_up.load(Relaxed);
+    assert_eq!((reply.status().as_u16(), has_caught_up), (200, false));
 }
