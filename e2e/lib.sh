@@ -3,7 +3,8 @@
 
 # Several clusters may run at once, under different names: no address, process or file of one is another's.
 NAME=${ORION_CLUSTER:-orion-e2e}
-[[ $NAME =~ ^[a-z][-a-z0-9]{0,20}$ ]] || { echo "ORION_CLUSTER: $NAME is no name for a cluster" >&2; exit 1; }
+# With a dash and a number at its end it would be that of a node of another.
+[[ $NAME =~ ^[a-z][-a-z0-9]{0,20}$ && ! $NAME =~ -[0-9]+$ ]] || { echo "ORION_CLUSTER: $NAME is no name for a cluster" >&2; exit 1; }
 # Paths of sockets must stay short.
 RUN=/var/tmp/$NAME
 NODES=${ORION_NODES:-3}

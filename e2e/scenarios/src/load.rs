@@ -135,7 +135,8 @@ async fn write(client: Client, worker: i64, stop: CancellationToken) -> Result<P
     let mut part = Part::new()?;
     let mut pace = tokio::time::interval(PACE);
     let mut number = 0;
-    while !stop.is_cancelled() {
+    // Once at least: a load that ends at once would else show nothing.
+    while number == 0 || !stop.is_cancelled() {
         pace.tick().await;
         let statement = Statement::new("INSERT INTO load VALUES (?, ?)")
             .with_args(vec![Value::Integer(worker), Value::Integer(number)]);
@@ -162,7 +163,7 @@ async fn write(client: Client, worker: i64, stop: CancellationToken) -> Result<P
 async fn read(client: Client, stop: CancellationToken) -> Result<Part> {
     let mut part = Part::new()?;
     let mut pace = tokio::time::interval(PACE);
-    while !stop.is_cancelled() {
+    while (part.reads.is_empty() && part.failed_reads.is_empty()) || !stop.is_cancelled() {
         pace.tick().await;
         let began = Instant::now();
         let statement = Statement::new("SELECT max(number) FROM load");

@@ -5,7 +5,7 @@ use crate::outcome::Lacks;
 use crate::stage::{OPERATOR, Stage, until};
 use anyhow::{Context, Result, bail, ensure};
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
-use kube::api::{DeleteParams, EvictParams};
+use kube::api::EvictParams;
 use kube::{Api, ResourceExt};
 use orion_api::Value;
 use orion_api::client::SqlOptions;
@@ -243,8 +243,17 @@ pub async fn a_drain_waits_for_the_group(stage: &Stage) -> Result<String> {
 pub async fn the_object_store_may_be_away(stage: &Stage) -> Result<String> {
     let load = Load::start(stage.database("ledger").await?).await?;
     let pods: Api<Pod> = Api::namespaced(stage.client.clone(), "store");
-    let old = pods.get("s3-0").await?.uid();
-    pods.delete("s3-0", &DeleteParams::default()).await?;
+    // Its pages are on the nodes then: one that only the object store has could not be read.
+    attempt(stage, "CREATE TABLE IF NOT EXISTS outage (at)").await?;
+    stage.kubectl("-n store scale statefulset s3 --replicas=0")?;
+    until("the object store is gone", MENDED, || async {
+        ensure!(pods.get_opt("s3-0").await?.is_none(), "not yet");
+        Ok(())
+    })
+    .await?;
+    let written = attempt(stage, "INSERT INTO outage VALUES (unixepoch())").await;
+    stage.kubectl("-n store scale statefulset s3 --replicas=1")?;
+    written.context("no write while the object store is away")?;
     let away = until("the object store is back", MENDED, || async {
         let pod = pods.get("s3-0").await?;
         let conditions = pod
@@ -254,7 +263,7 @@ pub async fn the_object_store_may_be_away(stage: &Stage) -> Result<String> {
         let is_ready = conditions
             .into_iter()
             .any(|found| found.type_ == "Ready" && found.status == "True");
-        match pod.uid() != old && is_ready {
+        match is_ready {
             true => Ok(()),
             false => bail!("not yet"),
         }
@@ -262,5 +271,5 @@ pub async fn the_object_store_may_be_away(stage: &Stage) -> Result<String> {
     .await?;
     stage.group_is_ready(3, MENDED).await?;
     let seen = load.end().await?;
-    Ok(format!("away for {:.1} s; {seen}", away.as_secs_f32()))
+    Ok(format!("back after {:.1} s; {seen}", away.as_secs_f32()))
 }
