@@ -2,7 +2,7 @@
 
 use crate::ground::Ground;
 use crate::groups::{self, SECOND};
-use crate::laws::{accounts, at, bounds, lists, retries, sessions};
+use crate::laws::{accounts, at, bounds, lists, retries, sessions, surely};
 use crate::nemesis;
 use crate::nodes::{Cluster, PATIENCE};
 use crate::s3::S3Server;
@@ -12,28 +12,27 @@ use rand::{RngExt, SeedableRng};
 use std::time::{Duration, Instant};
 use tokio_util::sync::CancellationToken;
 
-/// Faults in one round.
-const FAULTS: usize = 6;
-
 /// A small disk: a few segments of the log, their spares, and a local snapshot.
 const DISK_MIB: u32 = 96;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_laws_hold_whatever_happens() {
     let (mut rng, rounds) = seeded(2);
+    let mut choices: [bool; 3] = rng.random();
     for round in 0..rounds {
         let seed = rng.random();
         println!("round {round}, seed {seed}");
-        run(&mut SmallRng::seed_from_u64(seed)).await;
+        run(ground(choices, seed).await, &mut SmallRng::seed_from_u64(seed)).await;
+        // Each two rounds have both sides of every choice, and so every fault.
+        choices = match round % 2 {
+            0 => choices.map(|choice| !choice),
+            _ => rng.random(),
+        };
     }
 }
 
-/// A folder or an S3 server; the machine's disk or small ones.
-async fn ground(rng: &mut SmallRng) -> Ground {
-    let seed = rng.random();
-    let (on_s3, on_small_disks) = (rng.random_bool(0.5), rng.random_bool(0.5));
-    // In half of the rounds some laws are in a group of their own.
-    let of_two = seed % 2 == 0;
+/// A folder or an S3 server; the machine's disk or small ones; all laws in one group, or some in one of their own.
+async fn ground([on_s3, on_small_disks, of_two]: [bool; 3], seed: u64) -> Ground {
     println!("on S3: {on_s3}, on small disks: {on_small_disks}, of two groups: {of_two}");
     let s3 = match on_s3 {
         true => Some(S3Server::start(seed).await.expect("the server")),
@@ -60,9 +59,8 @@ async fn in_second_group(cluster: &Cluster, urls: &[String]) -> Vec<String> {
     urls.iter().map(|url| format!("{url}/second/")).collect()
 }
 
-async fn run(rng: &mut SmallRng) {
+async fn run(ground: Ground, rng: &mut SmallRng) {
     let dir = tempfile::tempdir().expect("a folder");
-    let ground = ground(rng).await;
     let mut cluster = Cluster::start_on(ground, dir.path(), 3).await;
     let urls: Vec<String> = cluster.nodes.iter().map(|node| node.url.clone()).collect();
     let of_second = in_second_group(&cluster, &urls).await;
@@ -85,11 +83,12 @@ async fn run(rng: &mut SmallRng) {
     };
     let mut faults_rng = SmallRng::seed_from_u64(faults_seed);
     let faults = async {
-        for _ in 0..FAULTS {
-            nemesis::strike(&mut cluster, &mut faults_rng).await;
-        }
+        nemesis::strike_with_all(&mut cluster, &mut faults_rng).await;
         cluster.repair().await;
         // Writes must work again by themselves.
+        for group in [&urls, &of_second] {
+            surely(group, "PRAGMA user_version = 1").await;
+        }
         tokio::time::sleep(Duration::from_millis(500)).await;
         stop.cancel();
     };

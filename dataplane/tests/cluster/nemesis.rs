@@ -6,6 +6,7 @@ use crate::nodes::{Cluster, Node};
 use crate::s3::Trouble;
 use rand::RngExt;
 use rand::rngs::SmallRng;
+use rand::seq::SliceRandom;
 use std::time::Duration;
 
 /// What can happen to a node, a link or the object store.
@@ -55,11 +56,32 @@ const DOUBLE: f64 = 0.25;
 /// A wall clock is set by at most so much: less than idempotency keys are kept, which the wall clock decides.
 const HOUR_MS: i64 = 3_600_000;
 
+/// A fault, and whether it aims at the node that leads: that is where it hurts.
+type Card = (Fault, bool);
+
+/// Every fault that can happen on the cluster's ground, once, and a kill of the leader. Drawn by lot each time, a short run would miss some.
+pub async fn strike_with_all(cluster: &mut Cluster, rng: &mut SmallRng) {
+    let can_happen = |fault: &&Fault| match fault {
+        Fault::Fill => cluster.ground.disk_mib.is_some(),
+        Fault::Objects => cluster.ground.s3.is_some(),
+        _ => true,
+    };
+    let faults = FAULTS.iter().filter(can_happen);
+    let mut deck: Vec<Card> = faults.map(|fault| (*fault, rng.random_bool(0.5))).collect();
+    deck.push((Fault::Kill, true));
+    deck.shuffle(rng);
+    while !deck.is_empty() {
+        let at_once = 1 + usize::from(rng.random_bool(DOUBLE));
+        let cards = deck.split_off(deck.len().saturating_sub(at_once));
+        strike(cluster, rng, &cards).await;
+    }
+}
+
 /// One fault or two, how long they last, and their end.
-pub async fn strike(cluster: &mut Cluster, rng: &mut SmallRng) {
+async fn strike(cluster: &mut Cluster, rng: &mut SmallRng, cards: &[Card]) {
     let lasts = Duration::from_millis(rng.random_range(50..1500));
-    for _ in 0..=usize::from(rng.random_bool(DOUBLE)) {
-        begin(cluster, rng, lasts).await;
+    for card in cards {
+        begin(cluster, rng, *card, lasts).await;
     }
     tokio::time::sleep(lasts).await;
     end(cluster);
@@ -68,11 +90,9 @@ pub async fn strike(cluster: &mut Cluster, rng: &mut SmallRng) {
     tokio::time::sleep(rest).await;
 }
 
-async fn begin(cluster: &mut Cluster, rng: &mut SmallRng, lasts: Duration) {
-    let fault = FAULTS[rng.random_range(0..FAULTS.len())];
+async fn begin(cluster: &mut Cluster, rng: &mut SmallRng, (fault, at_leader): Card, lasts: Duration) {
     let any = rng.random_range(0..cluster.nodes.len());
-    // Half of the time the one that leads: that is where it hurts.
-    let victim = match rng.random_bool(0.5) {
+    let victim = match at_leader {
         true => cluster.leader().await.unwrap_or(any),
         false => any,
     };
@@ -119,20 +139,16 @@ async fn begin(cluster: &mut Cluster, rng: &mut SmallRng, lasts: Duration) {
                 });
             });
         }
-        Fault::Fill => {
-            if !node.place.fill() {
-                println!("(it has no disk of its own)");
-            }
-        }
+        Fault::Fill => assert!(node.place.fill(), "it has a disk of its own"),
         Fault::Clocks => {
             let slept_ms = rng.random_range(0..10_000);
             node.place
                 .set_clocks(slept_ms, rng.random_range(-HOUR_MS..HOUR_MS));
         }
-        Fault::Objects => match &cluster.ground.s3 {
-            Some(server) => server.make(trouble(rng)),
-            None => println!("(they are in a folder)"),
-        },
+        Fault::Objects => {
+            let server = cluster.ground.s3.as_ref();
+            server.expect("they are on a server").make(trouble(rng));
+        }
     }
 }
 

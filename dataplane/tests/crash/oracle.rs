@@ -96,6 +96,9 @@ impl Oracle {
     pub fn settle(&mut self) {
         let outcomes = self.outcomes.get_mut().expect("no panic");
         let in_flight = std::mem::take(&mut outcomes.in_flight);
+        outcomes
+            .keyed
+            .extend(in_flight.iter().filter(|number| is_keyed(**number)));
         outcomes.unknown.extend(in_flight);
     }
 
@@ -141,8 +144,7 @@ impl Oracle {
             _ = writing => {}
             () = tokio::time::sleep_until(deadline) => panic!("the server did not die where it was told to"),
         }
-        server.kill();
-        assert!(server.is_dead());
+        server.has_died_as_ordered().await;
         self.settle();
     }
 
@@ -181,7 +183,7 @@ impl Oracle {
             .await
             .expect("the database is created, or there");
         let client = root.with_database(DATABASE);
-        let table = "CREATE TABLE IF NOT EXISTS t (number INTEGER, part INTEGER, content BLOB, PRIMARY KEY (number, part))";
+        let table = "CREATE TABLE IF NOT EXISTS t (number INTEGER, part INTEGER, content BLOB, twin BLOB, PRIMARY KEY (number, part))";
         client
             .execute(Statement::new(table), &SqlOptions::default())
             .await
@@ -189,10 +191,10 @@ impl Oracle {
         self.retry_keyed(&client).await;
         let outcomes = self.outcomes.get_mut().expect("no panic");
         let options = SqlOptions::default();
-        // Looks at every byte: a half that is there and not whole would show.
+        // Looks at every byte: a row has its noise twice, and a page of another time or place would make the two differ.
         let grouped = Statement::new(format!(
-            "SELECT number, sum(length(content) = {}) FROM t GROUP BY number",
-            self.shape.bytes
+            "SELECT number, sum(length(content) = {} AND content = twin) FROM t GROUP BY number",
+            self.shape.bytes / 2
         ));
         let rows = client.execute(grouped, &options).await.expect("the rows").rows;
         let found: BTreeMap<u64, i64> = rows
@@ -267,7 +269,9 @@ fn client(url: &str) -> Client {
 /// One transaction.
 async fn insert(client: &Client, number: u64, shape: Shape) -> Sent {
     let row = |part: usize| {
-        let statement = Statement::new("INSERT INTO t VALUES (?, ?, randomblob(?))");
+        let statement = Statement::new(
+            "WITH made(noise) AS MATERIALIZED (SELECT randomblob(?3 / 2)) INSERT INTO t SELECT ?1, ?2, noise, noise FROM made",
+        );
         let values = [number as i64, part as i64, shape.bytes as i64];
         statement.with_args(values.map(Value::Integer).into())
     };

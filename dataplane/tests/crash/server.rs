@@ -3,6 +3,7 @@
 use crate::port::free_port;
 use orion_api::client::Client;
 use rustix::process::{Pid, Signal, kill_process};
+use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
@@ -155,9 +156,18 @@ impl Server {
         kill_process(pid, Signal::CONT).expect("it is there");
     }
 
-    /// True once the process has ended.
-    pub fn is_dead(&mut self) -> bool {
-        self.child.try_wait().expect("its state").is_some()
+    /// Waits for its end, which must be that of a failpoint: no panic, and no error.
+    pub async fn has_died_as_ordered(&mut self) {
+        let mut status = self.child.try_wait().expect("its state");
+        if status.is_none() {
+            self.wait_until_ended().await;
+            status = self.child.wait().ok();
+        }
+        assert_eq!(
+            status.and_then(|status| status.signal()),
+            Some(Signal::KILL.as_raw()),
+            "{status:?}"
+        );
     }
 
     /// kill -9, and waits for its end.

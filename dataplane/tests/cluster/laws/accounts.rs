@@ -83,6 +83,10 @@ impl Law {
         let check = surely(urls, "PRAGMA integrity_check").await;
         assert_eq!(check.rows, [[Value::Text("ok".into())]]);
         let count = |count: &AtomicU64| count.load(Ordering::Relaxed);
+        assert!(
+            count(&self.transfers) > 0 && count(&self.reads) > 0,
+            "nothing was tried"
+        );
         println!(
             "{} transfers, {} sums",
             count(&self.transfers),

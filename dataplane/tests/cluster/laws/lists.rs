@@ -91,6 +91,7 @@ impl Law {
         for row in &rows {
             last.entry(integer(row, 0)).or_default().push(integer(row, 1));
         }
+        assert!(!last.is_empty(), "nothing was appended at all");
         let history = self.history.lock();
         let empty = Vec::new();
         for (list, operations) in &*history {
