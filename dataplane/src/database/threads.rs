@@ -344,6 +344,7 @@ impl Shared {
         let runs = Arc::clone(shared);
         let thread = std::thread::Builder::new()
             .name(format!("orion-sql-{number}"))
+            .stack_size(crate::vfs::STACK_BYTES)
             .spawn(move || runs.run(number))?;
         state.joins.insert(number, thread);
         state.crew.insert(number, Member::default());

@@ -139,6 +139,10 @@ impl Watch {
         *self.brief_until.lock() = until;
     }
 
+    pub(super) fn brief_until(&self) -> Option<Instant> {
+        *self.brief_until.lock()
+    }
+
     /// Only what is brief may run now.
     pub(super) fn is_brief(&self) -> bool {
         self.brief_until.lock().is_some()

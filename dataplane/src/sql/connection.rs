@@ -391,6 +391,7 @@ impl Connection {
     /// it coming. Tested by `what_may_take_long_in_one_call_is_not_brief`.
     pub fn set_brief(&mut self, until: Option<Instant>) {
         self.watch.set_brief(until);
+        self.link.set_brief(until.is_some());
         let limits = &self.options.limits;
         let (value, pattern) = match until {
             Some(_) => (

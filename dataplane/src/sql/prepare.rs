@@ -134,7 +134,7 @@ impl Connection {
             For::Running => self.policy.begin_prepare(),
             For::Looking | For::Describing => self.policy.begin_look(),
         }
-        let prepared = prepare();
+        let prepared = crate::vfs::in_a_hurry(self.watch.brief_until(), prepare);
         let seen = self.policy.end_prepare();
         if purpose == For::Running {
             // Also if it failed: a pragma may have acted before what follows it was refused.

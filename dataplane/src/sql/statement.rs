@@ -238,9 +238,11 @@ impl Connection {
 
     pub(super) fn failed(&self, error: rusqlite::Error) -> Error {
         let ended = self.watch.disarm();
-        // Where only what is brief may run, values and patterns have limits of their own.
-        let is_too_big =
-            error.sqlite_error_code() == Some(rusqlite::ErrorCode::TooBig) || is_pattern_too_long(&error);
+        // Where only what is brief may run, values and patterns have limits of their own, and so has what SQLite may allocate.
+        let is_too_big = matches!(
+            error.sqlite_error_code(),
+            Some(rusqlite::ErrorCode::TooBig | rusqlite::ErrorCode::OutOfMemory)
+        ) || is_pattern_too_long(&error);
         if ended == Some(Ended::NotBrief) || (is_too_big && self.watch.is_brief()) {
             self.link.set_wants_patience();
         }

@@ -9,6 +9,9 @@
 //! Many connections at their limits would still fill the node. So past [`FREE`] a connection's heap counts for the database and
 //! for the node too, whose shares are looked at in steps of [`STEP`], not at each allocation.
 //!
+//! The allocator is also the only place that SQLite comes by while it prepares a statement. Its limits on depth hold for each expression and
+//! each compound, and multiply through nested ones; so here it is stopped where it has gone too deep into the stack, or prepares for too long.
+//!
 //! What a connection frees while another one runs on the thread would count wrongly; SQLite shares no memory
 //! between connections here (no shared cache, one page cache each), so that does not happen.
 
@@ -22,7 +25,8 @@ use std::ffi::{c_int, c_void};
 use std::marker::PhantomData;
 use std::ptr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicUsize, Ordering};
+use std::time::Instant;
 
 /// Pages that a connection's cache gets at its opening. SQLite's 20 are 88 KiB, of which a small database uses
 /// little, and thousands of them are open on a node.
@@ -40,7 +44,23 @@ const FREE: i64 = 4 << 20;
 /// Beyond that it takes so much at a time of what it shares with others.
 const STEP: i64 = 4 << 20;
 
+/// Stack of a thread on which a connection runs that is not brief. Some of SQLite's recursions allocate nothing, and are stopped only by
+/// the next one that does: so it may use a small part. Pages that it does not touch take no memory.
+pub const STACK_BYTES: usize = 64 << 20;
+
+/// Below so much stack SQLite gets no memory.
+const DEPTH_MAX: usize = STACK_BYTES / 32;
+
+/// The same where it is to be brief, on threads with Rust's 2 MiB.
+const BRIEF_DEPTH_MAX: usize = 128 << 10;
+
+/// Allocations between two looks at the clock: more than most statements need.
+const BETWEEN_LOOKS: u32 = 256;
+
 thread_local! {
+    /// While a statement is prepared that must be so by then, and the allocations since the last look.
+    static HURRY: Cell<Option<(Instant, u32)>> = const { Cell::new(None) };
+
     /// Who pays for what SQLite allocates on this thread; null for nobody.
     static PAYER: Cell<*const Meter> = const { Cell::new(ptr::null()) };
 }
@@ -56,6 +76,31 @@ pub(super) struct Meter {
     /// Written only by the thread on which the connection runs.
     used: AtomicI64,
     refused: AtomicBool,
+    /// Where the stack was when the connection began to run.
+    stack_top: AtomicUsize,
+    depth_max: AtomicUsize,
+}
+
+/// An address in the caller's frame, or next to it.
+fn stack_address() -> usize {
+    let local = 0u8;
+    ptr::from_ref(std::hint::black_box(&local)).addr()
+}
+
+/// SQLite gets no memory in `prepare` after `until`, if there is one.
+pub fn in_a_hurry<R>(until: Option<Instant>, prepare: impl FnOnce() -> R) -> R {
+    let before = HURRY.replace(until.map(|until| (until, 0)));
+    let prepared = prepare();
+    HURRY.set(before);
+    prepared
+}
+
+fn is_late() -> bool {
+    let Some((until, allocations)) = HURRY.get() else {
+        return false;
+    };
+    HURRY.set(Some((until, (allocations + 1) % BETWEEN_LOOKS)));
+    allocations + 1 == BETWEEN_LOOKS && Instant::now() >= until
 }
 
 /// Reads a flag and clears it. Each statement asks several that are hardly ever set, and a load is cheaper than an exchange.
@@ -71,7 +116,24 @@ impl Meter {
             shared,
             used: AtomicI64::new(0),
             refused: AtomicBool::new(false),
+            stack_top: AtomicUsize::new(0),
+            depth_max: AtomicUsize::new(DEPTH_MAX),
         }
+    }
+
+    /// Whether it runs on a thread that has not [`STACK_BYTES`].
+    pub(super) fn set_brief(&self, is_brief: bool) {
+        let most = if is_brief { BRIEF_DEPTH_MAX } else { DEPTH_MAX };
+        self.depth_max.store(most, Ordering::Relaxed);
+    }
+
+    /// INVARIANT: no statement overflows the stack, which would end the process. Tested by `what_nests_too_deeply_is_an_error`.
+    fn is_too_deep(&self) -> bool {
+        let depth = self
+            .stack_top
+            .load(Ordering::Relaxed)
+            .saturating_sub(stack_address());
+        depth > self.depth_max.load(Ordering::Relaxed)
     }
 
     /// Bytes in use.
@@ -87,6 +149,8 @@ impl Meter {
     fn allows(&self, bytes: c_int) -> bool {
         let needed = self.used.load(Ordering::Relaxed).saturating_add(i64::from(bytes));
         let fits = needed <= self.limit
+            && !self.is_too_deep()
+            && !is_late()
             && (needed <= self.granted.load(Ordering::Relaxed) || self.take_steps(needed));
         if !fits {
             self.refused.store(true, Ordering::Relaxed);
@@ -142,8 +206,12 @@ pub(super) struct Metered<'a> {
 
 impl<'a> Metered<'a> {
     pub(super) fn begin(meter: &'a Meter) -> Metered<'a> {
+        let before = PAYER.replace(ptr::from_ref(meter));
+        if !ptr::eq(before, meter) {
+            meter.stack_top.store(stack_address(), Ordering::Relaxed);
+        }
         Metered {
-            before: PAYER.replace(ptr::from_ref(meter)),
+            before,
             _meter: PhantomData,
         }
     }

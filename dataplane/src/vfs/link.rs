@@ -135,6 +135,11 @@ impl Link {
         }
     }
 
+    /// Whether it runs on a thread that serves requests, and has a small stack.
+    pub fn set_brief(&self, is_brief: bool) {
+        self.meter.set_brief(is_brief);
+    }
+
     /// Bytes of heap that SQLite took for this connection.
     pub fn heap_used(&self) -> u64 {
         self.meter.used()

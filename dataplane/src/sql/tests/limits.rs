@@ -377,6 +377,51 @@ fn a_long_write_whose_time_is_over_takes_its_transaction_along() {
     }
 }
 
+/// So many common table expressions, each `step` of the one before (`@`).
+fn nested(levels: usize, step: &str, columns: &str) -> String {
+    let level = |level: usize| {
+        format!(
+            ", a{} AS ({})",
+            level + 1,
+            step.replace('@', &format!("a{level}"))
+        )
+    };
+    let all: String = (0..levels).map(level).collect();
+    format!("WITH a0 AS (SELECT key x FROM json_each(1)){all} SELECT {columns} FROM a{levels}")
+}
+
+#[test]
+fn what_nests_too_deeply_is_an_error() {
+    let sum = format!("SELECT x{} x FROM @", "+1".repeat(900));
+    let union = format!("SELECT x FROM @{}", " UNION ALL SELECT 1".repeat(450));
+    // On this thread, whose stack is that of an event loop.
+    let (memory, _) = writer();
+    let mut reader = open_reader(&memory);
+    reader.set_brief(Some(Instant::now() + Duration::from_secs(60)));
+    error(&mut reader, &nested(8, &sum, "x"));
+    assert!(reader.take_wants_patience());
+
+    let patient = move || {
+        let (_, mut connection) = writer();
+        for sql in [nested(100, &sum, "x"), nested(100, &union, "x")] {
+            assert_eq!(error(&mut connection, &sql).kind(), Kind::TooLarge);
+        }
+        assert_eq!(rows(&mut connection, &nested(1, &sum, "x")).len(), 1);
+    };
+    let thread = std::thread::Builder::new().stack_size(crate::vfs::STACK_BYTES);
+    thread.spawn(patient).expect("a thread").join().expect("no panic");
+}
+
+#[test]
+fn what_is_short_and_takes_long_to_prepare_is_not_brief() {
+    let (memory, _) = writer();
+    let mut reader = open_reader(&memory);
+    // Each level doubles it.
+    let sql = nested(16, "SELECT x + x x FROM @", "x");
+    reader.set_brief(Some(Instant::now() + Duration::from_millis(5)));
+    assert!(reader.classify(&sql, &budget()).is_err() && reader.take_wants_patience());
+}
+
 /// What a database in use costs, many of which are open on a node: lookaside, cached pages and statements, schema.
 #[test]
 fn an_idle_connection_holds_little_memory() {
