@@ -40,7 +40,7 @@ source_urls: []
 # or memory:// (everything is lost at the end).
 object_store:
   # url: file:///var/lib/orion/objects   # without it: `objects` in the data directory
-  # endpoint: http://127.0.0.1:9000      # another server than the provider's own
+  # endpoint: http://127.0.0.1:9000      # another server than the provider's own, without the bucket
   # region: eu-central-1
   path_style: false                      # S3: the bucket in the path, as most other servers want it
   allow_http: false                      # speak without TLS to an http:// endpoint

@@ -78,8 +78,9 @@ type Ended = (Option<OpenBase>, Result<Version, Error>);
 /// Pause after a failed attempt.
 const RETRY_AFTER: Duration = Duration::from_secs(2);
 
-/// After damage it doubles up to this: each attempt takes one of the places of all databases, and may leave an object.
-const STUCK_RETRY_MAX: Duration = Duration::from_secs(300);
+/// After damage it doubles up to this: each attempt takes one of the places of all databases, and may leave an object. No longer,
+/// because writes are refused meanwhile, and what looks like damage may pass.
+const STUCK_RETRY_MAX: Duration = Duration::from_secs(60);
 
 impl Scheduler {
     pub(crate) fn new(group: Arc<Group>, groups: Arc<Groups>, options: Options) -> Scheduler {
@@ -189,6 +190,7 @@ impl Scheduler {
     fn ended(&mut self, ended: Result<(task::Id, Ended), JoinError>) -> Option<DatabaseId> {
         let task = ended.as_ref().map_or_else(JoinError::id, |(task, _)| *task);
         let id = self.busy.remove(&task)?;
+        let mut pause = RETRY_AFTER;
         let failure = match ended {
             Ok((_, (open, result))) => {
                 if let Some(mut open) = open {
@@ -201,7 +203,7 @@ impl Scheduler {
                     Ok(_) => drop(self.stuck.remove(&id)),
                     Err(error) if error.is_of_damage() => {
                         let longer = |pause: &mut Duration| *pause = (*pause * 2).min(STUCK_RETRY_MAX);
-                        self.stuck.entry(id).and_modify(longer).or_insert(RETRY_AFTER);
+                        pause = *self.stuck.entry(id).and_modify(longer).or_insert(RETRY_AFTER);
                     }
                     Err(_) => {}
                 }
@@ -211,7 +213,6 @@ impl Scheduler {
         };
         if let Some(error) = failure {
             tracing::warn!(database = %id, error, "a database was not materialized; it will be tried again");
-            let pause = self.stuck.get(&id).copied().unwrap_or(RETRY_AFTER);
             self.retry_after.insert(id, Instant::now() + pause);
         }
         Some(id)

@@ -297,7 +297,7 @@ impl<S: Source, W: Write> Dump<'_, S, W> {
                 .rows(&format!("SELECT * FROM {table} LIMIT 1"), &Args::NONE);
             let is_blind =
                 probe.is_err_and(|error| error.code() == Code::Sqlite(rusqlite::ffi::SQLITE_ERROR));
-            if is_blind && self.purpose == For::Reading {
+            if is_blind && self.purpose == For::Reading && self.is_full_text(name)? {
                 return Ok(self
                     .out
                     .write_all(b"-- Its rows cannot be read, and are left out.\n")?);
@@ -321,6 +321,13 @@ impl<S: Source, W: Write> Dump<'_, S, W> {
         };
         // A virtual table need not be good at finding a rowid, nor at its order.
         source.each(&table, &list, rowid.filter(|_| !is_virtual), &mut insert)
+    }
+
+    /// By the shadow table that has the index, of FTS5 or of FTS4.
+    fn is_full_text(&mut self, name: &str) -> Result<bool, Error> {
+        let index = "SELECT 1 FROM pragma_table_list WHERE type = 'shadow' AND name IN (?1 || '_idx', ?1 || '_segdir')";
+        let args = Args::positional(vec![Value::Text(name.to_owned())]);
+        Ok(!self.rows(index, &args)?.is_empty())
     }
 
     /// What was set for an FTS5 table, such as its rank.

@@ -223,13 +223,21 @@ impl Connection {
     fn prepare_failed(&self, text: &str, error: rusqlite::Error) -> Error {
         let error = self.failed(error).while_preparing();
         // Who has no time left has none to look again either.
-        if error.code() == Code::SqlManyStatements || error.kind() == Kind::Deadline {
+        if error.code() == Code::SqlManyStatements
+            || error.kind() == Kind::Deadline
+            || self.link.wants_patience()
+        {
             return error;
         }
         self.policy.begin_look();
         let mut batch = Batch::new(&self.inner, text);
-        let several = matches!(batch.next(), Ok(Some(_))) && !matches!(batch.next(), Ok(None));
+        let look = || matches!(batch.next(), Ok(Some(_))) && !matches!(batch.next(), Ok(None));
+        let several = crate::vfs::in_a_hurry(self.watch.brief_until(), look);
         self.policy.end_prepare();
+        if self.watch.is_brief_over() {
+            // The look may have been cut short.
+            self.link.set_wants_patience();
+        }
         if several {
             return Error::new(Code::SqlManyStatements, Kind::Invalid, "more than one statement");
         }

@@ -1,7 +1,7 @@
 //! Hostile SQL ends in a typed error and leaves the connection usable.
 
 use super::fixture::{
-    assert_sound, budget, error, integer, open_reader, rows, run, script, writer, writer_with,
+    CpuTime, assert_sound, budget, error, integer, open_reader, rows, run, script, writer, writer_with,
 };
 use crate::sql::{Args, Budget, Code, Connection, Kind, Value, compile_options};
 use rusqlite::ffi;
@@ -418,8 +418,15 @@ fn what_is_short_and_takes_long_to_prepare_is_not_brief() {
     let mut reader = open_reader(&memory);
     // Each level doubles it.
     let sql = nested(16, "SELECT x + x x FROM @", "x");
-    reader.set_brief(Some(Instant::now() + Duration::from_millis(5)));
+    let began = CpuTime::now();
+    open_reader(&memory)
+        .classify(&sql, &budget())
+        .expect("it compiles");
+    let whole = began.elapsed();
+    let began = CpuTime::now();
+    reader.set_brief(Some(Instant::now() + whole / 50));
     assert!(reader.classify(&sql, &budget()).is_err() && reader.take_wants_patience());
+    assert!(began.elapsed() < whole / 2, "{:?} of {whole:?}", began.elapsed());
 }
 
 /// What a database in use costs, many of which are open on a node: lookaside, cached pages and statements, schema.
