@@ -53,7 +53,7 @@ enum Error {
     #[error("the group was begun by node {0}, and none of the peers knows its leader")]
     NobodyLeads(NodeId),
     #[error(
-        "the group of this name in the object store was begun by node {0}, which is none of those that answer here; if all its disks are lost, stop the servers and run `orion recover`"
+        "the group of this name in the object store was begun by node {0}, which is none of those that answer here"
     )]
     Elsewhere(NodeId),
     #[error(
