@@ -291,13 +291,7 @@ impl<S: Source, W: Write> Dump<'_, S, W> {
         }
         if is_virtual {
             self.settings(name, &table)?;
-            // Of a full-text index without content some forms cannot even be scanned.
-            let probe = self
-                .source
-                .rows(&format!("SELECT * FROM {table} LIMIT 1"), &Args::NONE);
-            let is_blind =
-                probe.is_err_and(|error| error.code() == Code::Sqlite(rusqlite::ffi::SQLITE_ERROR));
-            if is_blind && self.purpose == For::Reading && self.is_full_text(name)? {
+            if self.purpose == For::Reading && self.is_blind_index(name, &table)? {
                 return Ok(self
                     .out
                     .write_all(b"-- Its rows cannot be read, and are left out.\n")?);
@@ -323,8 +317,15 @@ impl<S: Source, W: Write> Dump<'_, S, W> {
         source.each(&table, &list, rowid.filter(|_| !is_virtual), &mut insert)
     }
 
-    /// By the shadow table that has the index, of FTS5 or of FTS4.
-    fn is_full_text(&mut self, name: &str) -> Result<bool, Error> {
+    /// Whether it is a full-text index that cannot even be scanned, as some forms without content.
+    fn is_blind_index(&mut self, name: &str, table: &str) -> Result<bool, Error> {
+        let probe = self
+            .source
+            .rows(&format!("SELECT * FROM {table} LIMIT 1"), &Args::NONE);
+        if !probe.is_err_and(|error| error.code() == Code::Sqlite(rusqlite::ffi::SQLITE_ERROR)) {
+            return Ok(false);
+        }
+        // By the shadow table that has the index, of FTS5 or of FTS4.
         let index = "SELECT 1 FROM pragma_table_list WHERE type = 'shadow' AND name IN (?1 || '_idx', ?1 || '_segdir')";
         let args = Args::positional(vec![Value::Text(name.to_owned())]);
         Ok(!self.rows(index, &args)?.is_empty())

@@ -483,10 +483,7 @@ async fn only_the_newest_checkpoint_stays() {
     let stored = || database.published.load().checkpoint.as_ref().map(|at| at.version);
     for _ in 0..3 {
         insert(&node, "app", 1).await;
-        let written = database.published.load().version;
-        group.catalog.ask_for_materialization(database.id);
-        let done = group.wait_applied(|| stored() >= Some(written));
-        tokio::time::timeout(PATIENCE, done).await.expect("materialized");
+        upkeep::stored(&node).await;
     }
     let bases = &group.pages.bases;
     let tidied = async {

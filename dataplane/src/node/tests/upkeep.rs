@@ -10,7 +10,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 /// By the scheduler, as it is now.
-async fn stored(node: &Node) -> Checkpoint {
+pub(super) async fn stored(node: &Node) -> Checkpoint {
     let group = &node.home.group;
     let database = group.catalog.find("app").expect("there");
     let written = database.published.load().version;

@@ -378,7 +378,7 @@ fn a_long_write_whose_time_is_over_takes_its_transaction_along() {
 }
 
 /// So many common table expressions, each `step` of the one before (`@`).
-fn nested(levels: usize, step: &str, columns: &str) -> String {
+fn nested(levels: usize, step: &str) -> String {
     let level = |level: usize| {
         format!(
             ", a{} AS ({})",
@@ -387,7 +387,7 @@ fn nested(levels: usize, step: &str, columns: &str) -> String {
         )
     };
     let all: String = (0..levels).map(level).collect();
-    format!("WITH a0 AS (SELECT key x FROM json_each(1)){all} SELECT {columns} FROM a{levels}")
+    format!("WITH a0 AS (SELECT key x FROM json_each(1)){all} SELECT x FROM a{levels}")
 }
 
 #[test]
@@ -398,15 +398,15 @@ fn what_nests_too_deeply_is_an_error() {
     let (memory, _) = writer();
     let mut reader = open_reader(&memory);
     reader.set_brief(Some(Instant::now() + Duration::from_secs(60)));
-    error(&mut reader, &nested(8, &sum, "x"));
+    error(&mut reader, &nested(8, &sum));
     assert!(reader.take_wants_patience());
 
     let patient = move || {
         let (_, mut connection) = writer();
-        for sql in [nested(100, &sum, "x"), nested(100, &union, "x")] {
+        for sql in [nested(100, &sum), nested(100, &union)] {
             assert_eq!(error(&mut connection, &sql).kind(), Kind::TooLarge);
         }
-        assert_eq!(rows(&mut connection, &nested(1, &sum, "x")).len(), 1);
+        assert_eq!(rows(&mut connection, &nested(1, &sum)).len(), 1);
     };
     let thread = std::thread::Builder::new().stack_size(crate::vfs::STACK_BYTES);
     thread.spawn(patient).expect("a thread").join().expect("no panic");
@@ -417,7 +417,7 @@ fn what_is_short_and_takes_long_to_prepare_is_not_brief() {
     let (memory, _) = writer();
     let mut reader = open_reader(&memory);
     // Each level doubles it.
-    let sql = nested(16, "SELECT x + x x FROM @", "x");
+    let sql = nested(16, "SELECT x + x x FROM @");
     let began = CpuTime::now();
     open_reader(&memory)
         .classify(&sql, &budget())
