@@ -139,8 +139,15 @@ impl Watch {
         *self.brief_until.lock() = until;
     }
 
-    pub(super) fn brief_until(&self) -> Option<Instant> {
-        *self.brief_until.lock()
+    /// When the statement that was armed for must end.
+    pub(super) fn deadline(&self) -> Option<Instant> {
+        self.state.lock().deadline
+    }
+
+    /// The time of the statement that was armed for is over. Unlike [`Watch::is_over`] this does not end it.
+    pub(super) fn is_late(&self) -> bool {
+        self.deadline()
+            .is_some_and(|deadline| Instant::now() >= deadline || self.is_brief_over())
     }
 
     /// Only what is brief may run now.

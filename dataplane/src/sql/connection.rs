@@ -128,6 +128,8 @@ impl Connection {
         // transaction that stays in force, also for ROLLBACK.
         let watch = Arc::clone(&self.watch);
         self.link.watch_reads(move || watch.ends_reads());
+        let watch = Arc::clone(&self.watch);
+        self.link.watch_heap(move || watch.is_late());
         let policy = Arc::clone(&self.policy);
         self.inner
             .authorizer(Some(move |context: rusqlite::hooks::AuthContext<'_>| {
@@ -242,8 +244,9 @@ impl Connection {
                     (next, seen) = connection.under_policy(For::Running, || batch.next());
                 }
                 let facts = seen.unwrap_or_default();
-                let Some(mut statement) = next.map_err(|error| connection.failed(error).while_preparing())?
-                else {
+                let failed =
+                    |error| connection.not_prepared(connection.failed(error).while_preparing(), For::Running);
+                let Some(mut statement) = next.map_err(failed)? else {
                     return Ok(());
                 };
                 if statement.parameter_count() > 0 {
@@ -285,13 +288,16 @@ impl Connection {
         if !is_long || !self.watch.is_over() {
             return Ok(());
         }
-        let error = self.ended_by_watch();
-        if purpose != For::Running || self.inner.is_autocommit() {
-            return Err(error);
+        Err(self.not_prepared(self.ended_by_watch(), purpose))
+    }
+
+    /// INVARIANT: what may be a write takes its transaction along when its time is over: else a COMMIT behind it would commit a part.
+    pub(super) fn not_prepared(&self, error: Error, purpose: For) -> Error {
+        if error.kind() != Kind::Deadline || purpose != For::Running || self.inner.is_autocommit() {
+            return error;
         }
-        // It may be a write, and one whose time is over takes its transaction along: else a COMMIT behind it would commit a part.
         self.undo_transaction();
-        Err(self.after_loss(Facts::default(), error))
+        self.after_loss(Facts::default(), error)
     }
 
     /// What the statement is and asks for, without running it.
@@ -462,7 +468,7 @@ impl Connection {
         });
     }
 
-    fn undo_transaction(&self) {
+    pub(super) fn undo_transaction(&self) {
         self.policy.begin_internal();
         self.watch.disarm();
         if !self.inner.is_autocommit() && self.inner.execute_batch("ROLLBACK").is_err() {

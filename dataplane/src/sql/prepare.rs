@@ -69,7 +69,8 @@ impl Connection {
         };
         let is_long = text.len() > KEPT_SQL_BYTES;
         let (prepared, seen) = self.prepare_current(text, purpose);
-        let statement = prepared.map_err(|error| self.prepare_failed(text, error))?;
+        let statement =
+            prepared.map_err(|error| self.not_prepared(self.prepare_failed(text, error), purpose))?;
         let facts = match seen {
             Some(facts) if is_long => facts,
             Some(facts) => self.remember(text, facts),
@@ -134,7 +135,7 @@ impl Connection {
             For::Running => self.policy.begin_prepare(),
             For::Looking | For::Describing => self.policy.begin_look(),
         }
-        let prepared = crate::vfs::in_a_hurry(self.watch.brief_until(), prepare);
+        let prepared = prepare();
         let seen = self.policy.end_prepare();
         if purpose == For::Running {
             // Also if it failed: a pragma may have acted before what follows it was refused.
@@ -221,6 +222,7 @@ impl Connection {
 
     /// rusqlite prepares what follows the first statement too; if that is what fails, there are several.
     fn prepare_failed(&self, text: &str, error: rusqlite::Error) -> Error {
+        let deadline = self.watch.deadline();
         let error = self.failed(error).while_preparing();
         // Who has no time left has none to look again either.
         if error.code() == Code::SqlManyStatements
@@ -229,10 +231,12 @@ impl Connection {
         {
             return error;
         }
+        if let Some(deadline) = deadline {
+            self.watch.arm(deadline);
+        }
         self.policy.begin_look();
         let mut batch = Batch::new(&self.inner, text);
-        let look = || matches!(batch.next(), Ok(Some(_))) && !matches!(batch.next(), Ok(None));
-        let several = crate::vfs::in_a_hurry(self.watch.brief_until(), look);
+        let several = matches!(batch.next(), Ok(Some(_))) && !matches!(batch.next(), Ok(None));
         self.policy.end_prepare();
         if self.watch.is_brief_over() {
             // The look may have been cut short.

@@ -115,6 +115,10 @@ impl Connection {
             Err(Stepped::TooLarge) => Err(too_large()),
             Err(Stepped::Failed(error)) => Err(self.failed(error)),
         };
+        if writes && result.as_ref().is_err_and(|error| error.kind() == Kind::Deadline) {
+            // SQLite has done so, unless it was still preparing the statement anew.
+            self.undo_transaction();
+        }
         let result = result.map_err(|error| match was_open {
             true => self.after_loss(facts, error),
             false => error,
@@ -237,6 +241,13 @@ impl Connection {
     }
 
     pub(super) fn failed(&self, error: rusqlite::Error) -> Error {
+        // The allocator ends what does not look at the clock, and has no other word for it.
+        let is_overdue =
+            error.sqlite_error_code() == Some(rusqlite::ErrorCode::OutOfMemory) && self.watch.is_over();
+        if is_overdue {
+            self.link.take_fault();
+            return self.failed_with(rusqlite::ffi::SQLITE_INTERRUPT);
+        }
         let ended = self.watch.disarm();
         // Where only what is brief may run, values and patterns have limits of their own, and so has what SQLite may allocate.
         let is_too_big = matches!(

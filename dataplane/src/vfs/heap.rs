@@ -10,7 +10,7 @@
 //! for the node too, whose shares are looked at in steps of [`STEP`], not at each allocation.
 //!
 //! The allocator is also the only place that SQLite comes by while it prepares a statement. Its limits on depth hold for each expression and
-//! each compound, and multiply through nested ones; so here it is stopped where it has gone too deep into the stack, or prepares for too long.
+//! each compound, and multiply through nested ones; so here it is stopped where it has gone too deep into the stack, or goes on long after its time.
 //!
 //! What a connection frees while another one runs on the thread would count wrongly; SQLite shares no memory
 //! between connections here (no shared cache, one page cache each), so that does not happen.
@@ -24,9 +24,8 @@ use std::cell::Cell;
 use std::ffi::{c_int, c_void};
 use std::marker::PhantomData;
 use std::ptr;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicI64, AtomicUsize, Ordering};
-use std::time::Instant;
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU32, AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
 
 /// Pages that a connection's cache gets at its opening. SQLite's 20 are 88 KiB, of which a small database uses
 /// little, and thousands of them are open on a node.
@@ -57,16 +56,16 @@ const BRIEF_DEPTH_MAX: usize = 128 << 10;
 /// Allocations between two looks at the clock: more than most statements need.
 const BETWEEN_LOOKS: u32 = 256;
 
-thread_local! {
-    /// While a statement is prepared that must be so by then, and the allocations since the last look.
-    static HURRY: Cell<Option<(Instant, u32)>> = const { Cell::new(None) };
+/// Looks that a statement gets after its time. One that runs is interrupted before, which unlike a lack of memory leaves a reader its
+/// transaction.
+const LATE_LOOKS_MAX: u32 = 16;
 
+thread_local! {
     /// Who pays for what SQLite allocates on this thread; null for nobody.
     static PAYER: Cell<*const Meter> = const { Cell::new(ptr::null()) };
 }
 
 /// Heap of one connection.
-#[derive(Debug)]
 pub(super) struct Meter {
     limit: i64,
     /// What it takes beyond [`FREE`] is of this.
@@ -79,28 +78,16 @@ pub(super) struct Meter {
     /// Where the stack was when the connection began to run.
     stack_top: AtomicUsize,
     depth_max: AtomicUsize,
+    /// Whether the time of what runs is over.
+    is_late: OnceLock<Box<dyn Fn() -> bool + Send + Sync>>,
+    /// Since the connection began to run, or the last look that found it in time.
+    allocations: AtomicU32,
 }
 
 /// An address in the caller's frame, or next to it.
 fn stack_address() -> usize {
     let local = 0u8;
     ptr::from_ref(std::hint::black_box(&local)).addr()
-}
-
-/// SQLite gets no memory in `prepare` after `until`, if there is one.
-pub fn in_a_hurry<R>(until: Option<Instant>, prepare: impl FnOnce() -> R) -> R {
-    let before = HURRY.replace(until.map(|until| (until, 0)));
-    let prepared = prepare();
-    HURRY.set(before);
-    prepared
-}
-
-fn is_late() -> bool {
-    let Some((until, allocations)) = HURRY.get() else {
-        return false;
-    };
-    HURRY.set(Some((until, (allocations + 1) % BETWEEN_LOOKS)));
-    allocations + 1 == BETWEEN_LOOKS && Instant::now() >= until
 }
 
 /// Reads a flag and clears it. Each statement asks several that are hardly ever set, and a load is cheaper than an exchange.
@@ -118,7 +105,25 @@ impl Meter {
             refused: AtomicBool::new(false),
             stack_top: AtomicUsize::new(0),
             depth_max: AtomicUsize::new(DEPTH_MAX),
+            is_late: OnceLock::new(),
+            allocations: AtomicU32::new(0),
         }
+    }
+
+    /// `is_late` is asked now and then. The first one that is given stays.
+    pub(super) fn watch(&self, is_late: impl Fn() -> bool + Send + Sync + 'static) {
+        self.is_late.get_or_init(|| Box::new(is_late));
+    }
+
+    /// INVARIANT: preparing ends with the statement's time, also where SQLite does it anew inside of a step. Tested by
+    /// `what_takes_long_to_prepare_ends_with_its_time`.
+    fn is_overdue(&self) -> bool {
+        let allocations = self.allocations.load(Ordering::Relaxed).wrapping_add(1);
+        let looks = allocations.is_multiple_of(BETWEEN_LOOKS);
+        let is_in_time = looks && !self.is_late.get().is_some_and(|is_late| is_late());
+        let allocations = if is_in_time { 0 } else { allocations };
+        self.allocations.store(allocations, Ordering::Relaxed);
+        looks && allocations > LATE_LOOKS_MAX * BETWEEN_LOOKS
     }
 
     /// Whether it runs on a thread that has not [`STACK_BYTES`].
@@ -150,7 +155,7 @@ impl Meter {
         let needed = self.used.load(Ordering::Relaxed).saturating_add(i64::from(bytes));
         let fits = needed <= self.limit
             && !self.is_too_deep()
-            && !is_late()
+            && !self.is_overdue()
             && (needed <= self.granted.load(Ordering::Relaxed) || self.take_steps(needed));
         if !fits {
             self.refused.store(true, Ordering::Relaxed);
@@ -209,6 +214,7 @@ impl<'a> Metered<'a> {
         let before = PAYER.replace(ptr::from_ref(meter));
         if !ptr::eq(before, meter) {
             meter.stack_top.store(stack_address(), Ordering::Relaxed);
+            meter.allocations.store(0, Ordering::Relaxed);
         }
         Metered {
             before,

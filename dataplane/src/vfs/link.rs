@@ -107,6 +107,13 @@ impl Link {
         self.ends_reads.get_or_init(|| Box::new(ends));
     }
 
+    /// What goes on to allocate while `is_late` holds soon gets no memory, unless it has committed.
+    pub fn watch_heap(self: &Arc<Link>, is_late: impl Fn() -> bool + Send + Sync + 'static) {
+        let link = Arc::downgrade(self);
+        self.meter
+            .watch(move || is_late() && link.upgrade().is_some_and(|link| !link.has_committed()));
+    }
+
     pub(super) fn ends_reads(&self) -> bool {
         !self.has_committed() && self.ends_reads.get().is_some_and(|ends| ends())
     }

@@ -52,7 +52,7 @@ pub use counters::Counters;
 #[cfg(test)]
 pub(crate) use function::without_sqlites_chance;
 pub use function::{Answer, Answers, Argument, Buffer, Call, Failure, Function, IsOver, Reads, add_function};
-pub use heap::{Held, STACK_BYTES, for_nobody, in_a_hurry};
+pub use heap::{Held, STACK_BYTES, for_nobody};
 pub use link::{Fault, Link, Settings};
 pub use matches::{Auxiliary, FoundRow, Match, add_auxiliaries};
 pub use quota::{Quota, TempSpace};

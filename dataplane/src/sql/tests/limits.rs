@@ -1,7 +1,7 @@
 //! Hostile SQL ends in a typed error and leaves the connection usable.
 
 use super::fixture::{
-    CpuTime, assert_sound, budget, error, integer, open_reader, rows, run, script, writer, writer_with,
+    assert_sound, budget, error, integer, open_reader, rows, run, script, writer, writer_with,
 };
 use crate::sql::{Args, Budget, Code, Connection, Kind, Value, compile_options};
 use rusqlite::ffi;
@@ -412,21 +412,59 @@ fn what_nests_too_deeply_is_an_error() {
     thread.spawn(patient).expect("a thread").join().expect("no panic");
 }
 
+/// Each level doubles what SQLite makes of it.
+const DOUBLE: &str = "SELECT x + x x FROM @";
+
 #[test]
 fn what_is_short_and_takes_long_to_prepare_is_not_brief() {
     let (memory, _) = writer();
     let mut reader = open_reader(&memory);
-    // Each level doubles it.
-    let sql = nested(16, "SELECT x + x x FROM @");
-    let began = CpuTime::now();
-    open_reader(&memory)
-        .classify(&sql, &budget())
-        .expect("it compiles");
-    let whole = began.elapsed();
-    let began = CpuTime::now();
-    reader.set_brief(Some(Instant::now() + whole / 50));
+    let sql = nested(16, DOUBLE);
+    reader.set_brief(Some(Instant::now() + Duration::from_millis(1)));
     assert!(reader.classify(&sql, &budget()).is_err() && reader.take_wants_patience());
-    assert!(began.elapsed() < whole / 2, "{:?} of {whole:?}", began.elapsed());
+    reader.set_brief(None);
+    reader.classify(&sql, &budget()).expect("it compiles");
+}
+
+#[test]
+fn what_takes_long_to_prepare_ends_with_its_time() {
+    // Without an end of its time it would have that of its heap, which is another error.
+    let endless = nested(40, DOUBLE);
+    let (_, mut connection) = writer();
+    script(&mut connection, "CREATE TABLE t (x); CREATE VIEW v AS SELECT 1 x");
+    let cached = "INSERT INTO t SELECT x FROM v";
+    run(&mut connection, cached).expect("inserted");
+    script(
+        &mut connection,
+        &format!("DROP VIEW v; CREATE VIEW v AS {endless}"),
+    );
+    let new = format!("INSERT INTO t {endless}");
+    for (sql, is_script) in [(cached, false), (&new, false), (&new, true)] {
+        script(&mut connection, "BEGIN; INSERT INTO t VALUES (2)");
+        let mut short = Budget::lasting(Duration::from_millis(5), 1000);
+        let ended = match is_script {
+            true => connection.sequence(sql, &mut short),
+            false => connection.execute(sql, &Args::NONE, true, &mut short).map(drop),
+        };
+        assert_eq!(ended.expect_err("it ends").kind(), Kind::Deadline, "{sql}");
+        error(&mut connection, "COMMIT");
+        assert_eq!(integer(&mut connection, "SELECT count(*) FROM t"), 1);
+    }
+}
+
+#[test]
+fn a_read_whose_time_is_over_leaves_its_transaction_open() {
+    let (_, mut connection) = writer();
+    script(
+        &mut connection,
+        "CREATE TABLE t (x); BEGIN; INSERT INTO t VALUES (1)",
+    );
+    let allocates = ENDLESS.replace("count(*)", "max(length(upper(printf('%2000d', i))))");
+    let mut short = Budget::lasting(Duration::from_millis(5), 1000);
+    let ended = connection.execute(&allocates, &Args::NONE, true, &mut short);
+    assert_eq!(ended.expect_err("it ends").kind(), Kind::Deadline);
+    script(&mut connection, "COMMIT");
+    assert_eq!(integer(&mut connection, "SELECT count(*) FROM t"), 1);
 }
 
 /// What a database in use costs, many of which are open on a node: lookaside, cached pages and statements, schema.
