@@ -96,11 +96,6 @@ pub(crate) struct Entries {
 }
 
 impl Entries {
-    /// Position of the first.
-    pub(crate) fn first(&self) -> Option<LogId> {
-        self.entries.first().map(RaftEntry::log_id)
-    }
-
     /// Position of the last.
     pub(crate) fn last(&self) -> Option<LogId> {
         self.entries.last().map(RaftEntry::log_id)

@@ -200,18 +200,22 @@ impl Archiver {
                 }
                 true
             }
-            Err(Error::Sealed) => {
-                self.group.retire();
-                tracing::error!(group = %self.group.name, incarnation = self.chain.life.incarnation.0, "this group was recovered as another incarnation: this member serves no more. Stop it, and start it with an empty data directory");
+            Err(error @ Error::Sealed) => {
+                let advice = "stop its members, and start them with empty data directories";
+                self.group.retire(format!("{error}; {advice}"));
+                false
+            }
+            // INVARIANT: of two histories only the archive's goes on: both would put their pages into the same bases. Tested by
+            // `of_two_copies_of_a_data_directory_the_one_that_archives_later_serves_no_more`.
+            Err(error @ Error::Forked { .. }) => {
+                let advice = "a copy of a data directory has run on this object store; keep both, and see \"Two copies\" in docs/recovery.md";
+                self.group.retire(format!("{error}; {advice}"));
                 false
             }
             Err(error) => {
                 self.counters.failures.fetch_add(1, Relaxed);
                 let text = causes::text(&error);
-                if self.said.as_ref() != Some(&text) && matches!(error, Error::Forked { .. }) {
-                    tracing::error!(group = %self.group.name, "nothing more is archived by this member: {text}. Two nodes were started with copies of one data directory, or a group was begun twice in one object store");
-                    self.said = Some(text);
-                } else if self.said.as_ref() != Some(&text) {
+                if self.said.as_ref() != Some(&text) {
                     tracing::warn!(group = %self.group.name, "the log archive lags, and is tried again: {text}");
                     self.said = Some(text);
                 }
@@ -281,7 +285,7 @@ impl Archiver {
             return Ok(None);
         };
         match self.chain.get(newest.first).await? {
-            Some(object) => self.behind(newest.first, &object).map(Some),
+            Some(object) => self.behind(newest.first, &object).await.map(Some),
             None => Ok(None),
         }
     }
@@ -328,7 +332,7 @@ impl Archiver {
     /// The index behind an object that is there.
     ///
     /// INVARIANT: the chain is not continued from a history that is not this member's.
-    fn behind(&self, first: u64, object: &Object) -> Result<u64, Error> {
+    async fn behind(&self, first: u64, object: &Object) -> Result<u64, Error> {
         let Object::Entries(entries) = object else {
             return Err(Error::Sealed);
         };
@@ -337,12 +341,17 @@ impl Archiver {
             path: self.chain.life.object(first),
             index,
         };
-        for theirs in [entries.first(), entries.last()].into_iter().flatten() {
-            if let Some(own) = self.group.entry_id(theirs.index)?
-                && own != theirs
-            {
-                return Err(forked(theirs.index));
-            }
+        // A leader that nobody can have replaced has applied whatever anybody may have archived.
+        let has_all = self.group.certain_term().is_some();
+        let applied = self.group.applied_index().0;
+        let own = self.entries(first, last.min(applied)).await?;
+        let from = own.first().map_or(0, RaftEntry::index);
+        let theirs = entries.entries.iter().skip_while(|entry| entry.index() < from);
+        if let Some((own, _)) = own.iter().zip(theirs).find(|(own, theirs)| !is_same(own, theirs)) {
+            return Err(forked(own.index()));
+        }
+        if has_all && last > applied {
+            return Err(forked(first.max(applied + 1)));
         }
         Ok(last + 1)
     }
@@ -365,7 +374,7 @@ impl Archiver {
             // INVARIANT: whoever recovers the group seals the chain's end, and only then looks for a snapshot to seal behind. So it
             // sees this one, or its first seal is seen here.
             if let Some(found) = self.chain.get(end).await? {
-                self.behind(end, &found)?;
+                self.behind(end, &found).await?;
             }
             (lead.snapshot_at_ms, lead.bytes) = (Some(now_ms()), 0);
             return Ok(true);
@@ -388,7 +397,7 @@ impl Archiver {
         let found = self.chain.put(lead.next, encoded).await?;
         fail::fail_point!("archive::after_put");
         lead.next = match found {
-            Some(found) => self.behind(lead.next, &found)?,
+            Some(found) => self.behind(lead.next, &found).await?,
             None => {
                 self.counters.objects.fetch_add(1, Relaxed);
                 self.counters.bytes.fetch_add(bytes, Relaxed);
@@ -463,6 +472,15 @@ impl Archiver {
             lead.told = (lead.next, Instant::now());
         }
     }
+}
+
+/// Positions do not say it: copies of one disk that are both started elect themselves for the same term.
+fn is_same(one: &Entry, other: &Entry) -> bool {
+    let same_payload = match (&one.payload, &other.payload) {
+        (EntryPayload::Normal(one), EntryPayload::Normal(other)) => one.command == other.command,
+        (one, other) => std::mem::discriminant(one) == std::mem::discriminant(other),
+    };
+    one.log_id() == other.log_id() && same_payload
 }
 
 /// An entry that only says how far the archive is.

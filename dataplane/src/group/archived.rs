@@ -4,7 +4,7 @@ use super::snapshot_file::Opened;
 use super::{Error, Group};
 use crate::log;
 use crate::pause;
-use crate::raft::{Entry, LogId, SnapshotFile};
+use crate::raft::{Entry, SnapshotFile};
 use openraft::entry::RaftEntry;
 use std::fs::File;
 use std::sync::atomic::Ordering;
@@ -36,18 +36,6 @@ impl Group {
         Ok(entries)
     }
 
-    /// Position of the entry at `index`, if it is applied here and still in the log.
-    pub(crate) fn entry_id(&self, index: u64) -> Result<Option<LogId>, log::Error> {
-        if index > self.applied_index().0 {
-            return Ok(None);
-        }
-        let found = self.log.some(index..index + 1, 0)?;
-        Ok(found
-            .first()
-            .map(RaftEntry::log_id)
-            .filter(|id| id.index == index))
-    }
-
     /// Entries before this index are in the archive, as far as this member was told.
     pub(crate) fn archived_below(&self) -> u64 {
         if self.catalog.has_ended() {
@@ -75,9 +63,17 @@ impl Group {
         self.peers.is_some()
     }
 
-    /// Serves no more, for good: this incarnation of the group is over.
-    pub(crate) fn retire(&self) {
-        self.leadership.retire();
+    /// Serves no more as long as the process lives, and as the leader tells the others. Raft goes on: else another member would be
+    /// elected, and acknowledge writes until it finds out too.
+    pub(crate) fn retire(&self, why: String) {
+        if self.leadership.retire(why) {
+            tracing::error!(group = %self.name, why = self.retired(), "this member serves no more");
+        }
+    }
+
+    /// Why it [serves no more](Group::retire), and what to do.
+    pub(crate) fn retired(&self) -> Option<&str> {
+        self.leadership.retired()
     }
 }
 

@@ -11,7 +11,7 @@ use crate::lapse::{self, Lapse};
 use crate::log::{GroupLog, LocalLog};
 use crate::overlay::Pages;
 use crate::owner::Incarnation;
-use crate::peer::{Member, Network, Peers};
+use crate::peer::{Member, Network, Peers, Retired};
 use crate::raft::{
     Applied, Callback, FORGOTTEN_VOTE, LEASE, Lease, Place, Solitary, Tasks, Types, WriteResult,
 };
@@ -172,6 +172,7 @@ impl Group {
         let config = Arc::new(raft_config(&name).validate().map_err(|error| stopped(&error))?);
         let lease = Arc::new(Lease::new(node.0, clock.clone()));
         let (log_goes, follows) = watch::channel(0);
+        let retired = Retired::default();
         let tasks = Tasks::new();
         let raft = match &peers {
             None => {
@@ -180,13 +181,19 @@ impl Group {
             }
             Some(peers) => {
                 let of = (name.clone(), incarnation);
-                let network = Network::new(Arc::clone(peers), of, Arc::clone(&lease), follows);
+                let network = Network::new(
+                    Arc::clone(peers),
+                    of,
+                    Arc::clone(&lease),
+                    follows,
+                    Arc::clone(&retired),
+                );
                 let raft = Raft::new(node.0, config, network, log.clone(), machine);
                 tasks.scope(raft).await
             }
         };
         let raft = raft.map_err(|error| stopped(&error))?;
-        let watch = async { Leadership::watch(&raft, lease, peers.clone()) };
+        let watch = async { Leadership::watch(&raft, lease, retired, peers.clone()) };
         let leadership = tasks.scope(watch).await;
         let is_known = raft.is_initialized().await.map_err(|error| stopped(&error))?;
         // INVARIANT: who joins and has a vote but no membership yet is not the only voter. Tested by `who_lacks_what_is_archived_starts_and_votes_only_for_who_has_it`.
@@ -196,7 +203,7 @@ impl Group {
             .await
             .map_err(|error| stopped(&error))?
             .last_log_id;
-        let is_behind = newest.map_or(0, |id| id.index + 1) < committed_below;
+        let is_behind = lacks(newest.map(|id| id.index), committed_below);
         let votes_from = Instant::now()
             + if is_known && others && !lapse::made(Lapse::PromiseIsForgotten) {
                 FORGOTTEN_VOTE
@@ -287,10 +294,13 @@ impl Group {
     fn campaign_later(self: &Arc<Group>) {
         let group = Arc::downgrade(self);
         let from = self.votes_from;
-        let (wait, committed) = (self.raft.wait(None), self.committed_below.checked_sub(1));
+        let (wait, below) = (self.raft.wait(None), self.committed_below);
         tokio::spawn(async move {
             tokio::time::sleep_until(from).await;
-            let caught_up = wait.metrics(|metrics| metrics.last_log_index >= committed, "what is archived");
+            let caught_up = wait.metrics(
+                |metrics| !lacks(metrics.last_log_index, below),
+                "what is archived",
+            );
             if caught_up.await.is_err() {
                 return;
             }
@@ -302,7 +312,7 @@ impl Group {
 
     /// The log still lacks what the archive had at the start.
     pub(crate) fn is_behind(&self) -> bool {
-        self.metrics().last_log_index < self.committed_below.checked_sub(1)
+        lacks(self.metrics().last_log_index, self.committed_below)
     }
 
     /// Never asks to lead from now on: it is about to end. It still votes.
@@ -517,6 +527,11 @@ impl Group {
             tracing::error!(group = %self.name, %error, "Raft did not stop in order");
         }
     }
+}
+
+/// Whether a log that ends at index `newest` lacks an entry before index `below`.
+pub(super) fn lacks(newest: Option<u64>, below: u64) -> bool {
+    newest.map_or(0, |index| index + 1) < below
 }
 
 /// What lets overlay, local snapshots, log and object store become smaller, in a few bytes: on a full disk it goes into

@@ -2,7 +2,7 @@
 
 use super::Machine;
 use crate::clock::Boottime;
-use crate::peer::Peers;
+use crate::peer::{Peers, Retired};
 use crate::raft::{Lease, Types};
 use openraft::async_runtime::WatchSender;
 use openraft::async_runtime::watch::WatchReceiver;
@@ -12,7 +12,7 @@ use openraft::{Raft, ServerState};
 use orion_api::{LogIndex, NodeId};
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -26,8 +26,7 @@ pub(super) struct Leadership {
     term: AtomicU64,
     /// The term in which this node stopped leading of its own will; 0 for none.
     given_away: AtomicU64,
-    /// This incarnation of the group is over.
-    retired: AtomicBool,
+    retired: Retired,
     /// Held from a look at these, and at `stopped`, until it is said what follows.
     saying: Mutex<()>,
     /// Whether it serves. openraft's kind of channel, as for what Raft says of itself.
@@ -42,13 +41,14 @@ impl Leadership {
     pub(super) fn watch(
         raft: &Raft<Types, Machine>,
         lease: Arc<Lease>,
+        retired: Retired,
         peers: Option<Arc<Peers>>,
     ) -> Arc<Leadership> {
         let leadership = Arc::new(Leadership {
             serving: AtomicU64::new(0),
             term: AtomicU64::new(0),
             given_away: AtomicU64::new(0),
-            retired: AtomicBool::new(false),
+            retired,
             saying: Mutex::default(),
             changed: Types::watch_channel(false).0,
             stopped: OnceLock::new(),
@@ -103,7 +103,7 @@ impl Leadership {
         self.term.store(term, Ordering::Release);
         let _said = self.saying.lock();
         let is_over = self.stopped.get().is_some()
-            || self.retired.load(Ordering::Acquire)
+            || self.retired.get().is_some()
             || self.given_away.load(Ordering::Acquire) == term;
         self.say(if now && !is_over { term } else { 0 });
         leads && !now
@@ -192,12 +192,17 @@ impl Leadership {
         self.lease.give_away(self.term.load(Ordering::Acquire));
     }
 
-    /// Serves no more, whatever Raft says.
-    pub(super) fn retire(&self) {
+    /// Serves no more, whatever Raft says. False if it was told so before.
+    pub(super) fn retire(&self, why: String) -> bool {
         let _said = self.saying.lock();
-        self.retired.store(true, Ordering::Release);
+        let is_new = self.retired.set(why).is_ok();
         self.lease.give_away(self.term.load(Ordering::Acquire));
         self.say(0);
+        is_new
+    }
+
+    pub(super) fn retired(&self) -> Option<&str> {
+        self.retired.get().map(String::as_str)
     }
 
     /// Nobody took it: this node goes on, and asks a quorum for each strong read.

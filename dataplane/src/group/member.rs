@@ -1,5 +1,6 @@
 //! What this member answers the others.
 
+use super::handle::lacks;
 use super::{Error, Group};
 use crate::causes;
 use crate::durable;
@@ -82,6 +83,10 @@ impl Member for Group {
         !self.has_disk_room()
     }
 
+    fn retire(&self, why: String) {
+        Group::retire(self, why);
+    }
+
     fn is_patient(&self) -> bool {
         self.awaited.lock().is_none_or(|at| at.elapsed() > EAGER)
     }
@@ -130,7 +135,7 @@ impl Member for Group {
         }
         // INVARIANT: nobody is voted for who lacks what the archive has. A disk from a backup has forgotten what it acknowledged, and would
         // make a majority with a member that never had it. Tested by `who_lacks_what_is_archived_starts_and_votes_only_for_who_has_it`.
-        if request.last_log_id.map_or(0, |id| id.index + 1) < self.committed_below {
+        if lacks(request.last_log_id.map(|id| id.index), self.committed_below) {
             return Err(Gone("the candidate lacks entries that the archive has".into()));
         }
         let voted = match pre {

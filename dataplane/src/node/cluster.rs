@@ -118,9 +118,11 @@ impl Companion {
         self.group.make_way_if_full().await;
         let settled = self.settle().await;
         // Not for long where somebody leads; a restarted member names the leader of its last vote either way.
-        match self.group.is_behind() {
-            true => Err(group::Error::Behind.into()),
-            false => settled,
+        match settled {
+            _ if !self.group.is_behind() => settled,
+            // It may be why nobody sends it the rest.
+            Err(Error::NotYet(answer)) => Err(Error::NotYet(format!("{answer}; {}", group::Error::Behind))),
+            _ => Err(group::Error::Behind.into()),
         }
     }
 

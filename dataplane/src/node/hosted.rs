@@ -5,7 +5,7 @@ use super::cluster::Companion;
 use super::ending::Archivers;
 use super::troubles::Unsettled;
 use super::witness::Witness;
-use super::{Error, Options, first_entries, incarnation};
+use super::{Error, Options, first_entries, incarnation, twin};
 use crate::archive::{self, Archiver};
 use crate::clock::Clock;
 use crate::group::{self, Group, Groups};
@@ -78,6 +78,11 @@ impl Shared {
         let unsettled = Arc::<Unsettled>::default();
         match (&options.cluster, &self.peers) {
             (Some(cluster), Some(peers)) => {
+                if let Some(address) = twin::find(&group, &peers.links, cluster).await {
+                    group.stop().await;
+                    let node = self.node;
+                    return Err(Error::Twin { node, address });
+                }
                 let companion = Companion {
                     group: Arc::clone(&group),
                     peers: Arc::clone(peers),

@@ -18,6 +18,7 @@ mod simulation;
 pub(crate) mod tests;
 mod threads;
 mod troubles;
+mod twin;
 mod witness;
 
 use crate::base::Bases;
@@ -136,6 +137,16 @@ pub enum Error {
         group: orion_api::GroupName,
         /// Its incarnation here.
         incarnation: u64,
+    },
+    /// Another process is this node already.
+    #[error(
+        "node {node} runs at {address}, and this data directory is a copy of its own; start with an empty one to be another member"
+    )]
+    Twin {
+        /// The id that both have.
+        node: NodeId,
+        /// Where the other one answers.
+        address: String,
     },
     /// A recovery did not get to its end.
     #[error("a recovery of the group {0} was begun and has not ended; run `orion recover` again")]
@@ -299,7 +310,7 @@ impl Node {
     pub(crate) fn is_ready_for(&self, group: &Group) -> bool {
         // Who cannot write down a vote does not learn of a new leader, and would pass requests on to the old one.
         let follows = self.peers().is_some() && !self.disk().waits_for_room();
-        let serves = group.serves() || (follows && group.leader().is_some());
+        let serves = group.serves() || (follows && group.leader().is_some() && group.retired().is_none());
         serves && group.is_in_touch() && group.catalog.secret().is_known() && !self.disk().is_poisoned()
     }
 

@@ -80,7 +80,11 @@ impl Node {
                 "the disk has no room for the log: nothing is written",
             )
         });
-        let of_group = hosted.unsettled.trouble(Instant::now());
+        let retired = hosted
+            .group
+            .retired()
+            .map(|why| trouble(TroubleKind::NotInGroup, why));
+        let of_group = retired.or_else(|| hosted.unsettled.trouble(Instant::now()));
         of_store.into_iter().chain(of_disk).chain(of_group).collect()
     }
 }

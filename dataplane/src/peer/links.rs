@@ -110,12 +110,25 @@ impl Links {
 
     /// Greets whoever is at `address`, and remembers it.
     pub(crate) async fn greet(&self, address: &str) -> Result<Known, Error> {
+        self.hello(address, self.own.clone()).await
+    }
+
+    /// The same without saying where this node is.
+    pub(crate) async fn ask(&self, address: &str) -> Result<Known, Error> {
+        let nowhere = Hello {
+            address: String::new(),
+            ..self.own.clone()
+        };
+        self.hello(address, nowhere).await
+    }
+
+    async fn hello(&self, address: &str, own: Hello) -> Result<Known, Error> {
         let link = self.link(None, address)?;
         let call = |detail: String| Error::Call {
             address: address.to_owned(),
             detail,
         };
-        let greeting = link.request(None, self.own.clone());
+        let greeting = link.request(None, own);
         let answer = tokio::time::timeout(CONNECT, link.control.clone().hello(greeting))
             .await
             .map_err(|_| call("no answer in time".into()))?

@@ -33,6 +33,9 @@ pub(crate) trait Member: Send + Sync {
     /// True while its log cannot grow.
     fn is_full(&self) -> bool;
 
+    /// Its leader serves no more, for a reason that holds for the whole group.
+    fn retire(&self, why: String);
+
     /// True if nothing has waited here of late for an entry to be applied.
     fn is_patient(&self) -> bool;
 

@@ -35,7 +35,7 @@ pub use forward::Elsewhere;
 pub(crate) use forward::{Forwarded, NotDone, PassError, pass_on};
 pub(crate) use links::{Link, Links};
 pub(crate) use member::{Gone, Member};
-pub(crate) use network::Network;
+pub(crate) use network::{Network, Retired};
 pub use tls::{Tls, TlsError};
 
 use futures::future::OptionFuture;

@@ -23,14 +23,17 @@ use prost::Message;
 use std::collections::VecDeque;
 use std::error::Error as StdError;
 use std::future::Future;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
 /// Pause before a peer that could not be reached is called again.
 const PAUSE: Duration = Duration::from_millis(100);
+
+/// Why a group serves no more, once that is so.
+pub(crate) type Retired = Arc<OnceLock<String>>;
 
 /// Makes connections of one group to its members. The lease of its leader is kept here, where requests are sent.
 #[derive(Clone, Debug)]
@@ -41,6 +44,7 @@ pub(crate) struct Network {
     lease: Arc<Lease>,
     /// The log up to here must go, whoever lacks it.
     log_goes: watch::Receiver<u64>,
+    retired: Retired,
 }
 
 impl Network {
@@ -49,6 +53,7 @@ impl Network {
         (group, incarnation): (GroupName, Incarnation),
         lease: Arc<Lease>,
         log_goes: watch::Receiver<u64>,
+        retired: Retired,
     ) -> Network {
         Network {
             peers,
@@ -56,6 +61,7 @@ impl Network {
             incarnation,
             lease,
             log_goes,
+            retired,
         }
     }
 }
@@ -164,7 +170,9 @@ impl RaftNetworkV2<Types> for Connection {
         let link = self.link()?;
         let term = request.vote.leader_id.term;
         tells(&self.network.lease, &request);
-        let message = self.request(&link, Append::from(request));
+        let mut heartbeat = Append::from(request);
+        heartbeat.retired = self.network.retired.get().cloned();
+        let message = self.request(&link, heartbeat);
         let sent = self.network.lease.now();
         let appended = link.control.clone().heartbeat(message).await.map_err(refused)?;
         let appended: Appended = appended.into_inner();

@@ -184,7 +184,11 @@ impl Peer for Service {
 
     async fn heartbeat(&self, request: Request<Append>) -> Result<Response<Appended>, Status> {
         let member = self.member(request.metadata())?;
-        let request = AppendEntriesRequest::try_from(request.into_inner()).map_err(malformed)?;
+        let mut heartbeat = request.into_inner();
+        if let Some(why) = heartbeat.retired.take() {
+            member.retire(why);
+        }
+        let request = AppendEntriesRequest::try_from(heartbeat).map_err(malformed)?;
         let prev = request.prev_log_id;
         let response = member.heartbeat(request).await.map_err(gone)?;
         let mut appended = Appended::single(response, prev);

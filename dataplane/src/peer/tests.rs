@@ -203,7 +203,13 @@ async fn a_heartbeat_goes_before_entries() {
     two.register(&group, Arc::new(InIncarnation(1)));
     let lease = Arc::new(Lease::new(1, Clock::default()));
     let (_goes, log_goes) = watch::channel(0);
-    let mut network = Network::new(Arc::clone(&one), (group, Incarnation(1)), lease, log_goes);
+    let mut network = Network::new(
+        Arc::clone(&one),
+        (group, Incarnation(1)),
+        lease,
+        log_goes,
+        Arc::default(),
+    );
     let place = Place {
         address: at_two,
         ..Place::default()
@@ -240,6 +246,8 @@ impl Member for InIncarnation {
     fn is_full(&self) -> bool {
         true
     }
+
+    fn retire(&self, _: String) {}
 
     fn is_patient(&self) -> bool {
         false

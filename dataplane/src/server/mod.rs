@@ -334,6 +334,9 @@ fn front(
         service,
         auth,
         readiness: Arc::new(move || {
+            if let Some(why) = ready.hosted().iter().find_map(|hosted| hosted.group.retired()) {
+                return Err(why.to_owned());
+            }
             if !ready.is_ready() {
                 return Err("this node is not in its group, is cut off from it or out of disk space, or the group has no leader now".to_owned());
             }

@@ -296,6 +296,23 @@ async fn a_recovery_that_dies_anywhere_is_run_again() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn no_member_of_a_group_that_was_recovered_elsewhere_is_ready() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let cluster = Cluster::start(dir.path(), 3).await;
+    let urls: Vec<String> = cluster.nodes.iter().map(|node| node.url.clone()).collect();
+    Rows::begin(&urls).await;
+    wait_until_archived(&cluster).await;
+    recover(&cluster, &["--group-is-lost", "--force"], None);
+    // The seal is found with the next object, unless it was before.
+    let late = Statement::new("CREATE TABLE late (v)");
+    let _ = at(&urls[0]).execute(late, &SqlOptions::default()).await;
+    for node in &cluster.nodes {
+        cluster.wait_for_trouble(node.number, "was recovered").await;
+        assert!(node.client().text("/readyz").await.is_err());
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_leader_that_dies_around_an_object_leaves_a_chain_that_goes_on() {
     for point in ["archive::before_put:3", "archive::after_put:3"] {
         let dir = tempfile::tempdir().expect("a folder");

@@ -2,7 +2,7 @@
 
 use crate::ground::Ground;
 use crate::laws::{Told, any, ask, at, integer, same_everywhere, surely};
-use crate::nodes::{Cluster, PATIENCE, vote};
+use crate::nodes::{Cluster, PATIENCE, copy, vote};
 use orion_api::Code;
 use orion_api::admin::{ChangeMembers, Role, TroubleKind};
 use orion_api::client::SqlOptions;
@@ -67,7 +67,7 @@ async fn nodes_that_start_in_any_order_make_one_group() {
 
 async fn write_at(cluster: &Cluster, node: usize) {
     let urls = [cluster.nodes[node].url.clone()];
-    surely(&urls, "CREATE TABLE t (id INTEGER PRIMARY KEY, v)").await;
+    surely(&urls, "CREATE TABLE IF NOT EXISTS t (id INTEGER PRIMARY KEY, v)").await;
     surely(&urls, "INSERT INTO t (v) VALUES (1)").await;
 }
 
@@ -116,6 +116,36 @@ async fn nodes_that_all_come_back_with_other_addresses_find_each_other() {
     for node in 0..3 {
         assert_eq!(count(&cluster, node, ReadPolicy::Strong).await, 40);
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_copy_of_a_running_member_does_not_start() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let mut cluster = Cluster::start(dir.path(), 3).await;
+    cluster.nodes[0].terminate().await;
+    let copy = cluster.add_copy_of(0).await;
+    cluster.nodes[0].start();
+    cluster.wait_until_ready().await;
+    let before = cluster.nodes[0].group().await.expect("the group");
+    cluster.nodes[copy].refuses_to_start().await;
+    (0..3).for_each(|node| cluster.nodes[node].has_not_ended_by_itself());
+    for node in 0..3 {
+        write_at(&cluster, node).await;
+    }
+
+    // Without the original it is a move, and then the original is the copy.
+    cluster.nodes[0].terminate().await;
+    cluster.lose_disk(copy);
+    crate::nodes::copy(&cluster.data(0), &cluster.data(copy));
+    cluster.nodes[copy].start();
+    let has_moved = |group: &orion_api::admin::Group| {
+        let mut both = group.members.iter().zip(&before.members);
+        both.any(|(now, before)| now.address != before.address)
+    };
+    cluster.wait_for_group(1, "it has moved", has_moved).await;
+    cluster.nodes[0].refuses_to_start().await;
+    write_at(&cluster, copy).await;
+    assert_eq!(count(&cluster, copy, ReadPolicy::Strong).await, 4);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -256,6 +286,11 @@ async fn a_member_that_was_removed_stays_out() {
         .wait_for_group(0, "two members", |group| group.members.len() == 2)
         .await;
     assert!(group.members.iter().all(|member| member.node != removed));
+    // Also once the archive has more than its log.
+    crate::archive::check_replay(&cluster, &urls(&cluster)[..2]).await;
+    cluster.nodes[2].kill();
+    cluster.nodes[2].start();
+    cluster.wait_for_trouble(2, "was removed").await;
     // With an empty disk it is another one.
     cluster.nodes[2].kill();
     cluster.lose_disk(2);
@@ -524,11 +559,7 @@ async fn members_that_were_restored_from_a_backup_elect_nobody() {
     cluster.nodes.iter_mut().for_each(|node| node.kill());
     let backup = |node: usize| dir.path().join(format!("backup{node}"));
     for node in 0..2 {
-        let copied = std::process::Command::new("cp")
-            .arg("-a")
-            .args([cluster.data(node), backup(node)])
-            .status();
-        assert!(copied.expect("cp").success());
+        copy(&cluster.data(node), &backup(node));
     }
     cluster.repair().await;
     write(&cluster, 5).await;
@@ -543,15 +574,7 @@ async fn members_that_were_restored_from_a_backup_elect_nobody() {
         std::fs::rename(backup(node), cluster.data(node)).expect("restored");
         cluster.nodes[node].start();
     }
-    let says_why = |group: &orion_api::admin::Group| {
-        group
-            .troubles
-            .iter()
-            .any(|trouble| trouble.message.contains("orion recover"))
-    };
-    cluster
-        .wait_for_group(0, "it says why nobody leads", says_why)
-        .await;
+    cluster.wait_for_trouble(0, "orion recover").await;
     assert_eq!(cluster.leader().await, None);
     cluster.repair().await;
     assert_eq!(count(&cluster, 0, ReadPolicy::Strong).await, 6);

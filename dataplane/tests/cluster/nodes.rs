@@ -87,18 +87,22 @@ impl Cluster {
             addresses.push(cluster.address(number).await);
         }
         for address in &addresses {
-            cluster.configure(address, &addresses);
-            cluster.nodes.push(Node {
-                number: address.number,
-                url: address.url(),
-                peers_at: address.listen,
-                place: Place::new(&cluster.ground, &cluster.data(address.number)),
-                orders: Vec::new(),
-                config: cluster.config(address.number),
-                child: None,
-            });
+            cluster.add(address, &addresses);
         }
         cluster
+    }
+
+    fn add(&mut self, address: &Address, all: &[Address]) {
+        self.configure(address, all);
+        self.nodes.push(Node {
+            number: address.number,
+            url: address.url(),
+            peers_at: address.listen,
+            place: Place::new(&self.ground, &self.data(address.number)),
+            orders: Vec::new(),
+            config: self.config(address.number),
+            child: None,
+        });
     }
 
     pub fn data(&self, number: usize) -> PathBuf {
@@ -156,6 +160,14 @@ impl Cluster {
         }
     }
 
+    /// One more node, with other addresses and a copy of the data of one that is stopped; answers its number.
+    pub async fn add_copy_of(&mut self, original: usize) -> usize {
+        let address = self.address(self.nodes.len()).await;
+        copy(&self.data(original), &self.data(address.number));
+        self.add(&address, &[]);
+        address.number
+    }
+
     /// The data of a node is lost.
     pub fn lose_disk(&self, number: usize) {
         std::fs::remove_dir_all(self.data(number)).expect("its folder is gone");
@@ -210,6 +222,17 @@ impl Cluster {
         }
     }
 
+    /// Waits until a node names a trouble with these words.
+    pub async fn wait_for_trouble(&self, number: usize, words: &str) {
+        let says = |group: &Group| {
+            group
+                .troubles
+                .iter()
+                .any(|trouble| trouble.message.contains(words))
+        };
+        self.wait_for_group(number, words, says).await;
+    }
+
     /// Links, disks and the object store work again.
     pub fn mend(&self) {
         self.links.heal();
@@ -230,6 +253,15 @@ impl Cluster {
 /// So many vote, and no change is half-way, in which the old voters, as few as they were, must agree too.
 pub fn vote(group: &Group, many: usize) -> bool {
     !group.changes_voters && group.members.iter().filter(|member| member.votes).count() == many
+}
+
+/// Copies a folder to where nothing is yet.
+pub fn copy(from: &Path, to: &Path) {
+    let copied = std::process::Command::new("cp")
+        .arg("-a")
+        .args([from, to])
+        .status();
+    assert!(copied.expect("cp").success());
 }
 
 struct Address {

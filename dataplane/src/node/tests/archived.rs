@@ -13,6 +13,7 @@ use crate::node::{Error, Node};
 use crate::overlay::{self, PageCache, Pages};
 use crate::owner::{Chains, Incarnation, Plan, Taking};
 use crate::store::Store;
+use object_store::ObjectStoreExt;
 use orion_api::Code;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
@@ -558,6 +559,50 @@ async fn a_leader_whose_snapshot_holds_more_than_its_chain_finds_the_seal() {
     run(&node, "app", &["INSERT INTO t VALUES (1)"]).await;
     assert!(!writer.archiver.tick().await && !node.home.group.serves());
     node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn of_two_copies_of_a_data_directory_the_one_that_archives_later_serves_no_more() {
+    // Both have the same term. The later one has written something else, or nothing yet.
+    for later_writes in [true, false] {
+        let dir = tempfile::tempdir().expect("a folder");
+        let first = node(dir.path()).await;
+        create_with(&first, "app", &["CREATE TABLE t (v)"]).await;
+        Writer::new(&first, Options::default()).tick().await;
+        first.stop().await;
+        drop(first);
+        let mut of_copy = options(dir.path());
+        let mut copy = std::process::Command::new("cp");
+        copy.arg("-a").arg(&of_copy.data_dir).arg(dir.path().join("copy"));
+        assert!(copy.status().expect("cp").success());
+        (of_copy.data_dir, of_copy.archive) = (dir.path().join("copy"), None);
+        let later = Node::start(of_copy.clone()).await.expect("starts");
+        let earlier = node(dir.path()).await;
+        let fork = earlier.home.group.applied_index().0;
+        run(&earlier, "app", &["INSERT INTO t VALUES ('earlier')"]).await;
+        if later_writes {
+            run(&later, "app", &["INSERT INTO t VALUES ('later')"]).await;
+        }
+        Writer::new(&earlier, Options::default()).tick().await;
+        assert!(!Writer::new(&later, Options::default()).archiver.tick().await);
+        assert!(!later.home.group.serves() && !later.is_ready());
+        assert!(later.troubles(&later.home)[0].message.contains("forked"));
+        assert_replays(&earlier, dir.path()).await;
+        earlier.stop().await;
+        later.stop().await;
+        drop(later);
+
+        // The way out that docs/recovery.md gives to who wants the other history.
+        let chain = chain(earlier.store(), 1);
+        let newest = chain.parts(0).await.expect("listed").pop().expect("one").first;
+        assert!(newest <= fork + 1);
+        let objects = earlier.store().objects();
+        objects.delete(&chain.life.object(newest)).await.expect("deleted");
+        let later = Node::start(of_copy).await.expect("starts");
+        Writer::new(&later, Options::default()).tick().await;
+        assert_replays(&later, dir.path()).await;
+        later.stop().await;
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

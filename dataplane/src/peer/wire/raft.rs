@@ -28,6 +28,9 @@ pub(crate) struct Append {
     committed: Option<LogIdMessage>,
     #[prost(message, repeated, tag = "4")]
     entries: Vec<EntryMessage>,
+    /// In a heartbeat: why the group serves no more.
+    #[prost(string, optional, tag = "5")]
+    pub(crate) retired: Option<String>,
 }
 
 /// One entry. The checksum goes from the leader's memory to the follower's: TCP's own is weak.
@@ -116,6 +119,7 @@ impl From<AppendEntriesRequest<Types>> for Append {
             prev: request.prev_log_id.map(Into::into),
             committed: request.leader_commit.map(Into::into),
             entries: request.entries.into_iter().map(Into::into).collect(),
+            retired: None,
         }
     }
 }
