@@ -15,7 +15,6 @@ use axum::Router;
 use axum::body::Body;
 use axum::response::{IntoResponse, Response};
 use http::{HeaderValue, Method, Request, header};
-use hyper::body::Incoming;
 use std::sync::Arc;
 
 /// Answers the requests of connections.
@@ -43,7 +42,7 @@ impl<D: Databases> Front<D> {
     }
 
     /// What is not answered here, and is known not to be done here, goes on as any other request would.
-    async fn pipeline(&self, request: Request<Incoming>) -> Result<Response, Request<Incoming>> {
+    async fn pipeline(&self, request: Request<Body>) -> Result<Response, Request<Body>> {
         if request.headers().contains_key(header::ORIGIN) {
             return Err(request);
         }
@@ -54,8 +53,8 @@ impl<D: Databases> Front<D> {
         let name = name.map(str::to_owned);
         let (mut parts, body) = request.into_parts();
         let mut body = match &self.leaders {
-            Some(_) => Arrival::anywhere(Body::new(body)),
-            None => Arrival::here(Body::new(body)),
+            Some(_) => Arrival::anywhere(body),
+            None => Arrival::here(body),
         };
         let answer = pipeline::answer(&self.http, name.as_deref(), &parts, &mut body).await;
         let response = answer.unwrap_or_else(IntoResponse::into_response);
@@ -74,15 +73,15 @@ impl<D: Databases> Front<D> {
     }
 
     /// By the router, here or on another node.
-    async fn route(&self, request: Request<Incoming>) -> Response {
+    async fn route(&self, request: Request<Body>) -> Response {
         match &self.leaders {
-            Some(leaders) => Box::pin(elsewhere::answer(&self.here, leaders, request.map(Body::new))).await,
+            Some(leaders) => Box::pin(elsewhere::answer(&self.here, leaders, request)).await,
             None => self.here.routes.answer(request).await,
         }
     }
 
     /// What is no plain pipeline.
-    async fn other(&self, request: Request<Incoming>) -> Response {
+    async fn other(&self, request: Request<Body>) -> Response {
         let origin = match browsers::is_for_pages(request.uri().path()) {
             true => request.headers().get(header::ORIGIN).cloned(),
             false => None,
@@ -94,7 +93,7 @@ impl<D: Databases> Front<D> {
     }
 
     /// What a web page of this origin asked.
-    async fn page(&self, request: Request<Incoming>, origin: HeaderValue) -> Response {
+    async fn page(&self, request: Request<Body>, origin: HeaderValue) -> Response {
         let (parts, body) = request.into_parts();
         if let Err(error) = self.http.check_page(&parts) {
             return error.into_response();
@@ -109,7 +108,7 @@ impl<D: Databases> Front<D> {
 }
 
 impl<D: Databases> Routes for Arc<Front<D>> {
-    async fn answer(&self, request: Request<Incoming>) -> Response {
+    async fn answer(&self, request: Request<Body>) -> Response {
         let response = match self.pipeline(request).await {
             Ok(response) => response,
             Err(request) => self.other(request).await,

@@ -35,12 +35,12 @@ pub(super) enum End {
 /// Answers requests.
 pub trait Routes: Clone + Send + Sync + 'static {
     /// Answers one.
-    fn answer(&self, request: Request<Incoming>) -> impl Future<Output = Response<Body>> + Send;
+    fn answer(&self, request: Request<Body>) -> impl Future<Output = Response<Body>> + Send;
 }
 
 impl Routes for Router {
-    async fn answer(&self, request: Request<Incoming>) -> Response<Body> {
-        let Ok::<_, Infallible>(response) = self.clone().oneshot(request.map(Body::new)).await;
+    async fn answer(&self, request: Request<Body>) -> Response<Body> {
+        let Ok::<_, Infallible>(response) = self.clone().oneshot(request).await;
         response
     }
 }
@@ -109,12 +109,18 @@ fn service(
     service_fn(move |request: Request<Incoming>| {
         let (routes, slot) = (routes.clone(), Arc::clone(&slot));
         async move {
-            // INVARIANT: after the reply before it is out, whose pace holds until then. Where a body was left unread hyper goes on sooner,
-            // and would keep replies without a limit. Tested by `a_client_that_asks_on_and_does_not_read_is_let_go`.
-            poll_fn(|context| slot.poll_replied(context)).await;
             slot.begin_request(!request.body().is_end_stream());
+            let request = request.map(|body| {
+                Body::new(Asking {
+                    body,
+                    slot: Arc::clone(&slot),
+                })
+            });
             let mut response = routes.answer(request).await;
-            if slot.is_draining() {
+            // INVARIANT: no request follows a body that was left unread. By itself hyper either closes without saying so, and a pool sends its
+            // next request there, or goes on before the reply is out, and keeps replies without a limit. Tested by
+            // `a_client_that_asks_on_and_does_not_read_is_let_go`.
+            if slot.is_draining() || slot.has_body_left() {
                 response
                     .headers_mut()
                     .insert(header::CONNECTION, HeaderValue::from_static("close"));
@@ -123,6 +129,36 @@ fn service(
             Ok(response.map(|body| Reply { body, slot }))
         }
     })
+}
+
+/// A request's body, whose end is noticed.
+struct Asking {
+    body: Incoming,
+    slot: Arc<Slot>,
+}
+
+impl HttpBody for Asking {
+    type Data = Bytes;
+    type Error = hyper::Error;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, hyper::Error>>> {
+        let frame = ready!(Pin::new(&mut self.body).poll_frame(context));
+        if frame.is_none() || self.body.is_end_stream() {
+            self.slot.end_body();
+        }
+        Poll::Ready(frame)
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.body.is_end_stream()
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        self.body.size_hint()
+    }
 }
 
 /// A reply's body; when it is dropped, hyper has all of it.

@@ -5,7 +5,7 @@
 
 use futures::task::AtomicWaker;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
-use std::task::{Context, Poll, Waker};
+use std::task::Waker;
 
 /// What a connection does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -49,8 +49,8 @@ pub(super) struct Slot {
     written: AtomicU64,
     /// All of the reply was handed to hyper.
     reply_is_over: AtomicBool,
-    /// The last request has a body.
-    has_body: AtomicBool,
+    /// The last request has a body that was not read to its end.
+    has_body_left: AtomicBool,
     /// The stay that is to end.
     ends: AtomicU64,
     /// The server is about to stop: replies ask the client to close.
@@ -58,8 +58,6 @@ pub(super) struct Slot {
     /// The server stops: after this request there is no other.
     is_last: AtomicBool,
     waker: AtomicWaker,
-    /// Of a request that waits for the reply before it.
-    next: AtomicWaker,
 }
 
 impl Slot {
@@ -68,12 +66,11 @@ impl Slot {
             stay: AtomicU64::new(Phase::Idle as u64),
             written: AtomicU64::new(0),
             reply_is_over: AtomicBool::new(false),
-            has_body: AtomicBool::new(false),
+            has_body_left: AtomicBool::new(false),
             ends: AtomicU64::new(NONE),
             is_draining: AtomicBool::new(false),
             is_last: AtomicBool::new(false),
             waker: AtomicWaker::new(),
-            next: AtomicWaker::new(),
         }
     }
 
@@ -111,13 +108,22 @@ impl Slot {
 
     /// The task's: a handler gets a request.
     pub(super) fn begin_request(&self, has_body: bool) {
-        self.has_body.store(has_body, Relaxed);
+        self.has_body_left.store(has_body, Relaxed);
         self.enter(Phase::Request);
+    }
+
+    /// Of whoever reads the request's body: that was all.
+    pub(super) fn end_body(&self) {
+        self.has_body_left.store(false, Relaxed);
+    }
+
+    pub(super) fn has_body_left(&self) -> bool {
+        self.has_body_left.load(Relaxed)
     }
 
     /// The task's: the client may still be sending, though it has its reply, and nobody wants the connection to be gone.
     pub(super) fn may_send(&self) -> bool {
-        self.has_body.load(Relaxed) && self.ended().is_none() && !self.is_last()
+        self.has_body_left() && self.ended().is_none() && !self.is_last()
     }
 
     /// The task's: hyper has all of the reply.
@@ -129,17 +135,7 @@ impl Slot {
     pub(super) fn flushed(&self) {
         if self.phase() == Phase::Reply && self.reply_is_over.load(Relaxed) {
             self.enter(Phase::Idle);
-            self.next.wake();
         }
-    }
-
-    /// The task's: ready when no reply is being written.
-    pub(super) fn poll_replied(&self, context: &Context<'_>) -> Poll<()> {
-        if self.phase() != Phase::Reply {
-            return Poll::Ready(());
-        }
-        self.next.register(context.waker());
-        Poll::Pending
     }
 
     /// Anybody's: the connection is to end, if this is still what it does.

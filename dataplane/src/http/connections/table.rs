@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
-/// A new connection that said nothing yet may be about to: it makes no room for others.
+/// For so long a new connection that said nothing yet may be about to, and a head to be whole: they make no room for others.
 const NEW: Duration = Duration::from_secs(1);
 
 /// The server's connections.
@@ -91,14 +91,21 @@ impl Seen {
         }
     }
 
+    /// INVARIANT: a byte on each connection, which needs no token, keeps nobody out. Tested by
+    /// `room_is_made_by_those_who_have_not_asked_then_by_the_longest_idle`.
     fn can_leave(&self, now: Instant) -> bool {
-        let is_new = !self.stay.has_served() && now.saturating_duration_since(self.since) < NEW;
-        self.stay.phase() == Phase::Idle && !is_new && self.slot.ended().is_none()
+        let is_late = now.saturating_duration_since(self.since) >= NEW;
+        let has_not_asked = matches!(self.stay.phase(), Phase::Idle | Phase::Head);
+        (self.is_of_a_pool() || (has_not_asked && is_late)) && self.slot.ended().is_none()
     }
 
-    /// Who makes room first: the least. Connections that had no request yet are nobody's pool.
+    fn is_of_a_pool(&self) -> bool {
+        self.stay.phase() == Phase::Idle && self.stay.has_served()
+    }
+
+    /// Who makes room first: the least.
     fn rank(&self) -> (bool, Instant) {
-        (self.stay.has_served(), self.since)
+        (self.is_of_a_pool(), self.since)
     }
 }
 

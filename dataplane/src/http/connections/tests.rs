@@ -102,25 +102,29 @@ fn served(slot: &Slot) {
 }
 
 #[test]
-fn room_is_made_by_those_who_never_asked_then_by_the_longest_idle() {
-    let limits = Limits { most: 4, ..limits() };
+fn room_is_made_by_those_who_have_not_asked_then_by_the_longest_idle() {
+    let limits = Limits { most: 6, ..limits() };
     let (connections, start) = (Connections::new(limits), Instant::now());
-    let places: Vec<Place> = (0..4).map(|_| connections.enter(start).expect("room")).collect();
-    let [silent, old, young, busy] = &places[..] else {
-        panic!("four places");
+    let places: Vec<Place> = (0..6).map(|_| connections.enter(start).expect("room")).collect();
+    let [silent, dripping, old, young, asking, busy] = &places[..] else {
+        panic!("six places");
     };
     served(&old.slot);
+    busy.slot.enter(Phase::Request);
     connections.look(start);
     served(&young.slot);
-    busy.slot.read(1);
+    served(&dripping.slot);
+    dripping.slot.read(1);
     connections.look(start + SECOND);
+    asking.slot.read(1);
     let now = start + 2 * SECOND;
-    for expected in [Some(silent), Some(old), Some(young), None] {
+    for expected in [silent, dripping, old, young] {
+        assert_eq!(ended(expected), None);
         connections.make_room(now);
-        let Some(expected) = expected else { break };
-        assert_eq!(ended(expected), Some(Phase::Idle));
+        assert_eq!(ended(expected), Some(expected.slot.phase()));
     }
-    assert_eq!(ended(busy), None);
+    connections.make_room(now);
+    assert_eq!((ended(asking), ended(busy)), (None, None));
 }
 
 #[test]

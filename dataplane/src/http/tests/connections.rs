@@ -59,7 +59,9 @@ async fn who_is_answered_before_its_body_was_sent_still_has_its_reply() {
         for _ in 0..8 {
             client.send(&body).await;
         }
-        assert_eq!(client.status().await, status, "{line}");
+        let (said, headers, _) = client.reply().await;
+        assert_eq!(said, status, "{line}");
+        assert!(headers.contains("connection: close"), "{line}");
         client.closes().await;
         drop(client);
         until("it is gone", || server.connections.count() == 0).await;
@@ -75,7 +77,8 @@ async fn an_idle_connection_makes_room_for_another() {
     let server = serve_within(limits).await;
     let mut idle = Client::with(&server, PROBE).await;
     assert_eq!(idle.status().await, "http/1.1 200 ok");
-    let (half, rest) = PROBE.split_at(20);
+    let request = post(&closed(&["SELECT 1"]));
+    let (half, rest) = request.split_at(request.len() - 1);
     let mut busy = Client::with(&server, half).await;
     until("both are in", || server.connections.count() == 2).await;
     let mut third = Client::with(&server, PROBE).await;
@@ -93,7 +96,8 @@ async fn where_all_are_busy_a_newcomer_hears_why() {
         ..Limits::default()
     };
     let server = serve_within(limits).await;
-    let (half, rest) = PROBE.split_at(20);
+    let request = post(&closed(&["SELECT 1"]));
+    let (half, rest) = request.split_at(request.len() - 1);
     let mut busy = [
         Client::with(&server, half).await,
         Client::with(&server, half).await,
@@ -143,7 +147,7 @@ async fn a_client_that_asks_on_and_does_not_read_is_let_go() {
         },
         ..Limits::default()
     };
-    // Replies as long as their requests, without a body and with one; the requests' bodies are never asked for.
+    // Replies as long as their requests, without a body and with one.
     let long = "x".repeat(20_000);
     for head in [
         format!(
@@ -152,8 +156,14 @@ async fn a_client_that_asks_on_and_does_not_read_is_let_go() {
         format!("POST /{long}/v2/pipeline HTTP/1.1"),
     ] {
         let server = serve_within(limits).await;
-        let request =
+        let unread =
             format!("{head}\r\nhost: localhost\r\nexpect: 100-continue\r\ncontent-length: 1\r\n\r\nx");
+        let mut client = Client::with(&server, &unread.repeat(2)).await;
+        client.reply().await;
+        client.closes().await;
+        drop(client);
+
+        let request = format!("{head}\r\nhost: localhost\r\n\r\n");
         let mut client = Client::connect(&server).await;
         for _ in 0..2 {
             client.send(&request.repeat(2)).await;
