@@ -11,9 +11,23 @@ const SPKI_PREFIX: [u8; 12] = [
 ];
 const LABEL: &str = "PUBLIC KEY";
 
+/// The y of the curve's eight points of small order, as keys have it (RFC 8032, section 5.1.2): 0, 1, -1, those of order 8, and 0 and 1
+/// once more, not reduced. The first is what people write for "no key yet".
+const SMALL_ORDER: [&str; 7] = [
+    "AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA",
+    "AQAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA",
+    "7P_______________________________________38",
+    "JuiVj8KyJ7BFw_SJ8u-Y8NXfrAXTxjM5sTgCiG1T_AU",
+    "xxdqcD1N2E-6PAt2DRBnDyogU_osOczGTsf9d5KsA3o",
+    "7f_______________________________________38",
+    "7v_______________________________________38",
+];
+
 /// A text that is no public key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("not an Ed25519 public key: neither PEM nor url-safe base64 of 32 bytes")]
+#[error(
+    "not an Ed25519 public key: neither PEM nor url-safe base64 of 32 bytes, or a point of small order, for which anybody can sign"
+)]
 pub struct InvalidPublicKey;
 
 /// A key that checks the signatures of tokens.
@@ -28,7 +42,13 @@ impl PublicKey {
             Some(der) => der.strip_prefix(&SPKI_PREFIX).map(<[u8]>::to_vec),
             None => URL_SAFE_NO_PAD.decode(text.trim_end_matches('=')).ok(),
         };
-        PublicKey::from_bytes(&bytes.ok_or(InvalidPublicKey)?)
+        let key = PublicKey::from_bytes(&bytes.ok_or(InvalidPublicKey)?)?;
+        let mut y = key.0;
+        y[31] &= 0x7f;
+        match SMALL_ORDER.contains(&&*URL_SAFE_NO_PAD.encode(y)) {
+            true => Err(InvalidPublicKey),
+            false => Ok(key),
+        }
     }
 
     /// From the 32 bytes.

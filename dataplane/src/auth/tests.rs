@@ -272,3 +272,13 @@ proptest! {
         prop_assert!(verifier(&[&key]).verify(&text, at(0)).is_err());
     }
 }
+
+#[test]
+fn a_key_for_which_anybody_can_sign_is_none() {
+    let (mut neutral, mut negative) = ([0; 32], [0; 32]);
+    (neutral[0], negative[31]) = (1, 0x80);
+    for bytes in [[0; 32], neutral, negative] {
+        let key = PublicKey::from_bytes(&bytes).expect("32 bytes");
+        assert!(PublicKey::parse(&key.to_base64()).is_err() && PublicKey::parse(&key.to_pem()).is_err());
+    }
+}

@@ -73,14 +73,19 @@ enum TimedOut {
 }
 
 impl Stream {
-    pub(super) fn open(database: &Arc<Database>) -> Result<Stream, Error> {
+    /// INVARIANT: who may only read leaves streams to who writes. Tested by `readers_leave_streams_to_writers`.
+    pub(super) fn open(database: &Arc<Database>, access: Access) -> Result<Stream, Error> {
         let max = match database.entry.limits.load().streams {
             0 => database.options.streams_max,
             streams => streams as usize,
         };
+        let (max, whose) = match access {
+            Access::Read => (max - max / 4, ", and the rest is for tokens that may write"),
+            Access::Write => (max, ""),
+        };
         if database.streams.fetch_add(1, Ordering::AcqRel) >= max {
             database.streams.fetch_sub(1, Ordering::AcqRel);
-            let message = format!("{max} streams of this database are open already; close some");
+            let message = format!("{max} streams of this database are open already{whose}; close some");
             return Err(Error::new(Code::Quota, message));
         }
         Ok(Stream {
@@ -133,6 +138,8 @@ impl Stream {
             self.database.wait_for_room().await?;
         }
         let unconfirmed = self.database.wait_for_policy(options).await.err();
+        // A transaction that has read goes on without a confirmation, but never without this.
+        self.database.check_admission(options).map_err(Error::of_stream)?;
         let session = self.take()?;
         let has_read = session
             .as_ref()

@@ -3,7 +3,7 @@
 
 use super::target::{StreamTarget, Target};
 use crate::database::{
-    Elsewhere, Error, Finished, Position, Progress, Recorded, RequestOptions, Work, WorkResult,
+    Access, Elsewhere, Error, Finished, Position, Progress, Recorded, RequestOptions, Work, WorkResult,
 };
 use crate::secret::Secret;
 use crate::sql::{Connection, Options, Role};
@@ -163,7 +163,7 @@ impl Target for Fake {
         Ok(self.finished(work, recorded))
     }
 
-    async fn open_stream(&self) -> Result<FakeStream, Error> {
+    async fn open_stream(&self, _: Access) -> Result<FakeStream, Error> {
         self.shared.streams.fetch_add(1, Ordering::Relaxed);
         Ok(FakeStream {
             database: self.clone(),

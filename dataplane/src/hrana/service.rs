@@ -319,9 +319,9 @@ impl<T: Target> Service<T> {
     }
 
     /// A connection; if the database has as many as it may, in the place of a stream which rests.
-    async fn open(&self, database: &T) -> Result<T::Stream, Error> {
+    async fn open(&self, database: &T, access: Access) -> Result<T::Stream, Error> {
         loop {
-            match database.open_stream().await {
+            match database.open_stream(access).await {
                 Err(error) if error.code == Code::Quota && self.streams.make_room(database.id()) => {}
                 opened => return opened,
             }
@@ -363,7 +363,7 @@ impl<T: Target> Service<T> {
             unit = finished.work;
             let seat = self.seat(database.id())?;
             stream.connection = Some(Connected {
-                stream: self.open(database).await?,
+                stream: self.open(database, options.access).await?,
                 _seat: seat,
             });
         }

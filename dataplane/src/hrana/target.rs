@@ -1,6 +1,6 @@
 //! What Hrana needs of a database: the part of the database layer that tests replace.
 
-use crate::database::{self, Elsewhere, Error, RequestOptions, Work, WorkResult};
+use crate::database::{self, Access, Elsewhere, Error, RequestOptions, Work, WorkResult};
 use crate::entry::TokenKeys;
 use crate::secret::Secret;
 use orion_api::hrana::ReadPolicy;
@@ -35,7 +35,7 @@ pub trait Target: Clone + Send + Sync + 'static {
     fn run<W: Work>(&self, work: W, options: &RequestOptions) -> impl Future<Output = WorkResult<W>> + Send;
 
     /// A connection of its own, for as long as the handle lives.
-    fn open_stream(&self) -> impl Future<Output = Result<Self::Stream, Error>> + Send;
+    fn open_stream(&self, access: Access) -> impl Future<Output = Result<Self::Stream, Error>> + Send;
 }
 
 /// A stream's connection. Dropping it rolls back what is open and closes it.
@@ -103,8 +103,8 @@ impl Target for Arc<database::Database> {
         database::Database::run(self, work, options)
     }
 
-    async fn open_stream(&self) -> Result<database::Stream, Error> {
-        database::Database::open_stream(self)
+    async fn open_stream(&self, access: Access) -> Result<database::Stream, Error> {
+        database::Database::open_stream(self, access)
     }
 }
 

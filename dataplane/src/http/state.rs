@@ -19,11 +19,13 @@ use axum::Router;
 use axum::extract::Request;
 use axum::middleware::{Next, from_fn};
 use axum::response::IntoResponse;
+use futures::FutureExt;
 use http::request::Parts;
 use http::{HeaderMap, header};
 use orion_api::hrana::{Envelope, Freshness, Idempotency, IdempotencyStatus, ReadPolicy};
 use orion_api::{Code, Kind};
 use std::fmt::Write;
+use std::pin::pin;
 use std::sync::Arc;
 
 /// A body that takes long to parse: others on the thread would wait for a tenth of a millisecond and more.
@@ -176,6 +178,21 @@ impl<D: Databases> Http<D> {
         })
     }
 
+    /// INVARIANT: a token counts as it does when the body is there: a client can hold that back for minutes. Tested by
+    /// `a_token_that_ends_while_its_body_is_held_back_is_refused`.
+    fn admit_again(
+        &self,
+        admitted: &mut Admitted<D::Database>,
+        headers: &HeaderMap,
+    ) -> Result<(), HttpError> {
+        let (options, keys) = (&mut admitted.asked.options, admitted.database.token_keys());
+        let grant = self.auth.verify_on(bearer(headers), keys.as_deref());
+        let access = grant.and_then(|grant| grant.access(admitted.database.id(), &admitted.name));
+        options.access = options.access.min(access.map_err(refused)?);
+        options.admission = Admission::Token(keys);
+        Ok(())
+    }
+
     /// Who is a stranger here may be none to a node that knows the database, or newer keys of it.
     fn refused_on(
         &self,
@@ -226,7 +243,15 @@ impl<D: Databases> Http<D> {
             room: &self.bodies,
             database: Some(admitted.database.id()),
         };
-        let (bytes, share) = reading.read(&parts.headers, body.read()).await?;
+        let mut read = pin!(reading.read(&parts.headers, body.read()));
+        let (bytes, share) = match read.as_mut().now_or_never() {
+            Some(whole) => whole?,
+            None => {
+                let whole = read.await?;
+                self.admit_again(&mut admitted, &parts.headers)?;
+                whole
+            }
+        };
         (admitted.body_share, admitted.asked.options.body_bytes) = (share, bytes.len() as u64);
         // Only now: of those whose body comes later all would go on at once.
         fair::line_up(admitted.database.id()).await;
@@ -364,12 +389,16 @@ fn refused(error: AuthError) -> HttpError {
     HttpError::new(error.code(), error.to_string())
 }
 
-/// Also said to whom there is none to.
+/// Also said to whom there is none to. Who leads may know the name as that of another database; and if only missing names were passed on,
+/// time would tell which are there.
 fn not_this_one(error: AuthError) -> HttpError {
     let message = format!(
         "{error}; a request names its database in the path (/name/…), the host (name.host), or the header x-namespace"
     );
-    HttpError::new(error.code(), message)
+    HttpError {
+        elsewhere: Some(Elsewhere::AnyLeader),
+        ..HttpError::new(error.code(), message)
+    }
 }
 
 /// That there is no such database, as the owner of the token may hear it.
@@ -379,11 +408,7 @@ fn hidden(error: HttpError, grant: &Grant, names: &[String]) -> HttpError {
     }
     match names.iter().try_for_each(|name| grant.may_miss(name)) {
         Ok(()) => error,
-        Err(forbidden) => HttpError {
-            // Who leads another group may know it.
-            elsewhere: (error.code == Code::DatabaseNotFound).then_some(Elsewhere::AnyLeader),
-            ..not_this_one(forbidden)
-        },
+        Err(forbidden) => not_this_one(forbidden),
     }
 }
 

@@ -62,6 +62,15 @@ impl InterruptHandle {
     }
 }
 
+/// What a script may do.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum May {
+    /// All that its connection may.
+    Write,
+    /// It ends before its first write, with [`Kind::ReadOnly`].
+    Read,
+}
+
 impl Connection {
     /// Opens a connection on `backend`.
     pub fn open(backend: Arc<dyn Backend>, options: Options) -> Result<Connection, Error> {
@@ -221,12 +230,18 @@ impl Connection {
 
     /// Runs all statements of a script, dropping their rows.
     pub fn sequence(&mut self, sql: &str, budget: &mut Budget) -> Result<(), Error> {
-        self.sequence_from(&mut 0, sql, budget)
+        self.sequence_from(&mut 0, sql, May::Write, budget)
     }
 
     /// The same from byte `ran` on, which becomes the end of each statement that ran: a script that stopped where it needs the
     /// writer's turn goes on there.
-    pub fn sequence_from(&mut self, ran: &mut usize, sql: &str, budget: &mut Budget) -> Result<(), Error> {
+    pub fn sequence_from(
+        &mut self,
+        ran: &mut usize,
+        sql: &str,
+        may: May,
+        budget: &mut Budget,
+    ) -> Result<(), Error> {
         let began = Instant::now();
         let result = self.enter(|connection| {
             connection.arm(budget, began);
@@ -259,6 +274,9 @@ impl Connection {
                     let text = connection.text_instead(Instead::Optimize);
                     let instead = connection.internally(|sqlite| sqlite.prepare(&text));
                     statement = instead.map_err(|error| connection.failed(error))?;
+                }
+                if may == May::Read && !statement.readonly() {
+                    return Err(connection.failed_with(rusqlite::ffi::SQLITE_READONLY));
                 }
                 connection.run_prepared(&mut statement, facts, Wanted::Nothing, budget, began)?;
                 *ran += text.len();

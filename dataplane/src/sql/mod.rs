@@ -33,7 +33,7 @@ mod turn;
 
 pub use arguments::Args;
 pub use budget::Budget;
-pub use connection::{Connection, InterruptHandle};
+pub use connection::{Connection, InterruptHandle, May};
 pub use dump::{DumpError, dump};
 pub use error::{Code, Error, Kind};
 pub use facts::{Classification, TransactionStep};

@@ -25,7 +25,7 @@ impl Database {
     /// INVARIANT: no token gets data that is newer than its end. A copy that lagged behind let it in by keys of then, and may have learned
     /// while it waited that they count no more: who leads lets it in, or does not. Tested by
     /// `who_was_let_in_by_keys_of_before_is_answered_by_nobody_but_the_leader`.
-    fn check_admission(&self, options: &RequestOptions) -> Result<(), Error> {
+    pub(in crate::database) fn check_admission(&self, options: &RequestOptions) -> Result<(), Error> {
         match &options.admission {
             Admission::Token(keys) if *keys != *self.entry.token_keys.load() => Err(Error {
                 elsewhere: Some(Elsewhere::Leader(self.group.name.clone())),

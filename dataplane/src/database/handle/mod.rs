@@ -203,11 +203,11 @@ impl Database {
     }
 
     /// A stream of its own: a connection whose state lasts between units.
-    pub fn open_stream(self: &Arc<Self>) -> Result<Stream, Error> {
+    pub fn open_stream(self: &Arc<Self>, access: Access) -> Result<Stream, Error> {
         self.touch();
         self.check_served()?;
         self.check_leads()?;
-        Stream::open(self)
+        Stream::open(self, access)
     }
 
     fn check_served(&self) -> Result<(), Error> {

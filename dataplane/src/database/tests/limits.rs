@@ -1,6 +1,7 @@
 //! Limits: typed errors, and nothing half done.
 
 use super::{Setup, on, run};
+use crate::database::Access;
 use crate::database::counters::Counted;
 use crate::entry::Limits;
 use crate::sql::Kind;
@@ -224,7 +225,7 @@ async fn changed_limits_hold_at_once_for_connections_that_are_open() {
     assert_eq!(error.kind(), Kind::TooLarge, "{error}");
     let error = setup
         .database
-        .open_stream()
+        .open_stream(Access::Write)
         .map(drop)
         .expect_err("one too many now");
     assert_eq!(error.code, Code::Quota);
@@ -441,5 +442,15 @@ async fn a_resting_database_lets_go_of_its_overlay() {
     // The database stays open, because this has it at hand.
     let are_freed = || slots.iter().all(|slot| slot.strong_count() == 0);
     super::until("its changes are freed", are_freed).await;
+    setup.node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn readers_leave_streams_to_writers() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let setup = Setup::start(dir.path(), |options| options.database.streams_max = 8).await;
+    let all = |access| std::iter::from_fn(|| setup.database.open_stream(access).ok()).collect::<Vec<_>>();
+    let streams = [all(Access::Read), all(Access::Write)];
+    assert_eq!(streams.map(|streams| streams.len()), [6, 2]);
     setup.node.stop().await;
 }

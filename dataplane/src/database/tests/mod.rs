@@ -17,7 +17,7 @@ mod streams;
 mod takeoff;
 mod turns;
 
-use super::{Database, Error, RequestOptions, Stream};
+use super::{Access, Database, Error, RequestOptions, Stream};
 use crate::entry::Limits;
 use crate::node::tests::{Script, options};
 use crate::node::{self, Node};
@@ -72,7 +72,7 @@ impl Setup {
     }
 
     fn stream(&self) -> Stream {
-        self.database.open_stream().expect("a stream")
+        self.database.open_stream(Access::Write).expect("a stream")
     }
 
     /// Until the newest version is in the base.

@@ -299,9 +299,10 @@ fn a_reading_token_reads_and_never_writes() {
         execute("SELECT 1"),
         execute("CREATE TABLE t(a)"),
         execute("BEGIN IMMEDIATE"),
-        r#"{"type":"sequence","sql":"CREATE TABLE t(a); SELECT 1"}"#.to_owned(),
-        r#"{"type":"sequence","sql":"CREATE TABLE t(a)"}"#.to_owned(),
+        r#"{"type":"sequence","sql":"SELECT 1; CREATE TABLE t(a)"}"#.to_owned(),
+        r#"{"type":"sequence","sql":"SELECT 1; CREATE TEMP TABLE t(a)"}"#.to_owned(),
         execute("SELECT count(*) FROM sqlite_schema"),
+        r#"{"type":"sequence","sql":"BEGIN; SELECT 1; COMMIT"}"#.to_owned(),
         r#"{"type":"close"}"#.to_owned(),
     ];
     let mut unit = unit_of(&requests.join(","), Access::Read);
@@ -310,9 +311,10 @@ fn a_reading_token_reads_and_never_writes() {
     let outcomes = unit.outcomes();
     assert_eq!(code(&outcomes[1]), "AUTH_FORBIDDEN");
     assert_eq!(code(&outcomes[2]), "AUTH_FORBIDDEN");
-    assert_eq!(code(&outcomes[3]), "SQL_MANY_STATEMENTS");
+    assert_eq!(code(&outcomes[3]), "AUTH_FORBIDDEN");
     assert_eq!(code(&outcomes[4]), "AUTH_FORBIDDEN");
     assert_eq!(rows(&outcomes[5]), [[Value::Integer(0)]]);
+    assert!(matches!(outcomes[6], Outcome::Ok { .. }));
 }
 
 #[test]

@@ -1,8 +1,9 @@
 //! Tokens that nobody has signed whom this node knows, on databases that another one leads.
 
-use super::fixture::{Server, closed, serve_among, serve_these};
+use super::client::{Client, post};
+use super::fixture::{Server, closed, serve, serve_among, serve_these};
 use super::lost_replies::{OTHER, OtherLeads, group};
-use crate::auth::{Auth, Claims, SigningKey, Verifier};
+use crate::auth::{Auth, Claims, Grant, SigningKey, StaticToken, Verifier};
 use crate::database::{self, Elsewhere};
 use crate::hrana::Databases;
 use crate::hrana::fake::Fake;
@@ -91,7 +92,7 @@ async fn who_is_a_stranger_everywhere_is_refused() {
     assert_eq!(setup.ask("nothing", &strangers()).await, 401);
 }
 
-/// Here it is forbidden, as if it were there; who leads another group may have it.
+/// Here it is forbidden, whether the name is there or not; who leads may have the database under it.
 #[tokio::test]
 async fn a_token_for_one_database_is_taken_to_where_that_is() {
     let key = SigningKey::generate().expect("randomness");
@@ -99,14 +100,42 @@ async fn a_token_for_one_database_is_taken_to_where_that_is() {
         keys: vec![key.public()],
         tokens: Vec::new(),
     });
-    let setup = beside_with(auth, "it has the database").await;
+    let setup = beside_with(auth.clone(), "it has the database").await;
     let claims = Claims {
         id: Some("the id of one that is not known here".to_owned()),
         ..Claims::default()
     };
     let token = format!("Bearer {}", claims.sign(&key).expect("JSON"));
     assert_eq!(setup.ask("nothing", &token).await, 200);
-    assert_eq!(setup.ask("app", &token).await, 403, "this one is another");
+    assert_eq!(setup.ask("app", &token).await, 200);
+    let refused = HttpError {
+        elsewhere: Some(Elsewhere::AnyLeader),
+        ..HttpError::new(Code::AuthForbidden, "nor does it have the database")
+    };
+    let setup = beside_with(auth, refused).await;
+    assert_eq!(setup.ask("nothing", &token).await, 403);
+    assert_eq!(setup.ask("app", &token).await, 403);
+}
+
+#[tokio::test]
+async fn a_token_that_ends_while_its_body_is_held_back_is_refused() {
+    let only = |token| {
+        Auth::Enabled(Verifier {
+            keys: Vec::new(),
+            tokens: vec![StaticToken::new(token, Grant::all())],
+        })
+    };
+    let server = serve(HttpSettings::default(), only("old")).await;
+    let request = post(&closed(&["SELECT 1"]));
+    let (head, body) = request.split_once("\r\n\r\n").expect("a request");
+    let head = format!("{head}\r\nauthorization: Bearer old\r\nexpect: 100-continue\r\n\r\n");
+    for (then, status) in [("old", "http/1.1 200 ok"), ("new", "http/1.1 401 unauthorized")] {
+        let mut client = Client::with(&server, &head).await;
+        assert_eq!(client.status().await, "http/1.1 100 continue");
+        server.http.auth.replace(only(then)).expect("replaced");
+        client.send(body).await;
+        assert_eq!(client.status().await, status);
+    }
 }
 
 /// Each node is asked for itself which keys it has, also by who rotates them: another one's answer would hide that it lacks one.

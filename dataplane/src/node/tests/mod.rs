@@ -9,7 +9,7 @@ mod token_keys;
 mod upkeep;
 
 use super::{LifecycleError, Node, Options};
-use crate::database::{Progress, RequestOptions, Work};
+use crate::database::{Access, Progress, RequestOptions, Work};
 use crate::entry::Limits;
 use crate::sql::{Args, Budget, Connection, Error, StatementResult};
 use crate::store;
@@ -439,7 +439,7 @@ async fn a_statement_whose_client_is_gone_holds_up_nobody() {
     let node = Node::start(options(dir.path())).await.expect("starts");
     with_table(&node, "app").await;
     let database = node.databases.find("app").expect("the database");
-    let stream = database.open_stream().expect("a stream");
+    let stream = database.open_stream(Access::Write).expect("a stream");
     let begin = Script::new(&["BEGIN IMMEDIATE", "INSERT INTO t (v) VALUES ('x')"]);
     stream
         .run(begin, &RequestOptions::default())

@@ -2,7 +2,7 @@
 
 use super::{Script, options, writes};
 use crate::archive;
-use crate::database::{Elsewhere, RequestOptions};
+use crate::database::{Access, Elsewhere, RequestOptions};
 use crate::group::Group;
 use crate::node::{Cluster, Node, Options};
 use crate::peer::Member;
@@ -727,7 +727,7 @@ async fn a_stream_of_a_replaced_leader_begins_no_stale_read() {
     super::with_table(&old, "app").await;
     let database = old.databases.find("app").expect("there");
     let (stream, strong) = (
-        database.open_stream().expect("a stream"),
+        database.open_stream(Access::Write).expect("a stream"),
         RequestOptions::default(),
     );
     let count = "SELECT count(*) FROM t";
