@@ -36,6 +36,8 @@ pub struct Connection {
     pub(super) marked: Cell<bool>,
     /// A transaction was rolled back for no reason of the client's, which does not know yet that it is over.
     pub(super) lost_transaction: RefCell<Option<Error>>,
+    /// Within a call: a transaction was open when it began, or when its last statement had run.
+    pub(super) was_open: Cell<bool>,
     /// SAVEPOINT began the transaction, so that RELEASE may end it.
     pub(super) is_of_savepoint: Cell<bool>,
     /// The open transaction has changed the statistics of the query planner.
@@ -96,6 +98,7 @@ impl Connection {
             facts: RefCell::default(),
             marked: Cell::new(false),
             lost_transaction: RefCell::default(),
+            was_open: Cell::new(false),
             is_of_savepoint: Cell::new(false),
             has_analyzed: Cell::new(false),
             opening: RefCell::default(),
@@ -311,11 +314,10 @@ impl Connection {
 
     /// INVARIANT: what may be a write takes its transaction along when its time is over: else a COMMIT behind it would commit a part.
     pub(super) fn not_prepared(&self, error: Error, purpose: For) -> Error {
-        if error.kind() != Kind::Deadline || purpose != For::Running || self.inner.is_autocommit() {
-            return error;
+        if error.kind() == Kind::Deadline && purpose == For::Running {
+            self.undo_transaction();
         }
-        self.undo_transaction();
-        self.after_loss(Facts::default(), error)
+        error
     }
 
     /// What the statement is and asks for, without running it.
@@ -560,10 +562,25 @@ impl Connection {
             if let Some(error) = self.in_doubt() {
                 return Err(error);
             }
-            let result = work(self);
+            self.was_open.set(!self.is_autocommit());
+            let result = match work(self) {
+                Ok(done) => self.check_transaction().map(|()| done),
+                Err(error) if self.was_open.get() => Err(self.after_loss(Facts::default(), error)),
+                Err(error) => Err(error),
+            };
             self.after_statement();
             result
         })
+    }
+
+    /// INVARIANT: no transaction ends unnoticed between statements. Preparing runs statements too, to read the schema, and where one
+    /// lacks memory or a page SQLite rolls back, whether or not it says so. Tested by `a_transaction_that_preparing_ends_is_lost`.
+    pub(super) fn check_transaction(&self) -> Result<(), Error> {
+        if !self.was_open.get() || !self.is_autocommit() {
+            return Ok(());
+        }
+        self.was_open.set(false);
+        Err(self.after_loss(Facts::default(), self.failed_with(rusqlite::ffi::SQLITE_NOMEM)))
     }
 
     /// A page that could not be read although the statement succeeded: `integrity_check` makes text of it, and a schema is loaded

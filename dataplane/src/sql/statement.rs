@@ -60,6 +60,7 @@ impl Connection {
             return Err(Error::interrupted());
         }
         self.admit_after_loss(facts)?;
+        self.check_transaction()?;
         self.admit_write(statement, facts)?;
         let (is_brief, writes) = (self.watch.is_brief(), !statement.readonly());
         // INVARIANT: no module writes while only small values may be: FTS5 and FTS4 take no notice when one of their own is refused, and
@@ -119,6 +120,7 @@ impl Connection {
             // SQLite has done so, unless it was still preparing the statement anew.
             self.undo_transaction();
         }
+        self.was_open.set(!self.inner.is_autocommit());
         let result = result.map_err(|error| match was_open {
             true => self.after_loss(facts, error),
             false => error,
@@ -153,11 +155,14 @@ impl Connection {
 
     /// An error for whose reason SQLite rolled back the whole transaction, unless a constraint asked for that.
     pub(super) fn after_loss(&self, facts: Facts, error: Error) -> Error {
-        let is_over = self.inner.is_autocommit() && facts.transaction.is_none();
-        if !is_over || self.link.wants_patience() || error.kind() == Kind::Constraint {
+        if !self.inner.is_autocommit() || self.link.wants_patience() || error.kind() == Kind::Constraint {
             return error;
         }
-        self.lost_transaction.replace(Some(Error::transaction_lost()));
+        if facts.transaction.is_none() {
+            self.lost_transaction.replace(Some(Error::transaction_lost()));
+        } else if error.kind() != Kind::Interrupted || self.link.has_committed() {
+            return error;
+        }
         error.with("; its transaction was rolled back")
     }
 
@@ -198,6 +203,9 @@ impl Connection {
                 if schema::may_cause(&error) && statement.get_status(StatementStatus::Run) == 0 =>
             {
                 self.check_schema();
+                if self.was_open.get() && self.inner.is_autocommit() {
+                    return Err(Stepped::Failed(failure(rusqlite::ffi::SQLITE_NOMEM)));
+                }
                 self.step(statement, wanted, budget)
             }
             stepped => stepped,
@@ -234,16 +242,16 @@ impl Connection {
 
     /// As if SQLite had answered with this code.
     pub(super) fn failed_with(&self, code: c_int) -> Error {
-        self.failed(rusqlite::Error::SqliteFailure(
-            rusqlite::ffi::Error::new(code),
-            None,
-        ))
+        self.failed(failure(code))
     }
 
     pub(super) fn failed(&self, error: rusqlite::Error) -> Error {
-        // The allocator ends what does not look at the clock, and has no other word for it.
-        let is_overdue =
-            error.sqlite_error_code() == Some(rusqlite::ErrorCode::OutOfMemory) && self.watch.is_over();
+        // The allocator ends what does not look at the clock, and has no other word for it; FTS4 takes an index that it could not read to
+        // its end for damaged.
+        let is_overdue = matches!(
+            error.sqlite_error_code(),
+            Some(rusqlite::ErrorCode::OutOfMemory | rusqlite::ErrorCode::DatabaseCorrupt)
+        ) && self.watch.is_over();
         if is_overdue {
             self.link.take_fault();
             return self.failed_with(rusqlite::ffi::SQLITE_INTERRUPT);
@@ -266,6 +274,10 @@ impl Connection {
             },
         )
     }
+}
+
+fn failure(code: c_int) -> rusqlite::Error {
+    rusqlite::Error::SqliteFailure(rusqlite::ffi::Error::new(code), None)
 }
 
 /// SQLite has no code for it.

@@ -3,7 +3,7 @@
 use super::fixture::{
     assert_sound, budget, error, integer, open_reader, rows, run, script, writer, writer_with,
 };
-use crate::sql::{Args, Budget, Code, Connection, Kind, Value, compile_options};
+use crate::sql::{Args, Budget, Code, Connection, Error, Kind, Value, compile_options};
 use rusqlite::ffi;
 use std::time::{Duration, Instant};
 
@@ -449,6 +449,34 @@ fn what_takes_long_to_prepare_ends_with_its_time() {
         assert_eq!(ended.expect_err("it ends").kind(), Kind::Deadline, "{sql}");
         error(&mut connection, "COMMIT");
         assert_eq!(integer(&mut connection, "SELECT count(*) FROM t"), 1);
+    }
+}
+
+#[test]
+fn a_transaction_that_preparing_ends_is_lost() {
+    let (_, mut connection) = writer();
+    let long = vec!["SELECT x * 1 + x * 2 + x * 3 + x * 4 FROM t"; 400].join(" UNION ALL ");
+    script(
+        &mut connection,
+        &format!("CREATE TABLE t (x); CREATE VIEW v AS {long}"),
+    );
+    let insert = "INSERT INTO t VALUES (2)";
+    type Way = fn(&mut Connection, &str, &mut Budget) -> Result<(), Error>;
+    let ways: [Way; 3] = [
+        |connection, sql, late| connection.execute(sql, &Args::NONE, true, late).map(drop),
+        |connection, sql, late| connection.sequence(sql, late),
+        |connection, sql, late| connection.classify(sql, late).map(drop),
+    ];
+    for (number, way) in ways.into_iter().enumerate() {
+        // After this SQLite reads the schema anew.
+        let begin = "BEGIN; INSERT INTO t VALUES (1); SAVEPOINT s; CREATE TABLE q (a); ROLLBACK TO s";
+        script(&mut connection, begin);
+        let mut late = Budget::lasting(Duration::ZERO, 1000);
+        let ended = way(&mut connection, &format!("{insert} -- {number}"), &mut late).expect_err("it ends");
+        assert!(ended.message().ends_with("rolled back"), "{number}: {ended}");
+        assert_eq!(error(&mut connection, insert).kind(), Kind::Conflict);
+        error(&mut connection, "COMMIT");
+        assert_eq!(integer(&mut connection, "SELECT count(*) FROM t"), 0);
     }
 }
 
