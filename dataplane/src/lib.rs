@@ -44,6 +44,7 @@ pub mod secret;
 #[cfg(test)]
 mod seed;
 pub mod server;
+mod signals;
 pub mod sql;
 pub mod store;
 pub mod vfs;

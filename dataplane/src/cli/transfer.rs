@@ -10,11 +10,11 @@ use orion_api::admin::{CreateDatabase, Database};
 use orion_api::client::{Client, Error, SqlOptions};
 use orion_api::hrana::{self, Outcome, PipelineRequest, Request};
 use orion_api::{DatabaseName, Kind};
-use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::mpsc;
 use uuid::Uuid;
 
 use crate::durable::{folder_of, sync_name};
+use crate::signals::Signals;
 use crate::sql;
 
 /// SQL in one transaction: enough that its own cost does not count, and little beside what others do.
@@ -23,28 +23,6 @@ const PART_BYTES: usize = 4 << 20;
 /// How often a part is sent, and the pause before it is sent again. Each has a key, so that it is never run twice.
 const ATTEMPTS: u32 = 10;
 const PAUSE: Duration = Duration::from_secs(1);
-
-/// Ctrl-C and SIGTERM as errors, after which what is half-way is taken away.
-struct Signals([Signal; 2]);
-
-impl Signals {
-    fn catch() -> io::Result<Signals> {
-        Ok(Signals([
-            signal(SignalKind::interrupt())?,
-            signal(SignalKind::terminate())?,
-        ]))
-    }
-
-    /// Fails if one comes before the work is done, or has come since they are caught.
-    async fn unless(self, work: impl Future<Output = anyhow::Result<()>>) -> anyhow::Result<()> {
-        let [mut interrupt, mut terminate] = self.0;
-        tokio::select! {
-            done = work => done,
-            _ = interrupt.recv() => anyhow::bail!("interrupted"),
-            _ = terminate.recv() => anyhow::bail!("terminated"),
-        }
-    }
-}
 
 /// Writes one version of a database to a new file, which has its name only when it is whole.
 pub(super) async fn export(client: &Client, name: &DatabaseName, path: &Path) -> anyhow::Result<()> {

@@ -19,6 +19,7 @@ use crate::http::connections::{self, Connections, Loops};
 use crate::http::{Encrypted, Front, Http, HttpSettings};
 use crate::node::{self, Node};
 use crate::room::{GRAIN, Room};
+use crate::signals::Signals;
 use crate::store::{ConfigError, Kind};
 use crate::{causes, http, metrics, views};
 use admin::NodeAdmin;
@@ -30,7 +31,6 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::net::TcpListener;
-use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
 /// Why the server does not start, or stopped by itself.
@@ -107,8 +107,7 @@ where
     L: Fn() -> Result<Live, config::Error> + Clone + Send + 'static,
 {
     let stop = CancellationToken::new();
-    let mut terminate = signal(SignalKind::terminate()).map_err(Error::Signals)?;
-    let mut interrupt = signal(SignalKind::interrupt()).map_err(Error::Signals)?;
+    let signals = Signals::catch().map_err(Error::Signals)?;
     let server = Server::start(config, stop.clone()).await?;
     server.announce();
     let node = Arc::clone(&server.node);
@@ -120,8 +119,7 @@ where
     };
     tokio::spawn(live::keep(take, load, stop.clone()));
     let ended = tokio::select! {
-        _ = terminate.recv() => Ok("SIGTERM"),
-        _ = interrupt.recv() => Ok("SIGINT"),
+        signal = signals.first() => Ok(signal),
         error = node.failed() => Err(Error::Node(error)),
     };
     if let Ok(signal) = ended {
