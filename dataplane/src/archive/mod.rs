@@ -26,7 +26,7 @@
 //! or one that does not know yet that it leads no more, writes the truth. Writers can differ only in where an object
 //! ends; put-if-absent lets one win, and the other reads what won and goes on behind it. So a chain has no overlap, and
 //! never two contents for an index. (Beside it may lie what a bundle has too.) Tested by `writers_that_both_think_they_lead_make_one_chain`.
-//! INVARIANT: nobody waits for the archive: it reads the log beside everybody, and what it lags is kept in the log, up to a
+//! INVARIANT: no commit waits for the archive: it reads the log beside everybody, and what it lags is kept in the log, up to a
 //! limit.
 //! CRASH: an object is there as a whole or not at all; the next leader finds out.
 

@@ -167,13 +167,26 @@ impl Archiver {
     pub(crate) async fn run(mut self, stop: CancellationToken) {
         let mut ticks = tokio::time::interval(self.options.interval);
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-        while stop.run_until_cancelled(ticks.tick()).await.is_some() {
-            if !self.tick().await {
+        let group = Arc::clone(&self.group);
+        group.assent.give_below(0);
+        loop {
+            tokio::select! {
+                biased;
+                () = stop.cancelled() => break,
+                _ = ticks.tick() => {}
+                () = group.assent.wanted() => {}
+            }
+            let applied = group.applied_index().0;
+            if self.tick().await {
+                group.assent.give_below(applied + 1);
+            } else {
+                group.assent.give_for_a_moment();
                 stop.run_until_cancelled(tokio::time::sleep(RETRY_AFTER)).await;
             }
         }
-        let leads = self.group.serves() || self.group.has_led_until_stop();
+        let leads = group.serves() || group.has_led_until_stop();
         let _ = tokio::time::timeout(LAST, self.look(leads)).await;
+        group.assent.give_below(u64::MAX);
     }
 
     /// Looks once. False after a failure.
@@ -389,6 +402,7 @@ impl Archiver {
         // Of an object that ends before, nobody knows which moment is whole, nor does a leader that is none any more.
         let leads = lead.term.is_some() && self.group.certain_term() == lead.term;
         let until_ms = if last == applied && leads { until_ms } else { 0 };
+        let is_own = entries.iter().any(|entry| is_unique(entry, lead.term));
         let life = self.chain.life.clone();
         let encoded = tokio::task::spawn_blocking(move || object::encode(&life, &entries, until_ms));
         let encoded = encoded.await.map_err(|_| Error::Stopped)?;
@@ -401,6 +415,9 @@ impl Archiver {
             None => {
                 self.counters.objects.fetch_add(1, Relaxed);
                 self.counters.bytes.fetch_add(bytes, Relaxed);
+                if is_own {
+                    self.group.assent.give_for_a_moment();
+                }
                 last + 1
             }
         };
@@ -481,6 +498,17 @@ fn is_same(one: &Entry, other: &Entry) -> bool {
         (one, other) => std::mem::discriminant(one) == std::mem::discriminant(other),
     };
     one.log_id() == other.log_id() && same_payload
+}
+
+/// An entry that no copy of this member has, which leads in `term`.
+fn is_unique(entry: &Entry, term: Option<u64>) -> bool {
+    let EntryPayload::Normal(proposal) = &entry.payload else {
+        return false;
+    };
+    matches!(
+        proposal.command.kind,
+        Some(Kind::Commit(_) | Kind::Materialized(_))
+    ) && Some(entry.log_id().leader_id.term) == term
 }
 
 /// An entry that only says how far the archive is.

@@ -1,5 +1,6 @@
 //! The handle to a group: start, propose, lead, snapshot, stop.
 
+use super::assent::Assent;
 use super::deferred::{Deferred, outcome};
 use super::leadership::{Changes, Leadership};
 use super::read_index::ReadIndexes;
@@ -88,6 +89,8 @@ pub(crate) struct Group {
     pub(crate) node: NodeId,
     /// The newest format level that this node reads.
     pub(crate) reads_format: u32,
+    /// Of the archiver, to materializations.
+    pub(crate) assent: Assent,
     /// Where its local snapshot lies.
     pub(super) snapshot_path: PathBuf,
     pub(crate) catalog: Arc<Catalog>,
@@ -232,6 +235,7 @@ impl Group {
             heard: Arc::default(),
             votes_from,
             committed_below,
+            assent: Assent::new(),
             snapshot_bytes: AtomicU64::new(0),
             deferred: peers.is_some().then(Arc::default),
             peers,

@@ -6,6 +6,7 @@
 //! INVARIANT: what a node applies was committed; what it answers was applied.
 
 mod archived;
+mod assent;
 mod catalog;
 mod contact;
 mod deferred;

@@ -100,6 +100,12 @@ async fn attempt(
         return Ok(done);
     }
     must_have_checkpoint(&snapshot, &base.writer)?;
+    // INVARIANT: no page of a history that is not the archive's gets into a base. Tested by
+    // `the_copy_that_archives_later_writes_into_no_base`.
+    group.assent.wait(group.applied_index().0).await;
+    if group.retired().is_some() {
+        return Err(group::Error::NotLeader.into());
+    }
     let now_ms = now_ms();
     let checkpoint = store(&group.pages, &snapshot, &mut base.writer, now_ms).await?;
     fail::fail_point!("materialize::before_propose");

@@ -3,7 +3,7 @@
 //! # Order (design 5; SlateDB's writer epoch says who opened last, not who leads)
 //! 1. Open the base as its writer, which fences every other one.
 //! 2. A barrier: a quorum confirms, after the open, that this node leads.
-//! 3. V := the version that is applied now.
+//! 3. V := the version that is applied now. The archiver assents to it (`group/assent.rs`).
 //! 4. Write every page that changed since the last `Materialized`, exactly as of V; delete the keys of pages
 //!    that are gone; the header last.
 //! 5. Flush, and checkpoint `e<epoch>-v<V>`.

@@ -32,7 +32,7 @@ pub(super) struct Archivers {
 
 impl Archivers {
     /// Nobody writes any more when this returns.
-    async fn end(&self) {
+    pub(super) async fn end(&self) {
         self.stop.cancel();
         self.tasks.close();
         self.tasks.wait().await;

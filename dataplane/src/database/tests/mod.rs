@@ -19,13 +19,12 @@ mod turns;
 
 use super::{Access, Database, Error, RequestOptions, Stream};
 use crate::entry::Limits;
-use crate::node::tests::{Script, options};
+use crate::node::tests::{Script, options, until};
 use crate::node::{self, Node};
 use crate::sql::{self, StatementResult};
 use orion_api::Value;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 
 type Results = Vec<Result<StatementResult, sql::Error>>;
 
@@ -114,14 +113,5 @@ fn number(result: &Result<StatementResult, sql::Error>) -> i64 {
     match result.as_ref().expect("the statement works").rows[0][0] {
         Value::Integer(number) => number,
         ref other => panic!("{other:?}"),
-    }
-}
-
-/// Waits for a condition that another task brings about.
-async fn until(what: &str, condition: impl Fn() -> bool) {
-    let deadline = Instant::now() + Duration::from_secs(20);
-    while !condition() {
-        assert!(Instant::now() < deadline, "it did not happen: {what}");
-        tokio::time::sleep(Duration::from_millis(2)).await;
     }
 }

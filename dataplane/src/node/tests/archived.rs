@@ -1,7 +1,7 @@
 //! A whole node in process and its archive: what a replay finds, what writers do to each other, what is let go, and what a
 //! recovered group is.
 
-use super::{Script, options, run, writes};
+use super::{Script, options, run, until, writes};
 use crate::archive::{
     Archiver, Chain, Counters, End, Life, Object, Options, Recovery, Replayed, encode, encode_seal,
 };
@@ -561,21 +561,56 @@ async fn a_leader_whose_snapshot_holds_more_than_its_chain_finds_the_seal() {
     node.stop().await;
 }
 
+/// Options of a node on a copy of the data directory, in which all is archived.
+async fn copied(dir: &Path) -> crate::node::Options {
+    let first = node(dir).await;
+    create_with(&first, "app", &["CREATE TABLE t (v)"]).await;
+    let catalog = &first.home.group.catalog;
+    until("the level", || catalog.format_level() == FORMAT_LEVEL).await;
+    Writer::new(&first, Options::default()).tick().await;
+    first.stop().await;
+    let mut of_copy = options(dir);
+    let mut copy = std::process::Command::new("cp");
+    copy.arg("-a").arg(&of_copy.data_dir).arg(dir.join("copy"));
+    assert!(copy.status().expect("cp").success());
+    (of_copy.data_dir, of_copy.archive) = (dir.join("copy"), None);
+    of_copy
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_copy_that_archives_later_writes_into_no_base() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let mut of_copy = copied(dir.path()).await;
+    // It looks at its start, and then only when it is asked to.
+    of_copy.archive = Some(Options {
+        interval: Duration::from_secs(3600),
+        ..Options::default()
+    });
+    let earlier = node(dir.path()).await;
+    let later = Node::start(of_copy).await.expect("starts");
+    let (group, database) = later.groups.find("app").expect("there");
+    until("it has looked", || {
+        group.archived_below() > group.applied_index().0
+    })
+    .await;
+    run(&earlier, "app", &["INSERT INTO t VALUES ('earlier')"]).await;
+    Writer::new(&earlier, Options::default()).tick().await;
+    run(&later, "app", &["CREATE TABLE later (v)"]).await;
+    let mut open = None;
+    let refused = crate::materialize::materialize(&group, &database, &mut open).await;
+    assert!(refused.is_err() && group.retired().is_some());
+    let base = group.pages.bases.writer(database.id, database.epoch).await;
+    assert_eq!(base.expect("opened").checkpoints(), []);
+    earlier.stop().await;
+    later.stop().await;
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn of_two_copies_of_a_data_directory_the_one_that_archives_later_serves_no_more() {
     // Both have the same term. The later one has written something else, or nothing yet.
     for later_writes in [true, false] {
         let dir = tempfile::tempdir().expect("a folder");
-        let first = node(dir.path()).await;
-        create_with(&first, "app", &["CREATE TABLE t (v)"]).await;
-        Writer::new(&first, Options::default()).tick().await;
-        first.stop().await;
-        drop(first);
-        let mut of_copy = options(dir.path());
-        let mut copy = std::process::Command::new("cp");
-        copy.arg("-a").arg(&of_copy.data_dir).arg(dir.path().join("copy"));
-        assert!(copy.status().expect("cp").success());
-        (of_copy.data_dir, of_copy.archive) = (dir.path().join("copy"), None);
+        let of_copy = copied(dir.path()).await;
         let later = Node::start(of_copy.clone()).await.expect("starts");
         let earlier = node(dir.path()).await;
         let fork = earlier.home.group.applied_index().0;

@@ -17,7 +17,7 @@ use orion_api::Value;
 use several::wait;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// Statements in order, each with its result.
 pub(crate) struct Script {
@@ -116,6 +116,15 @@ async fn insert(node: &Node, name: &str, many: usize) {
     for _ in 0..many {
         let results = run(node, name, &["INSERT INTO t (v) VALUES (hex(randomblob(50)))"]).await;
         assert!(results[0].is_ok(), "{results:?}");
+    }
+}
+
+/// Waits for a condition that another task brings about.
+pub(crate) async fn until(what: &str, condition: impl Fn() -> bool) {
+    let deadline = Instant::now() + Duration::from_secs(20);
+    while !condition() {
+        assert!(Instant::now() < deadline, "it did not happen: {what}");
+        tokio::time::sleep(Duration::from_millis(2)).await;
     }
 }
 

@@ -386,14 +386,10 @@ async fn a_leader_that_stops_archives_what_it_acknowledged() {
 async fn a_newcomer_makes_no_gap_in_the_archive() {
     let dir = tempfile::tempdir().expect("a folder");
     let addresses = [free_address(), free_address()];
-    let with_archive = |number| {
-        let mut options = options_of(dir.path(), &addresses, number);
-        let archive = options.archive.as_mut().expect("it is on");
-        // Nothing is archived while the test looks.
-        archive.interval = Duration::from_secs(3600);
-        options
-    };
-    let first = Node::start(with_archive(0)).await.expect("starts");
+    let options = |number| options_of(dir.path(), &addresses, number);
+    let first = Node::start(options(0)).await.expect("starts");
+    // Nothing is archived while the test looks.
+    first.home.archivers.end().await;
     first
         .home
         .group
@@ -410,7 +406,7 @@ async fn a_newcomer_makes_no_gap_in_the_archive() {
     }
     let lacks = first.home.group.archived_below();
     assert!(lacks < first.home.group.applied_index().0);
-    let second = Node::start(with_archive(1)).await.expect("starts");
+    let second = Node::start(options(1)).await.expect("starts");
     wait(&first, "it votes", || {
         let metrics = first.home.group.metrics();
         metrics.membership_config.membership().voter_ids().count() == 2
