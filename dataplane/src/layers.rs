@@ -18,6 +18,7 @@ const GROUND: &[&str] = &[
     "pause",
     "port",
     "seed",
+    "signals",
 ];
 
 #[test]
