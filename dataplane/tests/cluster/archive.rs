@@ -339,10 +339,8 @@ async fn a_leader_that_dies_around_an_object_leaves_a_chain_that_goes_on() {
             }
             for node in &mut cluster.nodes {
                 node.orders.clear();
-                if !node.is_running() {
-                    // As it was ordered to.
-                    node.kill();
-                }
+                // One has died as it was ordered to. The other has the same order, and would if it led next.
+                node.kill();
             }
             cluster.repair().await;
             let now = rows.many();
