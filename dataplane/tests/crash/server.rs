@@ -18,6 +18,8 @@ pub struct Life<'a> {
     pub data: &'a str,
     /// Its objects are its own, in its data directory, as they are by default.
     pub keeps_objects: bool,
+    /// Its log is archived.
+    pub archives: bool,
     /// `<failpoint>:<n>` at which it dies.
     pub die_at: Option<&'a str>,
     /// `<failpoint>:<n>` at which it stops until it is woken.
@@ -33,6 +35,7 @@ impl Default for Life<'_> {
         Life {
             data: "data",
             keeps_objects: false,
+            archives: true,
             die_at: None,
             stop_at: None,
             slow_at: None,
@@ -64,8 +67,9 @@ impl Server {
         let port = free_port([127, 0, 0, 1].into());
         let config = dir.join(format!("{}.yaml", life.data));
         let text = format!(
-            "data_dir: {data}\nlisten: 127.0.0.1:{port}\nobject_store:\n  url: file://{objects}\nmaterialize:\n  flush_bytes: 65536\n  age_seconds: 1\n  snapshot_log_bytes: 65536\nlog:\n  filter: warn\n",
+            "data_dir: {data}\nlisten: 127.0.0.1:{port}\nobject_store:\n  url: file://{objects}\nmaterialize:\n  flush_bytes: 65536\n  age_seconds: 1\n  snapshot_log_bytes: 65536\narchive:\n  enabled: {archives}\nlog:\n  filter: warn\n",
             data = dir.join(life.data).display(),
+            archives = life.archives,
             objects = dir
                 .join(if life.keeps_objects { life.data } else { "" })
                 .join("objects")

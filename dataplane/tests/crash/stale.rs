@@ -4,7 +4,8 @@
 //! from a copy of its data directory, which is what a kill would have left, over the same object store, and
 //! materializes. Then the old one is woken and carries its attempt to the end. It is killed as it begins the
 //! next one: what keeps it from that is the barrier, and a group of one voter confirms itself (the barrier's
-//! test is `a_replaced_leader_writes_no_checkpoint`).
+//! test is `a_replaced_leader_writes_no_checkpoint`). Neither archives: by the archive the old one
+//! would find out that it is a copy, and not even try.
 
 use crate::copy;
 use crate::oracle::Oracle;
@@ -40,6 +41,7 @@ async fn wakes_stale(point: &str) {
     let life = Life {
         stop_at: Some(&stop),
         die_at: Some(death),
+        archives: false,
         ..Life::default()
     };
     let old = Server::live(dir.path(), life).await;
@@ -52,6 +54,7 @@ async fn wakes_stale(point: &str) {
 
     let next = Life {
         data: "next",
+        archives: false,
         ..Life::default()
     };
     let mut new = Server::live(dir.path(), next).await;
