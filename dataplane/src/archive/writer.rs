@@ -167,26 +167,25 @@ impl Archiver {
     pub(crate) async fn run(mut self, stop: CancellationToken) {
         let mut ticks = tokio::time::interval(self.options.interval);
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-        let group = Arc::clone(&self.group);
-        group.assent.give_below(0);
+        self.group.assent.give_below(0);
         loop {
             tokio::select! {
                 biased;
                 () = stop.cancelled() => break,
                 _ = ticks.tick() => {}
-                () = group.assent.wanted() => {}
+                () = self.group.assent.wanted() => {}
             }
-            let applied = group.applied_index().0;
+            let applied = self.group.applied_index().0;
             if self.tick().await {
-                group.assent.give_below(applied + 1);
+                self.group.assent.give_below(applied + 1);
             } else {
-                group.assent.give_for_a_moment();
+                self.group.assent.give_for_a_moment();
                 stop.run_until_cancelled(tokio::time::sleep(RETRY_AFTER)).await;
             }
         }
-        let leads = group.serves() || group.has_led_until_stop();
+        let leads = self.group.serves() || self.group.has_led_until_stop();
         let _ = tokio::time::timeout(LAST, self.look(leads)).await;
-        group.assent.give_below(u64::MAX);
+        self.group.assent.give_below(u64::MAX);
     }
 
     /// Looks once. False after a failure.

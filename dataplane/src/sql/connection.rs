@@ -573,10 +573,15 @@ impl Connection {
         })
     }
 
+    /// A transaction was open, and is no more, though no statement of the client's has ended it.
+    pub(super) fn has_ended_unnoticed(&self) -> bool {
+        self.was_open.get() && self.is_autocommit()
+    }
+
     /// INVARIANT: no transaction ends unnoticed between statements. Preparing runs statements too, to read the schema, and where one
     /// lacks memory or a page SQLite rolls back, whether or not it says so. Tested by `a_transaction_that_preparing_ends_is_lost`.
     pub(super) fn check_transaction(&self) -> Result<(), Error> {
-        if !self.was_open.get() || !self.is_autocommit() {
+        if !self.has_ended_unnoticed() {
             return Ok(());
         }
         self.was_open.set(false);

@@ -203,7 +203,7 @@ impl Connection {
                 if schema::may_cause(&error) && statement.get_status(StatementStatus::Run) == 0 =>
             {
                 self.check_schema();
-                if self.was_open.get() && self.inner.is_autocommit() {
+                if self.has_ended_unnoticed() {
                     return Err(Stepped::Failed(failure(rusqlite::ffi::SQLITE_NOMEM)));
                 }
                 self.step(statement, wanted, budget)
