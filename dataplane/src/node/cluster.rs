@@ -10,11 +10,10 @@ use crate::causes;
 use crate::group::{self, Group};
 use crate::owner::{Chains, Founded, Founding, Incarnation};
 use crate::peer::wire::{Join, Joined, Known, KnownGroup};
-use crate::peer::{self, Peers};
+use crate::peer::{self, Member, Peers};
 use futures::future::join_all;
 use orion_api::NodeId;
 use orion_api::admin::{Role, Trouble, TroubleKind};
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
@@ -188,15 +187,7 @@ impl Companion {
 
     /// Says to all whose address is known where this node is; answers what they know.
     async fn greet(&self) -> Vec<Known> {
-        let metrics = self.group.metrics();
-        let members = metrics
-            .membership_config
-            .membership()
-            .nodes()
-            .map(|(_, node)| node.address.clone());
-        let mut addresses: BTreeSet<String> = self.cluster.seeds.iter().cloned().chain(members).collect();
-        addresses.remove(&self.cluster.advertise);
-        addresses.remove("");
+        let addresses = self.cluster.peers_of(&self.group.known().members);
         let greetings = addresses.iter().map(|address| self.peers.links.greet(address));
         let answers = join_all(greetings).await.into_iter();
         answers

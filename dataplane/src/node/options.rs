@@ -1,7 +1,9 @@
 //! What a node is started with: validated settings, with types and units.
 
+use crate::peer::wire::KnownMember;
 use crate::{archive, base, database, group, log, materialize, peer, store};
 use orion_api::GroupName;
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -71,6 +73,21 @@ pub struct Cluster {
     pub votes: bool,
     /// Certificates; without them peers speak in the clear.
     pub tls: Option<peer::Tls>,
+}
+
+impl Cluster {
+    /// Where other nodes may be: the seeds, and where these members are.
+    pub(super) fn peers_of<'a>(
+        &self,
+        members: impl IntoIterator<Item = &'a KnownMember>,
+    ) -> BTreeSet<String> {
+        let addresses = members
+            .into_iter()
+            .map(|member| &member.address)
+            .chain(&self.seeds);
+        let others = addresses.filter(|address| !address.is_empty() && **address != self.advertise);
+        others.cloned().collect()
+    }
 }
 
 impl Options {

@@ -9,7 +9,6 @@ use crate::group::Group;
 use crate::peer::wire::Known;
 use crate::peer::{Links, Member};
 use futures::future::join_all;
-use std::collections::BTreeSet;
 
 /// Where somebody else answers with this node's id.
 ///
@@ -20,17 +19,13 @@ pub(super) async fn find(group: &Group, links: &Links, cluster: &Cluster) -> Opt
     if members.iter().all(|member| member.node != own) {
         return None;
     }
-    let mut addresses: BTreeSet<String> = members.into_iter().map(|member| member.address).collect();
-    addresses.extend(cluster.seeds.iter().cloned());
-    let mut answers = ask(links, cluster, addresses.iter()).await;
+    let addresses = cluster.peers_of(&members);
+    let mut answers = ask(links, addresses.iter()).await;
     // The copy may have been taken for this node after a move, of which this log knows nothing.
     let groups = answers.iter().flat_map(|known| &known.groups);
-    let moved: BTreeSet<String> = groups
-        .flat_map(|group| &group.members)
-        .filter(|member| member.node == own && !addresses.contains(&member.address))
-        .map(|member| member.address.clone())
-        .collect();
-    answers.extend(ask(links, cluster, moved.iter()).await);
+    let members = groups.flat_map(|group| &group.members);
+    let moved = cluster.peers_of(members.filter(|member| member.node == own));
+    answers.extend(ask(links, moved.difference(&addresses)).await);
     // This very process may be reached by several names, and says the same under all of them.
     let mut nodes = answers.into_iter().filter_map(|known| known.own);
     let twin = nodes.find(|node| node.node == own && node.address != cluster.advertise)?;
@@ -38,8 +33,7 @@ pub(super) async fn find(group: &Group, links: &Links, cluster: &Cluster) -> Opt
 }
 
 /// What those say who answer.
-async fn ask(links: &Links, cluster: &Cluster, addresses: impl Iterator<Item = &String>) -> Vec<Known> {
-    let others = addresses.filter(|address| !address.is_empty() && **address != cluster.advertise);
-    let answers = join_all(others.map(|address| links.ask(address))).await;
+async fn ask(links: &Links, addresses: impl Iterator<Item = &String>) -> Vec<Known> {
+    let answers = join_all(addresses.map(|address| links.ask(address))).await;
     answers.into_iter().flatten().collect()
 }

@@ -128,18 +128,13 @@ async fn survives_kills_at_random(mut oracle: Oracle, rounds: u64, writers: usiz
 
 /// Where `ORION_KEEP` names a folder: what a kill left, before the next life changes it, for whoever looks for
 /// the cause of a failure.
-fn keep(dir: &std::path::Path) {
+fn keep(dir: &Path) {
     let Some(kept) = std::env::var_os("ORION_KEEP") else {
         return;
     };
     // The first time there is none.
     let _ = std::fs::remove_dir_all(&kept);
-    let copy = std::process::Command::new("cp")
-        .arg("-a")
-        .arg(dir)
-        .arg(&kept)
-        .status();
-    assert!(copy.expect("cp").success(), "what the kill left is kept");
+    copy(dir, Path::new(&kept));
 }
 
 /// A server that dies at `point`, and the check of the one after it.
