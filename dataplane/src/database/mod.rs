@@ -30,11 +30,12 @@ mod tests;
 mod threads;
 mod work;
 
+pub use crate::sql::Access;
 pub use counters::{CodeLabel, Counters};
 pub use databases::Databases;
 pub use error::{Elsewhere, Error};
 pub use handle::Database;
-pub use options::{Access, Admission, IdempotencyKey, Purpose, RequestOptions};
+pub use options::{Admission, IdempotencyKey, Purpose, RequestOptions};
 pub use settings::Options;
 pub use stream::Stream;
 pub(crate) use threads::SqlThreads;

@@ -3,6 +3,7 @@
 
 use super::Position;
 use crate::entry::TokenKeys;
+use crate::sql::Access;
 use orion_api::LogIndex;
 use orion_api::hrana::ReadPolicy;
 use std::sync::Arc;
@@ -87,13 +88,4 @@ pub enum Purpose {
     Run,
     /// An answer without results if it could change nothing, else an error. SQLite says which.
     Look,
-}
-
-/// What a token allows on a database.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Access {
-    /// Only statements that do not write.
-    Read,
-    /// Everything that the SQL policy allows.
-    Write,
 }

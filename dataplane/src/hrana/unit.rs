@@ -19,7 +19,7 @@ use super::plan::{BatchStep, Call, Plan, Task};
 use super::result;
 use crate::database::{self, Access, Progress, Work};
 use crate::room::{Room, Share};
-use crate::sql::{Budget, Connection, May, Role};
+use crate::sql::{Budget, Connection, Role};
 use bytes::Bytes;
 use orion_api::Code;
 use orion_api::hrana::{
@@ -254,17 +254,15 @@ impl Unit {
         if self.stays_open() {
             return Err(Stop(Progress::NeedsOwnConnection));
         }
-        let may = match self.access {
-            Access::Read => May::Read,
-            Access::Write => May::Write,
-        };
-        let mut ran = self.ran;
+        let (mut ran, access) = (self.ran, self.access);
         let budget = self.budget(connection);
-        let result = connection.sequence_from(&mut ran, sql, may, budget);
+        let result = connection.sequence_from(&mut ran, sql, access, budget);
         self.ran = ran;
         let outcome = match result {
             Ok(()) => Ok(()),
-            Err(error) if may == May::Read && error.kind() == crate::sql::Kind::ReadOnly => Err(read_only()),
+            Err(error) if access == Access::Read && error.kind() == crate::sql::Kind::ReadOnly => {
+                Err(read_only())
+            }
             // Where it stops it goes on.
             Err(error) => Err(self.turn_or(&error, connection)?),
         };

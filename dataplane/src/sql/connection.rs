@@ -4,7 +4,7 @@ use super::arguments::{self, Args};
 use super::budget::{Budget, Watch};
 use super::error::Circumstances;
 use super::facts::{Classification, Facts, Instead};
-use super::options::{Options, Role};
+use super::options::{Access, Options, Role};
 use super::policy::Policy;
 use super::prepare::For;
 use super::result::{Description, Parameter, StatementResult};
@@ -62,15 +62,6 @@ impl InterruptHandle {
         self.watch.set_cancelled(true);
         self.sqlite.interrupt();
     }
-}
-
-/// What a script may do.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum May {
-    /// All that its connection may.
-    Write,
-    /// It ends before its first write, with [`Kind::ReadOnly`].
-    Read,
 }
 
 impl Connection {
@@ -233,16 +224,16 @@ impl Connection {
 
     /// Runs all statements of a script, dropping their rows.
     pub fn sequence(&mut self, sql: &str, budget: &mut Budget) -> Result<(), Error> {
-        self.sequence_from(&mut 0, sql, May::Write, budget)
+        self.sequence_from(&mut 0, sql, Access::Write, budget)
     }
 
     /// The same from byte `ran` on, which becomes the end of each statement that ran: a script that stopped where it needs the
-    /// writer's turn goes on there.
+    /// writer's turn goes on there. With [`Access::Read`] it ends before its first write, with [`Kind::ReadOnly`].
     pub fn sequence_from(
         &mut self,
         ran: &mut usize,
         sql: &str,
-        may: May,
+        access: Access,
         budget: &mut Budget,
     ) -> Result<(), Error> {
         let began = Instant::now();
@@ -278,7 +269,7 @@ impl Connection {
                     let instead = connection.internally(|sqlite| sqlite.prepare(&text));
                     statement = instead.map_err(|error| connection.failed(error))?;
                 }
-                if may == May::Read && !statement.readonly() {
+                if access == Access::Read && !statement.readonly() {
                     return Err(connection.failed_with(rusqlite::ffi::SQLITE_READONLY));
                 }
                 connection.run_prepared(&mut statement, facts, Wanted::Nothing, budget, began)?;

@@ -33,12 +33,12 @@ mod turn;
 
 pub use arguments::Args;
 pub use budget::Budget;
-pub use connection::{Connection, InterruptHandle, May};
+pub use connection::{Connection, InterruptHandle};
 pub use dump::{DumpError, dump};
 pub use error::{Code, Error, Kind};
 pub use facts::{Classification, TransactionStep};
 pub(crate) use file::dump_file;
-pub use options::{Limits, Options, Role};
+pub use options::{Access, Limits, Options, Role};
 pub use orion_api::Value;
 pub use result::{Column, Description, Parameter, StatementResult};
 pub use statistics::{Cost, Observer, SHAPES_MAX, Shape, Statistics};

@@ -21,6 +21,15 @@ pub enum Role {
     Internal,
 }
 
+/// What a token allows on a database.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Access {
+    /// Only statements that do not write.
+    Read,
+    /// Everything that the SQL policy allows.
+    Write,
+}
+
 /// How a connection is opened.
 #[derive(Clone, Debug)]
 pub struct Options {

@@ -5,7 +5,7 @@ use super::fixture::{
     writer_with,
 };
 use crate::page::PageNo;
-use crate::sql::{Args, Budget, Code, Connection, Kind, May, Options, Role, TransactionStep, Value};
+use crate::sql::{Access, Args, Budget, Code, Connection, Kind, Options, Role, TransactionStep, Value};
 use crate::vfs::memory::Memory;
 use crate::vfs::{ReadError, Refusal};
 use rusqlite::ffi;
@@ -507,12 +507,12 @@ fn a_script_goes_on_where_it_needed_the_turn() {
     memory.refuse_next_reserve(Refusal::NoTurn);
     let mut ran = 0;
     let refused = connection
-        .sequence_from(&mut ran, sql, May::Write, &mut budget())
+        .sequence_from(&mut ran, sql, Access::Write, &mut budget())
         .expect_err("it has no turn");
     assert_eq!(refused.kind(), Kind::NeedsTurn);
     assert!(sql[ran..].starts_with(" INSERT INTO t SELECT"), "{}", &sql[ran..]);
     connection
-        .sequence_from(&mut ran, sql, May::Write, &mut budget())
+        .sequence_from(&mut ran, sql, Access::Write, &mut budget())
         .expect("it goes on");
     assert!(connection.is_autocommit());
     let expected = [[text("a;b")], [Value::Integer(2)]];
