@@ -55,6 +55,8 @@ pub(crate) use recover::Recovery;
 #[cfg(test)]
 pub(crate) use recover::starting_point;
 pub(crate) use replayed::{End, Replayed};
+#[cfg(test)]
+pub(crate) use snapshots::older as snapshots_before;
 pub use writer::Options;
 pub(crate) use writer::{Archiver, Counters};
 

@@ -4,6 +4,7 @@
 use super::{Script, options, run, until, writes};
 use crate::archive::{
     Archiver, Chain, Counters, End, Life, Object, Options, Recovery, Replayed, encode, encode_seal,
+    snapshots_before,
 };
 use crate::base::{self, Bases};
 use crate::database::RequestOptions;
@@ -618,7 +619,7 @@ async fn of_two_copies_of_a_data_directory_the_one_that_archives_later_serves_no
         if later_writes {
             run(&later, "app", &["INSERT INTO t VALUES ('later')"]).await;
         }
-        Writer::new(&earlier, Options::default()).tick().await;
+        Writer::new(&earlier, snapshots_always()).archive().await;
         assert!(!Writer::new(&later, Options::default()).archiver.tick().await);
         assert!(!later.home.group.serves() && !later.is_ready());
         assert!(later.troubles(&later.home)[0].message.contains("forked"));
@@ -633,6 +634,14 @@ async fn of_two_copies_of_a_data_directory_the_one_that_archives_later_serves_no
         assert!(newest <= fork + 1);
         let objects = earlier.store().objects();
         objects.delete(&chain.life.object(newest)).await.expect("deleted");
+        let files = |index| snapshots_before(earlier.store(), &chain.life, index);
+        let kept = files(newest).await.expect("listed");
+        let mut forked = files(u64::MAX).await.expect("listed");
+        forked.retain(|file| !kept.contains(file));
+        assert!(!forked.is_empty(), "a recovery would begin with these");
+        for file in forked {
+            objects.delete(&file).await.expect("deleted");
+        }
         let later = Node::start(of_copy).await.expect("starts");
         Writer::new(&later, Options::default()).tick().await;
         assert_replays(&later, dir.path()).await;
