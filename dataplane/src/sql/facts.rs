@@ -52,6 +52,8 @@ pub(super) struct Facts {
     pub(super) asks_auxiliaries: bool,
     pub(super) inserts: bool,
     pub(super) selects: bool,
+    /// It is about the schema, statistics or a transaction: no query, INSERT, UPDATE or DELETE.
+    pub(super) is_command: bool,
     /// It writes a table of `main`. Changes of the schema do not count: with IF NOT EXISTS they may need no lock.
     pub(super) writes_rows: bool,
     /// It gathers statistics for the query planner, or writes them as a dump does.
@@ -99,6 +101,7 @@ pub(super) fn note(facts: &mut Facts, context: &AuthContext<'_>, runs: bool) {
     let is_main = context.database_name == Some("main");
     facts.writes_rows |= is_main && written_by(&context.action).is_some_and(|table| table != "sqlite_master");
     facts.analyzes |= is_main && analyzes(&context.action);
+    facts.is_command |= !may_be_asked_for_rows(&context.action);
     // FTS5 asks for it with each search, and shows it to nobody.
     facts.touches_connection |= !runs && asks_data_version(&context.action);
     // FTS5 sets what it keeps of a table, such as its rank, and does not forget that at a ROLLBACK.
@@ -151,6 +154,21 @@ pub(super) fn note(facts: &mut Facts, context: &AuthContext<'_>, runs: bool) {
         );
     facts.touches_connection |= touches_connection(&context.action);
     facts.asks_counters |= asks_counters(&context.action);
+}
+
+/// Pragmas too: a module has some of its own when a statement is the first to meet it.
+fn may_be_asked_for_rows(action: &AuthAction<'_>) -> bool {
+    matches!(
+        action,
+        AuthAction::Select
+            | AuthAction::Read { .. }
+            | AuthAction::Insert { .. }
+            | AuthAction::Update { .. }
+            | AuthAction::Delete { .. }
+            | AuthAction::Function { .. }
+            | AuthAction::Recursive
+            | AuthAction::Pragma { .. }
+    )
 }
 
 /// Functions whose time grows no faster than their arguments, some because they are ours (`sql::functions`). Others

@@ -5,7 +5,8 @@
 
 use super::connection::{BEGIN_READ_ONLY, Connection, is_begin_read_only};
 use super::facts::{Facts, Instead};
-use super::{Code, Error, Kind, schema};
+use super::schema::{self, Overtaken};
+use super::{Code, Error, Kind};
 use rusqlite::fallible_iterator::FallibleIterator;
 use rusqlite::{Batch, CachedStatement, Row, Statement};
 use std::ops::{Deref, DerefMut};
@@ -129,13 +130,23 @@ impl Connection {
     }
 
     /// What `prepare` gives, and what the authorizer saw meanwhile.
-    pub(super) fn under_policy<T>(&self, purpose: For, prepare: impl FnOnce() -> T) -> (T, Option<Facts>) {
+    pub(super) fn under_policy<T>(
+        &self,
+        purpose: For,
+        mut prepare: impl FnMut() -> rusqlite::Result<T>,
+    ) -> (rusqlite::Result<T>, Option<Facts>) {
         let may_wait = self.may_wait_to_read();
         match purpose {
             For::Running => self.policy.begin_prepare(),
             For::Looking | For::Describing => self.policy.begin_look(),
         }
-        let prepared = prepare();
+        let mut overtaken = Overtaken::default();
+        let prepared = loop {
+            match prepare() {
+                Err(error) if overtaken.tries_again(self, &error) => {}
+                prepared => break prepared,
+            }
+        };
         let seen = self.policy.end_prepare();
         if purpose == For::Running {
             // Also if it failed: a pragma may have acted before what follows it was refused.

@@ -7,8 +7,30 @@
 //! INVARIANT: nothing is refused or described by an outdated schema. Tested by `every_connection_knows_of_a_migration`.
 
 use super::connection::Connection;
+use rusqlite::ErrorCode;
 use rusqlite::config::DbConfig::SQLITE_DBCONFIG_DEFENSIVE;
 use rusqlite::ffi::SQLITE_ERROR;
+
+/// LIMIT: a statement that is overtaken more often in a row fails with `SQLITE_SCHEMA`.
+const OVERTAKEN_MAX: u32 = 16;
+
+/// How often a change of the schema has overtaken a statement that was being prepared.
+///
+/// The module of a virtual table reads its own tables when a connection meets it, in a later transaction than the one that read the schema, and
+/// fails if that has changed in between. SQLite tries only once more. Tested by `migrations_fail_no_query_of_a_virtual_table`.
+#[derive(Default)]
+pub(super) struct Overtaken(u32);
+
+impl Overtaken {
+    /// Whether this is such a failure, and the statement is to be tried again.
+    pub(super) fn tries_again(&mut self, connection: &Connection, error: &rusqlite::Error) -> bool {
+        self.0 += 1;
+        error.sqlite_error_code() == Some(ErrorCode::SchemaChanged)
+            && self.0 <= OVERTAKEN_MAX
+            && !connection.has_ended_unnoticed()
+            && !connection.watch.is_late()
+    }
+}
 
 impl Connection {
     /// Reads the schema again if it has changed. Unlike a query this leaves no snapshot behind in an open transaction.

@@ -7,7 +7,8 @@ use super::facts::{Facts, TransactionStep};
 use super::functions::{self, polygons};
 use super::quietly::quietly;
 use super::result::{Column, StatementResult};
-use super::{Code, Error, Kind, Value, schema};
+use super::schema::{self, Overtaken};
+use super::{Code, Error, Kind, Value};
 use bytes::Bytes;
 use rusqlite::types::ValueRef;
 use rusqlite::{Row, Statement, StatementStatus};
@@ -141,12 +142,14 @@ impl Connection {
             return Err(too_large());
         }
         let written = self.inner.total_changes() - changes_before;
+        // Else `changes()` is of what a module wrote for itself.
+        let has_changed_rows = written > 0 && writes && !facts.is_command;
         let scanned = u64::try_from(statement.reset_status(StatementStatus::FullscanStep)).unwrap_or(0);
         Ok(StatementResult {
             cols,
             rows,
-            affected_row_count: if written > 0 { self.inner.changes() } else { 0 },
-            last_insert_rowid: (facts.inserts && written > 0).then(|| self.inner.last_insert_rowid()),
+            affected_row_count: if has_changed_rows { self.inner.changes() } else { 0 },
+            last_insert_rowid: (facts.inserts && has_changed_rows).then(|| self.inner.last_insert_rowid()),
             rows_read: scanned.saturating_add(returned),
             rows_written: written,
             duration: began.elapsed(),
@@ -160,7 +163,7 @@ impl Connection {
         }
         if facts.transaction.is_none() {
             self.lost_transaction.replace(Some(Error::transaction_lost()));
-        } else if error.kind() != Kind::Interrupted || self.link.has_committed() {
+        } else if !matches!(error.kind(), Kind::Interrupted | Kind::Deadline) || self.link.has_committed() {
             return error;
         }
         error.with("; its transaction was rolled back")
@@ -198,7 +201,16 @@ impl Connection {
         budget: &mut Budget,
     ) -> Result<(Vec<Vec<Value>>, u64), Stepped> {
         statement.reset_status(StatementStatus::Run);
-        match self.step(statement, wanted, budget) {
+        let mut overtaken = Overtaken::default();
+        let stepped = loop {
+            match self.step(statement, wanted, budget) {
+                // Only a query: a write of rows has the turn by now, and nobody overtakes it.
+                Err(Stepped::Failed(error))
+                    if statement.readonly() && overtaken.tries_again(self, &error) => {}
+                stepped => break stepped,
+            }
+        };
+        match stepped {
             Err(Stepped::Failed(error))
                 if schema::may_cause(&error) && statement.get_status(StatementStatus::Run) == 0 =>
             {

@@ -10,6 +10,10 @@ use std::time::{Duration, Instant};
 const ENDLESS: &str =
     "WITH RECURSIVE n(i) AS (VALUES (1) UNION ALL SELECT i+1 FROM n) SELECT count(*) FROM n";
 
+/// Texts for a full-text index, each with a term of its own.
+const WORDS: &str = "WITH RECURSIVE n(i) AS (VALUES (1) UNION ALL SELECT i+1 FROM n LIMIT 4000)
+    SELECT 'a ' || hex(randomblob(20)) FROM n";
+
 #[test]
 fn an_endless_statement_ends_at_its_deadline() {
     let (_, mut connection) = writer();
@@ -427,6 +431,36 @@ fn what_is_short_and_takes_long_to_prepare_is_not_brief() {
 }
 
 #[test]
+fn a_full_text_index_is_not_called_damaged_when_time_is_over() {
+    let (_, mut connection) = writer();
+    script(
+        &mut connection,
+        "CREATE VIRTUAL TABLE f USING fts4(x); CREATE VIRTUAL TABLE terms USING fts4aux(f)",
+    );
+
+    for _ in 0..8 {
+        script(&mut connection, &format!("INSERT INTO f {WORDS}"));
+    }
+    for sql in [
+        "INSERT INTO f (f) VALUES ('integrity-check')",
+        "INSERT INTO f (f) VALUES ('merge=1000,2')",
+        "INSERT INTO f (f) VALUES ('optimize')",
+        "SELECT count(*) FROM terms",
+    ] {
+        // Ever more time, so that it ends at many places and at last at none.
+        for micros in (1..).map(|step| step * step * 20) {
+            let mut short = Budget::lasting(Duration::from_micros(micros), 1000);
+            match connection.execute(sql, &Args::NONE, true, &mut short) {
+                Ok(_) => break,
+                Err(error) => assert_eq!(error.kind(), Kind::Deadline, "{sql}: {error}"),
+            }
+            assert!(micros < 20_000_000, "{sql} does not end");
+        }
+    }
+    assert_sound(&mut connection);
+}
+
+#[test]
 fn what_takes_long_to_prepare_ends_with_its_time() {
     // Without an end of its time it would have that of its heap, which is another error.
     let endless = nested(40, DOUBLE);
@@ -478,6 +512,23 @@ fn a_transaction_that_preparing_ends_is_lost() {
         error(&mut connection, "COMMIT");
         assert_eq!(integer(&mut connection, "SELECT count(*) FROM t"), 0);
     }
+}
+
+#[test]
+fn a_commit_whose_time_is_over_says_what_became_of_its_transaction() {
+    let (_, mut connection) = writer();
+    // The terms are written at the COMMIT, and in small pages that takes long enough for a look at the clock.
+    script(
+        &mut connection,
+        "CREATE VIRTUAL TABLE f USING fts5(x); INSERT INTO f (f, rank) VALUES ('pgsz', 64)",
+    );
+    script(&mut connection, &format!("BEGIN; INSERT INTO f {WORDS}"));
+    let mut late = Budget::lasting(Duration::ZERO, 1000);
+    let ended = connection.execute("COMMIT", &Args::NONE, true, &mut late);
+    let ended = ended.expect_err("it ends");
+    assert!(ended.message().ends_with("rolled back"), "{ended:?}");
+    assert!(connection.is_autocommit());
+    assert_eq!(integer(&mut connection, "SELECT count(*) FROM f"), 0);
 }
 
 #[test]

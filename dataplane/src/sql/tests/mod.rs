@@ -6,6 +6,7 @@ mod fixture;
 mod functions;
 mod limits;
 mod matches;
+mod migrations;
 mod patch;
 mod polygons;
 mod pragmas;

@@ -1,6 +1,8 @@
 //! Arguments in, rows and codes out.
 
-use super::fixture::{budget, error, integer, open_reader, rows, run, script, text, writer, writer_with};
+use super::fixture::{
+    budget, error, integer, open_reader, open_writer, rows, run, script, text, writer, writer_with,
+};
 use crate::sql::{Args, Code, Kind, TransactionStep, Value};
 use bytes::Bytes;
 use rusqlite::ffi;
@@ -490,5 +492,53 @@ fn a_declared_type_that_sqlite_has_broken_is_left_out() {
     for sql in ["INSERT INTO t VALUES (1) RETURNING a", "SELECT a FROM t"] {
         let result = run(&mut connection, sql).expect("it runs");
         assert_eq!((result.cols[0].name.as_str(), result.rows.len()), ("a", 1));
+    }
+}
+
+#[test]
+fn what_a_module_writes_for_itself_are_no_affected_rows() {
+    let (_, mut connection) = writer();
+    for (sql, affected) in [
+        ("CREATE VIRTUAL TABLE f USING fts5(x)", 0),
+        ("BEGIN", 0),
+        ("INSERT INTO f VALUES ('a'), ('b')", 2),
+        ("SAVEPOINT s", 0),
+        ("INSERT INTO f VALUES ('c')", 1),
+        ("SELECT * FROM f WHERE f MATCH 'c'", 0),
+        ("DELETE FROM f WHERE rowid < 3", 2),
+        ("COMMIT", 0),
+        ("ALTER TABLE f RENAME TO g", 0),
+        ("DROP TABLE g", 0),
+    ] {
+        let result = run(&mut connection, sql).expect("it runs");
+        assert_eq!(result.affected_row_count, affected, "{sql}");
+        assert_eq!(
+            result.last_insert_rowid.is_some(),
+            sql.starts_with("INSERT"),
+            "{sql}"
+        );
+    }
+}
+
+#[test]
+fn the_first_write_of_a_connection_to_a_virtual_table_counts_its_rows() {
+    for module in ["fts5", "fts4", "rtree"] {
+        let (memory, mut first) = writer();
+        script(
+            &mut first,
+            &format!("CREATE VIRTUAL TABLE v USING {module}(id, a, b); ANALYZE"),
+        );
+        for (sql, affected) in [
+            ("INSERT INTO v VALUES (1, 2, 3), (4, 5, 6)", 2),
+            ("UPDATE v SET b = 7 WHERE id = 4", 1),
+            (
+                "WITH RECURSIVE n(i) AS (VALUES (8) UNION SELECT 9 FROM n) INSERT INTO v SELECT i, i, i FROM n",
+                2,
+            ),
+            ("DELETE FROM v", 4),
+        ] {
+            let result = run(&mut open_writer(&memory), sql).expect("it runs");
+            assert_eq!(result.affected_row_count, affected, "{module}: {sql}");
+        }
     }
 }
