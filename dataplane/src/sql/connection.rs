@@ -394,6 +394,14 @@ impl Connection {
         !self.is_autocommit() && !matches!(state, Ok(TransactionState::None))
     }
 
+    /// Inside of a transaction that has written, or began in order to.
+    pub(super) fn is_writing(&self) -> bool {
+        matches!(
+            self.inner.transaction_state(None::<&str>),
+            Ok(TransactionState::Write)
+        )
+    }
+
     /// The last call failed because the backend answered `Refusal::NoTurn`; reading it clears it.
     pub fn take_wants_turn(&mut self) -> bool {
         self.link.take_wants_turn()
@@ -556,7 +564,7 @@ impl Connection {
             self.was_open.set(!self.is_autocommit());
             let result = match work(self) {
                 Ok(done) => self.check_transaction().map(|()| done),
-                Err(error) if self.was_open.get() => Err(self.after_loss(Facts::default(), error)),
+                Err(error) if self.was_open.get() => Err(self.after_loss(None, error)),
                 Err(error) => Err(error),
             };
             self.after_statement();
@@ -576,7 +584,7 @@ impl Connection {
             return Ok(());
         }
         self.was_open.set(false);
-        Err(self.after_loss(Facts::default(), self.failed_with(rusqlite::ffi::SQLITE_NOMEM)))
+        Err(self.after_loss(None, self.failed_with(rusqlite::ffi::SQLITE_NOMEM)))
     }
 
     /// A page that could not be read although the statement succeeded: `integrity_check` makes text of it, and a schema is loaded
@@ -617,12 +625,6 @@ impl Connection {
 
     fn after_statement(&self) {
         self.watch.disarm();
-        if self.link.take_commit_failed() && !self.inner.is_autocommit() {
-            // After a RELEASE that could not commit, SQLite has rolled back but still calls it a transaction: what
-            // came next would run outside of the one that the client believes in.
-            self.policy.begin_internal();
-            let _ = self.inner.execute_batch("ROLLBACK");
-        }
         if self.inner.is_autocommit() {
             self.link.set_read_only(self.options.role == Role::Reader);
         }

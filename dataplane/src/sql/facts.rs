@@ -64,6 +64,8 @@ pub(super) struct Facts {
     pub(super) writes_by_module: Option<bool>,
     /// A PRAGMA. Many act when they are prepared, not when they run, so that one must never come out of a cache.
     pub(super) is_pragma: bool,
+    /// `integrity_check` or `quick_check`.
+    pub(super) checks_integrity: bool,
     /// What answers in place of the statement.
     pub(super) instead: Option<Instead>,
     /// SQLite would answer it without columns, the file with one.
@@ -110,7 +112,12 @@ pub(super) fn note(facts: &mut Facts, context: &AuthContext<'_>, runs: bool) {
     match context.action {
         AuthAction::Insert { .. } => facts.inserts = true,
         AuthAction::Select => facts.selects = true,
-        AuthAction::Pragma { .. } => facts.is_pragma = true,
+        AuthAction::Pragma { pragma_name, .. } => {
+            facts.is_pragma = true;
+            facts.checks_integrity |= ["integrity_check", "quick_check"]
+                .iter()
+                .any(|check| pragma_name.eq_ignore_ascii_case(check));
+        }
         AuthAction::Function { function_name } => {
             facts.may_hold |= !is_prompt(function_name);
             facts.compares_polygons |= polygons::are_compared_by(function_name);

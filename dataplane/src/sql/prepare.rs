@@ -121,6 +121,10 @@ impl Connection {
             purpose == For::Describing || is_list || statement.is_explain() != 0
         };
         match prepared {
+            Ok(statement) if seen.is_some_and(|facts| facts.checks_integrity) && self.is_autocommit() => {
+                statement.discard();
+                self.forget_modules();
+            }
             Ok(statement) if reports_schema(&statement) => statement.discard(),
             Err(error) if schema::may_cause(&error) => {}
             prepared => return (prepared, seen),

@@ -39,6 +39,15 @@ impl Connection {
         let _ = self.internally(|sqlite| sqlite.prepare("SELECT 1 FROM main.sqlite_absent"));
     }
 
+    /// Virtual tables are met anew. FTS5 checks an index by what it knew of it at its last query, and calls it corrupt if another connection has
+    /// written since. Tested by `a_full_text_index_that_others_wrote_is_not_called_corrupt`.
+    ///
+    /// LIMIT: only outside of a transaction, as below.
+    pub(super) fn forget_modules(&self) {
+        // It only drops what is in memory.
+        let _ = self.internally(|sqlite| sqlite.execute_batch("PRAGMA writable_schema=RESET"));
+    }
+
     /// After each statement. Connections read statistics with the schema, so its version moves on when new ones are committed. Tested by
     /// `every_connection_plans_by_the_newest_statistics`.
     ///

@@ -98,6 +98,8 @@ impl Connection {
             self.is_of_savepoint
                 .set(facts.transaction == Some(TransactionStep::Savepoint));
         }
+        let releases = facts.transaction == Some(TransactionStep::Release);
+        let may_commit = releases && self.is_writing();
         let changes_before = self.inner.total_changes();
         let value_bytes = self.options.limits.value_bytes;
         if facts.compares_polygons {
@@ -117,13 +119,19 @@ impl Connection {
             Err(Stepped::TooLarge) => Err(too_large()),
             Err(Stepped::Failed(error)) => Err(self.failed(error)),
         };
-        if writes && result.as_ref().is_err_and(|error| error.kind() == Kind::Deadline) {
-            // SQLite has done so, unless it was still preparing the statement anew.
+        let mut step = facts.transaction;
+        if result.is_err() && may_commit && !self.is_autocommit() && !self.is_writing() {
+            // INVARIANT: a RELEASE that could not commit ends its transaction, as a COMMIT does. SQLite has rolled back and still calls it
+            // open: a second RELEASE would succeed. Tested by `a_release_whose_time_is_over_takes_its_transaction_along`.
+            self.undo_transaction();
+            step = Some(TransactionStep::Commit);
+        } else if (writes || releases) && result.as_ref().is_err_and(|error| error.kind() == Kind::Deadline) {
+            // SQLite has done so, unless it was still preparing the statement anew, or a module was half-way through what it writes at a RELEASE.
             self.undo_transaction();
         }
         self.was_open.set(!self.inner.is_autocommit());
         let result = result.map_err(|error| match was_open {
-            true => self.after_loss(facts, error),
+            true => self.after_loss(step, error),
             false => error,
         });
         if result.is_ok() && statement.is_explain() == 0 {
@@ -157,11 +165,12 @@ impl Connection {
     }
 
     /// An error for whose reason SQLite rolled back the whole transaction, unless a constraint asked for that.
-    pub(super) fn after_loss(&self, facts: Facts, error: Error) -> Error {
+    pub(super) fn after_loss(&self, step: Option<TransactionStep>, error: Error) -> Error {
         if !self.inner.is_autocommit() || self.link.wants_patience() || error.kind() == Kind::Constraint {
             return error;
         }
-        if facts.transaction.is_none() {
+        // The client meant to go on, also after a step with a savepoint.
+        if !matches!(step, Some(TransactionStep::Commit | TransactionStep::Rollback)) {
             self.lost_transaction.replace(Some(Error::transaction_lost()));
         } else if !matches!(error.kind(), Kind::Interrupted | Kind::Deadline) || self.link.has_committed() {
             return error;

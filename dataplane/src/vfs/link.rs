@@ -65,7 +65,6 @@ pub struct Link {
     wants_turn: AtomicBool,
     wants_patience: AtomicBool,
     lacked_page: AtomicBool,
-    commit_failed: AtomicBool,
     committed: AtomicBool,
     poisoned: AtomicBool,
     busy_timeout_ms: AtomicU32,
@@ -86,7 +85,6 @@ impl Link {
             wants_turn: AtomicBool::new(false),
             wants_patience: AtomicBool::new(false),
             lacked_page: AtomicBool::new(false),
-            commit_failed: AtomicBool::new(false),
             committed: AtomicBool::new(false),
             poisoned: AtomicBool::new(false),
             busy_timeout_ms: AtomicU32::new(0),
@@ -167,11 +165,6 @@ impl Link {
         take_flag(&self.wants_turn)
     }
 
-    /// True if a commit was refused since the last call: SQLite has rolled the transaction back.
-    pub fn take_commit_failed(&self) -> bool {
-        take_flag(&self.commit_failed)
-    }
-
     /// The backend took a commit since the last [`Link::take_committed`].
     pub fn has_committed(&self) -> bool {
         self.committed.load(Ordering::Relaxed)
@@ -229,10 +222,6 @@ impl Link {
 
     pub(super) fn set_pinned(&self, pinned: bool) {
         self.pinned.store(pinned, Ordering::Relaxed);
-    }
-
-    pub(super) fn set_commit_failed(&self) {
-        self.commit_failed.store(true, Ordering::Relaxed);
     }
 
     /// Whether a read met [`ReadError::Unavailable`] since the last call.

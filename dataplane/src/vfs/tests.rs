@@ -75,7 +75,6 @@ fn a_batch_without_the_first_page_is_refused() {
     file.begin_batch().expect("begins");
     file.write(512, &[0; 512]).expect("writes");
     assert_eq!(file.commit_batch(), Err(ffi::SQLITE_ABORT));
-    assert!(file.link().take_commit_failed());
 }
 
 #[test]

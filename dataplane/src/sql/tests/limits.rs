@@ -532,6 +532,46 @@ fn a_commit_whose_time_is_over_says_what_became_of_its_transaction() {
 }
 
 #[test]
+fn a_release_whose_time_is_over_takes_its_transaction_along() {
+    // Whether the client meant its transaction to end there.
+    for (begin, ends) in [
+        ("SAVEPOINT s", true),
+        ("BEGIN; SAVEPOINT s", false),
+        ("SAVEPOINT r; SAVEPOINT s", false),
+    ] {
+        let (_, mut connection) = writer();
+        script(
+            &mut connection,
+            "CREATE TABLE t (x); CREATE VIRTUAL TABLE f USING fts5(x); INSERT INTO f (f, rank) VALUES ('pgsz', 64)",
+        );
+        script(
+            &mut connection,
+            &format!("{begin}; INSERT INTO t VALUES (1); INSERT INTO f {WORDS}"),
+        );
+        let mut late = Budget::lasting(Duration::ZERO, 1000);
+        let ended = connection.execute("RELEASE s", &Args::NONE, true, &mut late);
+        let ended = ended.expect_err("it ends");
+        assert!(ended.message().ends_with("rolled back"), "{begin}: {ended:?}");
+        if !ends {
+            assert_eq!(
+                error(&mut connection, "INSERT INTO t VALUES (2)").kind(),
+                Kind::Conflict
+            );
+        }
+        error(&mut connection, "RELEASE s");
+        error(&mut connection, "COMMIT");
+        assert_eq!(
+            integer(
+                &mut connection,
+                "SELECT (SELECT count(*) FROM t) + count(*) FROM f"
+            ),
+            0
+        );
+        assert_sound(&mut connection);
+    }
+}
+
+#[test]
 fn a_read_whose_time_is_over_leaves_its_transaction_open() {
     let (_, mut connection) = writer();
     script(

@@ -542,3 +542,24 @@ fn the_first_write_of_a_connection_to_a_virtual_table_counts_its_rows() {
         }
     }
 }
+
+#[test]
+fn a_full_text_index_that_others_wrote_is_not_called_corrupt() {
+    let (memory, mut writer) = writer();
+    script(
+        &mut writer,
+        "CREATE VIRTUAL TABLE f USING fts5(x); INSERT INTO f VALUES ('a')",
+    );
+    let mut reader = open_reader(&memory);
+    for check in ["PRAGMA integrity_check", "PRAGMA Quick_Check(f)"] {
+        assert_eq!(
+            integer(&mut reader, "SELECT count(*) FROM f WHERE f MATCH 'a'"),
+            1
+        );
+        script(
+            &mut writer,
+            "INSERT INTO f VALUES ('b'); INSERT INTO f (f) VALUES ('optimize')",
+        );
+        assert_eq!(rows(&mut reader, check), [[text("ok")]], "{check}");
+    }
+}
