@@ -122,11 +122,12 @@ impl Connection {
         let mut step = facts.transaction;
         if result.is_err() && may_commit && !self.is_autocommit() && !self.is_writing() {
             // INVARIANT: a RELEASE that could not commit ends its transaction, as a COMMIT does. SQLite has rolled back and still calls it
-            // open: a second RELEASE would succeed. Tested by `a_release_whose_time_is_over_takes_its_transaction_along`.
+            // open: a second RELEASE would succeed. Tested by `a_release_that_cannot_commit_ends_the_transaction`.
             self.undo_transaction();
             step = Some(TransactionStep::Commit);
         } else if (writes || releases) && result.as_ref().is_err_and(|error| error.kind() == Kind::Deadline) {
             // SQLite has done so, unless it was still preparing the statement anew, or a module was half-way through what it writes at a RELEASE.
+            // Tested by `a_release_whose_time_is_over_takes_its_transaction_along`.
             self.undo_transaction();
         }
         self.was_open.set(!self.inner.is_autocommit());
