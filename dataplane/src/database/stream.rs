@@ -19,7 +19,7 @@ use super::queue::{Holder, Turn};
 use super::session::Session;
 use super::threads::Lane;
 use super::{Access, Error, Finished, Position, Progress, RequestOptions, Work, WorkResult};
-use crate::sql::Connection;
+use crate::sql::{Connection, Savepoints};
 use orion_api::Code;
 use parking_lot::Mutex;
 use std::sync::Arc;
@@ -60,13 +60,10 @@ struct Slot {
 }
 
 /// What went with a transaction that was open for too long.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 enum TimedOut {
     /// Nothing else: the stream goes on with another connection.
-    Transaction {
-        /// SAVEPOINT began it.
-        is_of_savepoint: bool,
-    },
+    Transaction(Savepoints),
     /// Pragmas or temporary tables too. INVARIANT: who set them never goes on without: with foreign keys switched on again, the
     /// usual rebuild of a table would delete what refers to it. Tested by `a_stream_that_lost_its_pragmas_is_over`.
     State,
@@ -210,13 +207,13 @@ impl Stream {
             session,
             database: Arc::clone(&self.database),
         };
-        let timed_out = self.slot.lock().timed_out;
+        let timed_out = self.slot.lock().timed_out.clone();
         let submitted = self.database.threads.submit_awaited(lane, move || {
             let session = way.arrive().map_or_else(|| Session::open(&database), Ok);
             let result = session.and_then(|mut session| {
                 session.prepare(database.queue.generation())?;
-                if let Some(TimedOut::Transaction { is_of_savepoint }) = timed_out {
-                    session.connection.lose_transaction(is_of_savepoint);
+                if let Some(TimedOut::Transaction(savepoints)) = timed_out {
+                    session.connection.lose_transaction(savepoints);
                 }
                 let limits = database.options.sql_limits(&database.entry.limits.load());
                 session.connection.set_limits(&limits);
@@ -360,9 +357,7 @@ impl Stream {
                     .as_ref()
                     .map(|session| match session.connection.is_marked() {
                         true => TimedOut::State,
-                        false => TimedOut::Transaction {
-                            is_of_savepoint: session.connection.is_of_savepoint(),
-                        },
+                        false => TimedOut::Transaction(session.connection.savepoints()),
                     });
                 session
             };

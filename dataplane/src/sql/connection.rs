@@ -10,7 +10,7 @@ use super::prepare::For;
 use super::result::{Description, Parameter, StatementResult};
 use super::statement::{Wanted, columns, take_column, take_columns, too_large};
 use super::turn::Opening;
-use super::{Code, Error, Kind, Limits, functions, schema};
+use super::{Code, Error, Kind, Limits, Savepoints, functions, schema};
 use crate::vfs::{self, Backend, Counters, Link, Settings};
 use foldhash::fast::RandomState;
 use rusqlite::config::DbConfig;
@@ -38,8 +38,7 @@ pub struct Connection {
     pub(super) lost_transaction: RefCell<Option<Error>>,
     /// Within a call: a transaction was open when it began, or when its last statement had run.
     pub(super) was_open: Cell<bool>,
-    /// SAVEPOINT began the transaction, so that RELEASE may end it.
-    pub(super) is_of_savepoint: Cell<bool>,
+    pub(super) savepoints: RefCell<Savepoints>,
     /// The open transaction has changed the statistics of the query planner.
     pub(super) has_analyzed: Cell<bool>,
     pub(super) opening: RefCell<Opening>,
@@ -90,7 +89,7 @@ impl Connection {
             marked: Cell::new(false),
             lost_transaction: RefCell::default(),
             was_open: Cell::new(false),
-            is_of_savepoint: Cell::new(false),
+            savepoints: RefCell::default(),
             has_analyzed: Cell::new(false),
             opening: RefCell::default(),
             in_doubt: RefCell::default(),
@@ -367,15 +366,15 @@ impl Connection {
 
     /// The client had a transaction on another connection, which was open for too long. It hears so until it ends that one, or begins
     /// another.
-    pub fn lose_transaction(&mut self, is_of_savepoint: bool) {
-        self.is_of_savepoint.set(is_of_savepoint);
+    pub fn lose_transaction(&mut self, savepoints: Savepoints) {
+        self.savepoints.replace(savepoints);
         self.lost_transaction
             .replace(Some(Error::transaction_timed_out()));
     }
 
-    /// Whether SAVEPOINT began the open transaction.
-    pub fn is_of_savepoint(&self) -> bool {
-        self.is_of_savepoint.get()
+    /// Those of the open transaction.
+    pub fn savepoints(&self) -> Savepoints {
+        self.savepoints.borrow().clone()
     }
 
     /// Whether the client does not know yet that its transaction is over.

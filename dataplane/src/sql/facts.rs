@@ -2,6 +2,7 @@
 
 use super::functions::{self, polygons};
 use super::pragmas;
+use super::savepoints::Name;
 use rusqlite::hooks::{AuthAction, AuthContext, TransactionOperation};
 
 /// A statement that begins or ends a transaction.
@@ -40,6 +41,8 @@ pub struct Classification {
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Facts {
     pub(super) transaction: Option<TransactionStep>,
+    /// Which one, if that is a step with a savepoint.
+    pub(super) savepoint: Name,
     /// It leaves or asks for state of the connection that a following user could see.
     pub(super) touches_connection: bool,
     /// It asks for the counters, or sets `busy_timeout`, which begin anew with each user of a shared connection.
@@ -135,7 +138,11 @@ pub(super) fn note(facts: &mut Facts, context: &AuthContext<'_>, runs: bool) {
                 _ => TransactionStep::Commit,
             });
         }
-        AuthAction::Savepoint { operation, .. } => {
+        AuthAction::Savepoint {
+            operation,
+            savepoint_name,
+        } => {
+            facts.savepoint = Name::of(savepoint_name);
             facts.transaction = Some(match operation {
                 TransactionOperation::Begin => TransactionStep::Savepoint,
                 TransactionOperation::Rollback => TransactionStep::RollbackTo,

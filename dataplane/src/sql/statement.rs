@@ -95,8 +95,7 @@ impl Connection {
         let was_open = !self.inner.is_autocommit();
         if !was_open {
             self.has_analyzed.set(false);
-            self.is_of_savepoint
-                .set(facts.transaction == Some(TransactionStep::Savepoint));
+            self.savepoints.borrow_mut().begin(facts);
         }
         let releases = facts.transaction == Some(TransactionStep::Release);
         let may_commit = releases && self.is_writing();
@@ -139,6 +138,9 @@ impl Connection {
             self.announce_statistics(facts.analyzes || seen.analyzes);
             if facts.transaction.is_some() {
                 self.note_opening(statement, was_open);
+                if was_open {
+                    self.savepoints.borrow_mut().follow(facts);
+                }
             }
         }
         let (rows, returned) = self.settle(result)?;
@@ -186,15 +188,14 @@ impl Connection {
         let Some(error) = &*lost else {
             return Ok(());
         };
+        let releases_all = self.savepoints.borrow_mut().follow(facts);
         match facts.transaction {
             Some(TransactionStep::Begin | TransactionStep::Rollback) => {
                 *lost = None;
                 Ok(())
             }
             // What the client took for its transaction ends here, and now it knows.
-            Some(end @ (TransactionStep::Commit | TransactionStep::Release))
-                if end == TransactionStep::Commit || self.is_of_savepoint.get() =>
-            {
+            Some(step) if step == TransactionStep::Commit || releases_all => {
                 let error = error.clone();
                 *lost = None;
                 Err(error)

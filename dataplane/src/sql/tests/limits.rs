@@ -722,7 +722,10 @@ fn what_follows_a_lost_transaction_does_not_run_alone() {
         assert_eq!(integer(&mut connection, "SELECT count(*) FROM t"), 0);
     }
     // One that SAVEPOINT began.
-    connection.lose_transaction(true);
+    script(&mut connection, "SAVEPOINT s");
+    let savepoints = connection.savepoints();
+    connection.rollback();
+    connection.lose_transaction(savepoints);
     assert_eq!(
         error(&mut connection, "INSERT INTO t VALUES (3)").code().name(),
         "TRANSACTION_TIMEOUT"
@@ -766,4 +769,37 @@ fn one_operation_that_reads_many_pages_has_the_time_limit_too() {
     // Its transaction goes on.
     script(&mut connection, "COMMIT");
     assert_eq!(integer(&mut connection, "SELECT count(*) FROM r"), 1);
+}
+
+#[test]
+fn only_the_outermost_release_ends_a_lost_transaction() {
+    let (_, mut connection) = writer();
+    script(&mut connection, "CREATE TABLE t (v)");
+    for (before, after) in [
+        ("SAVEPOINT i", &["ROLLBACK TO i", "RELEASE i", "RELEASE i"][..]),
+        ("SAVEPOINT h; SAVEPOINT i", &["RELEASE h"]),
+        ("SAVEPOINT s", &["RELEASE s"]),
+        (
+            "SAVEPOINT s; RELEASE s",
+            &["SAVEPOINT s", "RELEASE s", "SAVEPOINT j", "RELEASE j"],
+        ),
+        ("SAVEPOINT i; SAVEPOINT s; ROLLBACK TO i", &["RELEASE absent"]),
+    ] {
+        script(
+            &mut connection,
+            &format!("SAVEPOINT s; INSERT INTO t VALUES (1); {before}"),
+        );
+        let mut small = Budget::lasting(Duration::from_secs(5), 10_000);
+        let large = "INSERT INTO t VALUES (2) RETURNING zeroblob(20000)";
+        let lost = connection.execute(large, &Args::NONE, true, &mut small);
+        lost.expect_err("its result is too large");
+        for sql in after.iter().chain(&["INSERT INTO t VALUES (3)", "RELEASE S"]) {
+            assert_eq!(
+                error(&mut connection, sql).kind(),
+                Kind::Conflict,
+                "{before}: {sql}"
+            );
+        }
+        assert_eq!(integer(&mut connection, "SELECT count(*) FROM t"), 0, "{before}");
+    }
 }

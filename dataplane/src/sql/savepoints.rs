@@ -1,0 +1,59 @@
+//! The savepoints of a transaction that SAVEPOINT began, as its client believes them to be.
+//!
+//! Where such a transaction is lost, statements are refused up to the RELEASE that would have committed it. SQLite has forgotten the names by then.
+//!
+//! INVARIANT: the RELEASE of an inner savepoint does not end the refusals. Tested by `only_the_outermost_release_ends_a_lost_transaction`.
+
+use super::facts::{Facts, TransactionStep};
+use xxhash_rust::xxh3::xxh3_64;
+
+/// LIMIT: a lost transaction that nested deeper ends only as one does that BEGIN began.
+const DEPTH_MAX: usize = 4096;
+
+/// A hash of a savepoint's name, which SQLite compares without regard to the case of ASCII letters.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Name(u64);
+
+impl Name {
+    pub(super) fn of(name: &str) -> Name {
+        Name(xxh3_64(name.to_ascii_lowercase().as_bytes()))
+    }
+}
+
+/// Outermost first. None where BEGIN began the transaction, which no RELEASE ends.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Savepoints(Vec<Name>);
+
+impl Savepoints {
+    /// A statement runs outside of a transaction, and may begin one.
+    pub(super) fn begin(&mut self, facts: Facts) {
+        self.0.clear();
+        if facts.transaction == Some(TransactionStep::Savepoint) {
+            self.0.push(facts.savepoint);
+        }
+    }
+
+    /// A statement inside of the transaction; true if it releases the outermost savepoint. See <https://sqlite.org/lang_savepoint.html>.
+    pub(super) fn follow(&mut self, facts: Facts) -> bool {
+        let place = || self.0.iter().rposition(|name| *name == facts.savepoint);
+        match facts.transaction {
+            Some(TransactionStep::Savepoint) if (1..DEPTH_MAX).contains(&self.0.len()) => {
+                self.0.push(facts.savepoint)
+            }
+            Some(TransactionStep::Savepoint) => self.0.clear(),
+            Some(TransactionStep::RollbackTo) => {
+                if let Some(place) = place() {
+                    self.0.truncate(place + 1);
+                }
+            }
+            Some(TransactionStep::Release) => {
+                if let Some(place) = place() {
+                    self.0.truncate(place);
+                    return place == 0;
+                }
+            }
+            _ => {}
+        }
+        false
+    }
+}
