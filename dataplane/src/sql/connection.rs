@@ -196,6 +196,11 @@ impl Connection {
     ) -> Result<StatementResult, Error> {
         self.arm(budget, began);
         let mut prepared = self.prepare(sql, For::Running)?;
+        if prepared.facts.checks_integrity {
+            drop(prepared);
+            self.refresh_modules();
+            prepared = self.prepare(sql, For::Running)?;
+        }
         let mut facts = prepared.facts;
         facts.compares_polygons |= more.compares_polygons;
         facts.asks_auxiliaries |= more.asks_auxiliaries;
@@ -506,7 +511,7 @@ impl Connection {
             self.policy.begin_internal();
             self.watch.disarm();
             vfs::reset_cache(&self.inner)?;
-            self.inner.execute_batch("PRAGMA writable_schema=RESET")
+            schema::forget(&self.inner)
         })
         .map_err(|error| failure(error, &link))
     }

@@ -67,7 +67,7 @@ pub(super) struct Facts {
     pub(super) writes_by_module: Option<bool>,
     /// A PRAGMA. Many act when they are prepared, not when they run, so that one must never come out of a cache.
     pub(super) is_pragma: bool,
-    /// `integrity_check` or `quick_check`.
+    /// `integrity_check` or `quick_check`, as a pragma or as a table.
     pub(super) checks_integrity: bool,
     /// What answers in place of the statement.
     pub(super) instead: Option<Instead>,
@@ -107,20 +107,18 @@ pub(super) fn note(facts: &mut Facts, context: &AuthContext<'_>, runs: bool) {
     facts.writes_rows |= is_main && written_by(&context.action).is_some_and(|table| table != "sqlite_master");
     facts.analyzes |= is_main && analyzes(&context.action);
     facts.is_command |= !may_be_asked_for_rows(&context.action);
-    // FTS5 asks for it with each search, and shows it to nobody.
-    facts.touches_connection |= !runs && asks_data_version(&context.action);
+    facts.checks_integrity |= ["integrity_check", "quick_check"]
+        .iter()
+        .any(|check| asks_pragma(&context.action, check));
+    // Its values can only be compared on one connection. FTS5 asks for it with each search, and shows it to nobody.
+    facts.touches_connection |= !runs && asks_pragma(&context.action, "data_version");
     // FTS5 sets what it keeps of a table, such as its rank, and does not forget that at a ROLLBACK.
     facts.touches_connection |= runs
         && matches!(context.action, AuthAction::Insert { table_name } if table_name.ends_with("_config"));
     match context.action {
         AuthAction::Insert { .. } => facts.inserts = true,
         AuthAction::Select => facts.selects = true,
-        AuthAction::Pragma { pragma_name, .. } => {
-            facts.is_pragma = true;
-            facts.checks_integrity |= ["integrity_check", "quick_check"]
-                .iter()
-                .any(|check| pragma_name.eq_ignore_ascii_case(check));
-        }
+        AuthAction::Pragma { .. } => facts.is_pragma = true,
         AuthAction::Function { function_name } => {
             facts.may_hold |= !is_prompt(function_name);
             facts.compares_polygons |= polygons::are_compared_by(function_name);
@@ -301,11 +299,13 @@ fn analyzes(action: &AuthAction<'_>) -> bool {
     }
 }
 
-/// Its values can only be compared on one connection.
-fn asks_data_version(action: &AuthAction<'_>) -> bool {
+/// By a statement, or by its table-valued function.
+fn asks_pragma(action: &AuthAction<'_>, name: &str) -> bool {
     match *action {
-        AuthAction::Pragma { pragma_name, .. } => pragma_name.eq_ignore_ascii_case("data_version"),
-        AuthAction::Read { table_name, .. } => table_name.eq_ignore_ascii_case("pragma_data_version"),
+        AuthAction::Pragma { pragma_name, .. } => pragma_name.eq_ignore_ascii_case(name),
+        AuthAction::Read { table_name, .. } => table_name.split_once('_').is_some_and(|(first, rest)| {
+            first.eq_ignore_ascii_case("pragma") && rest.eq_ignore_ascii_case(name)
+        }),
         _ => false,
     }
 }

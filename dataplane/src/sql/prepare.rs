@@ -5,7 +5,7 @@
 
 use super::connection::{BEGIN_READ_ONLY, Connection, is_begin_read_only};
 use super::facts::{Facts, Instead};
-use super::schema::{self, Overtaken};
+use super::schema;
 use super::{Code, Error, Kind};
 use rusqlite::fallible_iterator::FallibleIterator;
 use rusqlite::{Batch, CachedStatement, Row, Statement};
@@ -121,10 +121,6 @@ impl Connection {
             purpose == For::Describing || is_list || statement.is_explain() != 0
         };
         match prepared {
-            Ok(statement) if seen.is_some_and(|facts| facts.checks_integrity) && self.is_autocommit() => {
-                statement.discard();
-                self.forget_modules();
-            }
             Ok(statement) if reports_schema(&statement) => statement.discard(),
             Err(error) if schema::may_cause(&error) => {}
             prepared => return (prepared, seen),
@@ -137,20 +133,14 @@ impl Connection {
     pub(super) fn under_policy<T>(
         &self,
         purpose: For,
-        mut prepare: impl FnMut() -> rusqlite::Result<T>,
+        prepare: impl FnMut() -> rusqlite::Result<T>,
     ) -> (rusqlite::Result<T>, Option<Facts>) {
         let may_wait = self.may_wait_to_read();
         match purpose {
             For::Running => self.policy.begin_prepare(),
             For::Looking | For::Describing => self.policy.begin_look(),
         }
-        let mut overtaken = Overtaken::default();
-        let prepared = loop {
-            match prepare() {
-                Err(error) if overtaken.tries_again(self, &error) => {}
-                prepared => break prepared,
-            }
-        };
+        let prepared = self.despite_migrations(prepare);
         let seen = self.policy.end_prepare();
         if purpose == For::Running {
             // Also if it failed: a pragma may have acted before what follows it was refused.

@@ -14,38 +14,42 @@ use rusqlite::ffi::SQLITE_ERROR;
 /// LIMIT: a statement that is overtaken more often in a row fails with `SQLITE_SCHEMA`.
 const OVERTAKEN_MAX: u32 = 16;
 
-/// How often a change of the schema has overtaken a statement that was being prepared.
-///
-/// The module of a virtual table reads its own tables when a connection meets it, in a later transaction than the one that read the schema, and
-/// fails if that has changed in between. SQLite tries only once more. Tested by `migrations_fail_no_query_of_a_virtual_table`.
-#[derive(Default)]
-pub(super) struct Overtaken(u32);
-
-impl Overtaken {
-    /// Whether this is such a failure, and the statement is to be tried again.
-    pub(super) fn tries_again(&mut self, connection: &Connection, error: &rusqlite::Error) -> bool {
-        self.0 += 1;
-        error.sqlite_error_code() == Some(ErrorCode::SchemaChanged)
-            && self.0 <= OVERTAKEN_MAX
-            && !connection.has_ended_unnoticed()
-            && !connection.watch.is_late()
-    }
-}
-
 impl Connection {
+    /// Makes the attempt again while a change of the schema overtakes it.
+    ///
+    /// The module of a virtual table reads its own tables when a connection meets it, in a later transaction than the one that read the schema, and
+    /// fails if that has changed in between. SQLite tries only once more. Tested by `migrations_fail_no_query_of_a_virtual_table`.
+    pub(super) fn despite_migrations<T>(
+        &self,
+        mut attempt: impl FnMut() -> rusqlite::Result<T>,
+    ) -> rusqlite::Result<T> {
+        for _ in 0..OVERTAKEN_MAX {
+            match attempt() {
+                Err(error)
+                    if error.sqlite_error_code() == Some(ErrorCode::SchemaChanged)
+                        && !self.has_ended_unnoticed()
+                        && !self.watch.is_late() => {}
+                ended => return ended,
+            }
+        }
+        attempt()
+    }
+
     /// Reads the schema again if it has changed. Unlike a query this leaves no snapshot behind in an open transaction.
     pub(super) fn check_schema(&self) {
         // No table can have this name, and before SQLite says so it compares its schema's cookie.
         let _ = self.internally(|sqlite| sqlite.prepare("SELECT 1 FROM main.sqlite_absent"));
     }
 
-    /// Virtual tables are met anew. FTS5 checks an index by what it knew of it at its last query, and calls it corrupt if another connection has
-    /// written since. Tested by `a_full_text_index_that_others_wrote_is_not_called_corrupt`.
-    ///
-    /// LIMIT: only outside of a transaction, as below.
-    pub(super) fn forget_modules(&self) {
-        // It only drops what is in memory.
-        let _ = self.internally(|sqlite| sqlite.execute_batch("PRAGMA writable_schema=RESET"));
+    /// Before a check of integrity. FTS5 checks an index by what it knew of it when a cursor was last opened, and calls it corrupt if another
+    /// connection has written since. Tested by `a_full_text_index_that_others_wrote_is_not_called_corrupt`.
+    pub(super) fn refresh_modules(&self) {
+        // What is in the way here the check meets too, and reports.
+        let _ = self.internally(|sqlite| match sqlite.is_autocommit() {
+            // A cursor would see an earlier version than the check.
+            true => forget(sqlite),
+            false => open_each_virtual_table(sqlite),
+        });
     }
 
     /// After each statement. Connections read statistics with the schema, so its version moves on when new ones are committed. Tested by
@@ -71,6 +75,24 @@ impl Connection {
             tracing::warn!(%error, ?fault, "open connections go on with the statistics that they have");
         }
     }
+}
+
+/// Drops the schema, and what modules know of their tables. Not inside a transaction: FTS5 would go on without the terms that it holds in memory.
+pub(super) fn forget(sqlite: &rusqlite::Connection) -> rusqlite::Result<()> {
+    sqlite.execute_batch("PRAGMA writable_schema=RESET")
+}
+
+/// Reads no row of any: the outer loop has none.
+fn open_each_virtual_table(sqlite: &rusqlite::Connection) -> rusqlite::Result<()> {
+    let mut queries = sqlite.prepare(
+        r#"SELECT format('SELECT 1 FROM main.sqlite_schema CROSS JOIN main."%w" AS v WHERE sqlite_schema.rowid = -1', name)
+           FROM main.sqlite_schema WHERE type = 'table' AND rootpage = 0"#,
+    )?;
+    for query in queries.query_map([], |row| row.get::<_, String>(0))? {
+        // One that is damaged is no reason to call the next one so.
+        let _ = sqlite.execute_batch(&query?);
+    }
+    Ok(())
 }
 
 /// Whether another schema might take the statement. Limits, faults and interrupts have other codes.

@@ -7,7 +7,7 @@ use super::facts::{Facts, TransactionStep};
 use super::functions::{self, polygons};
 use super::quietly::quietly;
 use super::result::{Column, StatementResult};
-use super::schema::{self, Overtaken};
+use super::schema;
 use super::{Code, Error, Kind, Value};
 use bytes::Bytes;
 use rusqlite::types::ValueRef;
@@ -29,17 +29,8 @@ pub(super) enum Wanted {
     Nothing,
 }
 
-/// Why stepping ended early.
-enum Stepped {
-    TooLarge,
-    Failed(rusqlite::Error),
-}
-
-impl From<rusqlite::Error> for Stepped {
-    fn from(error: rusqlite::Error) -> Stepped {
-        Stepped::Failed(error)
-    }
-}
+/// The rows that were wanted, and how many the statement returned.
+type Rows = (Vec<Vec<Value>>, u64);
 
 impl Connection {
     pub(super) fn arm(&self, budget: &Budget, began: Instant) {
@@ -97,8 +88,7 @@ impl Connection {
             self.has_analyzed.set(false);
             self.savepoints.borrow_mut().begin(facts);
         }
-        let releases = facts.transaction == Some(TransactionStep::Release);
-        let may_commit = releases && self.is_writing();
+        let may_commit = facts.transaction == Some(TransactionStep::Release) && self.is_writing();
         let changes_before = self.inner.total_changes();
         let value_bytes = self.options.limits.value_bytes;
         if facts.compares_polygons {
@@ -114,26 +104,18 @@ impl Connection {
             self.look_again();
         }
         let result = match stepped {
-            Ok(rows) => self.check_reads().map(|()| rows),
-            Err(Stepped::TooLarge) => Err(too_large()),
-            Err(Stepped::Failed(error)) => Err(self.failed(error)),
+            Ok(Some(rows)) => self.check_reads().map(|()| rows),
+            Ok(None) => Err(too_large()),
+            Err(error) => Err(self.failed(error)),
         };
-        let mut step = facts.transaction;
-        if result.is_err() && may_commit && !self.is_autocommit() && !self.is_writing() {
-            // INVARIANT: a RELEASE that could not commit ends its transaction, as a COMMIT does. SQLite has rolled back and still calls it
-            // open: a second RELEASE would succeed. Tested by `a_release_that_cannot_commit_ends_the_transaction`.
-            self.undo_transaction();
-            step = Some(TransactionStep::Commit);
-        } else if (writes || releases) && result.as_ref().is_err_and(|error| error.kind() == Kind::Deadline) {
-            // SQLite has done so, unless it was still preparing the statement anew, or a module was half-way through what it writes at a RELEASE.
-            // Tested by `a_release_whose_time_is_over_takes_its_transaction_along`.
-            self.undo_transaction();
-        }
-        self.was_open.set(!self.inner.is_autocommit());
-        let result = result.map_err(|error| match was_open {
-            true => self.after_loss(step, error),
-            false => error,
+        let result = result.map_err(|error| {
+            let step = self.undo_after(&error, facts.transaction, writes, may_commit);
+            match was_open {
+                true => self.after_loss(step, error),
+                false => error,
+            }
         });
+        self.was_open.set(!self.inner.is_autocommit());
         if result.is_ok() && statement.is_explain() == 0 {
             self.announce_statistics(facts.analyzes || seen.analyzes);
             if facts.transaction.is_some() {
@@ -165,6 +147,28 @@ impl Connection {
             rows_written: written,
             duration: began.elapsed(),
         })
+    }
+
+    /// Ends the transaction of a statement that failed, where SQLite leaves that half done. Answers which step the client meant.
+    fn undo_after(
+        &self,
+        error: &Error,
+        step: Option<TransactionStep>,
+        writes: bool,
+        may_commit: bool,
+    ) -> Option<TransactionStep> {
+        // INVARIANT: a RELEASE that could not commit ends its transaction, as a COMMIT does. SQLite has rolled back and still calls it
+        // open: a second RELEASE would succeed. Tested by `a_release_that_cannot_commit_ends_the_transaction`.
+        if may_commit && !self.is_autocommit() && !self.is_writing() {
+            self.undo_transaction();
+            return Some(TransactionStep::Commit);
+        }
+        // SQLite has done so, unless it was still preparing the statement anew, or a module was half-way through what it writes at a RELEASE.
+        // Tested by `an_end_whose_time_is_over_takes_its_transaction_along`.
+        if error.kind() == Kind::Deadline && (writes || step == Some(TransactionStep::Release)) {
+            self.undo_transaction();
+        }
+        step
     }
 
     /// An error for whose reason SQLite rolled back the whole transaction, unless a constraint asked for that.
@@ -210,24 +214,18 @@ impl Connection {
         statement: &mut Statement<'_>,
         wanted: Wanted,
         budget: &mut Budget,
-    ) -> Result<(Vec<Vec<Value>>, u64), Stepped> {
+    ) -> rusqlite::Result<Option<Rows>> {
         statement.reset_status(StatementStatus::Run);
-        let mut overtaken = Overtaken::default();
-        let stepped = loop {
-            match self.step(statement, wanted, budget) {
-                // Only a query: a write of rows has the turn by now, and nobody overtakes it.
-                Err(Stepped::Failed(error))
-                    if statement.readonly() && overtaken.tries_again(self, &error) => {}
-                stepped => break stepped,
-            }
+        let stepped = match statement.readonly() {
+            true => self.despite_migrations(|| self.step(statement, wanted, budget)),
+            // A write of rows has the turn by now, and nobody overtakes it.
+            false => self.step(statement, wanted, budget),
         };
         match stepped {
-            Err(Stepped::Failed(error))
-                if schema::may_cause(&error) && statement.get_status(StatementStatus::Run) == 0 =>
-            {
+            Err(error) if schema::may_cause(&error) && statement.get_status(StatementStatus::Run) == 0 => {
                 self.check_schema();
                 if self.has_ended_unnoticed() {
-                    return Err(Stepped::Failed(failure(rusqlite::ffi::SQLITE_NOMEM)));
+                    return Err(failure(rusqlite::ffi::SQLITE_NOMEM));
                 }
                 self.step(statement, wanted, budget)
             }
@@ -235,12 +233,13 @@ impl Connection {
         }
     }
 
+    /// `None` if the rows exceed the budget.
     fn step(
         &self,
         statement: &mut Statement<'_>,
         wanted: Wanted,
         budget: &mut Budget,
-    ) -> Result<(Vec<Vec<Value>>, u64), Stepped> {
+    ) -> rusqlite::Result<Option<Rows>> {
         let writes = !statement.readonly();
         let mut rows = statement.raw_query();
         let mut kept = Vec::new();
@@ -256,11 +255,11 @@ impl Connection {
                     self.inner.get_interrupt_handle().interrupt();
                     while matches!(rows.next(), Ok(Some(_))) {}
                 }
-                return Err(Stepped::TooLarge);
+                return Ok(None);
             };
             kept.push(values);
         }
-        Ok((kept, returned))
+        Ok(Some((kept, returned)))
     }
 
     /// As if SQLite had answered with this code.
@@ -372,8 +371,11 @@ pub(super) fn owned(value: ValueRef<'_>) -> Value {
         ValueRef::Null => Value::Null,
         ValueRef::Integer(integer) => Value::Integer(integer),
         ValueRef::Real(real) => Value::Real(real),
-        // SQLite does not check that a text is UTF-8.
-        ValueRef::Text(text) => Value::Text(String::from_utf8_lossy(text).into_owned()),
+        // SQLite does not check that a text is UTF-8. The lossy way looks at one byte after the other.
+        ValueRef::Text(text) => Value::Text(match str::from_utf8(text) {
+            Ok(text) => text.to_owned(),
+            Err(_) => String::from_utf8_lossy(text).into_owned(),
+        }),
         ValueRef::Blob(blob) => Value::Blob(Bytes::copy_from_slice(blob)),
     }
 }

@@ -1,9 +1,9 @@
 //! Hostile SQL ends in a typed error and leaves the connection usable.
 
 use super::fixture::{
-    assert_sound, budget, error, integer, open_reader, rows, run, script, writer, writer_with,
+    WAYS, assert_sound, budget, error, integer, open_reader, rows, run, script, writer, writer_with,
 };
-use crate::sql::{Args, Budget, Code, Connection, Error, Kind, Value, compile_options};
+use crate::sql::{Args, Budget, Code, Connection, Kind, Value, compile_options};
 use rusqlite::ffi;
 use std::time::{Duration, Instant};
 
@@ -495,13 +495,8 @@ fn a_transaction_that_preparing_ends_is_lost() {
         &format!("CREATE TABLE t (x); CREATE VIEW v AS {long}"),
     );
     let insert = "INSERT INTO t VALUES (2)";
-    type Way = fn(&mut Connection, &str, &mut Budget) -> Result<(), Error>;
-    let ways: [Way; 3] = [
-        |connection, sql, late| connection.execute(sql, &Args::NONE, true, late).map(drop),
-        |connection, sql, late| connection.sequence(sql, late),
-        |connection, sql, late| connection.classify(sql, late).map(drop),
-    ];
-    for (number, way) in ways.into_iter().enumerate() {
+    // One that is late is not described at all.
+    for (number, way) in WAYS.into_iter().take(3).enumerate() {
         // After this SQLite reads the schema anew.
         let begin = "BEGIN; INSERT INTO t VALUES (1); SAVEPOINT s; CREATE TABLE q (a); ROLLBACK TO s";
         script(&mut connection, begin);
@@ -515,30 +510,15 @@ fn a_transaction_that_preparing_ends_is_lost() {
 }
 
 #[test]
-fn a_commit_whose_time_is_over_says_what_became_of_its_transaction() {
-    let (_, mut connection) = writer();
-    // The terms are written at the COMMIT, and in small pages that takes long enough for a look at the clock.
-    script(
-        &mut connection,
-        "CREATE VIRTUAL TABLE f USING fts5(x); INSERT INTO f (f, rank) VALUES ('pgsz', 64)",
-    );
-    script(&mut connection, &format!("BEGIN; INSERT INTO f {WORDS}"));
-    let mut late = Budget::lasting(Duration::ZERO, 1000);
-    let ended = connection.execute("COMMIT", &Args::NONE, true, &mut late);
-    let ended = ended.expect_err("it ends");
-    assert!(ended.message().ends_with("rolled back"), "{ended:?}");
-    assert!(connection.is_autocommit());
-    assert_eq!(integer(&mut connection, "SELECT count(*) FROM f"), 0);
-}
-
-#[test]
-fn a_release_whose_time_is_over_takes_its_transaction_along() {
+fn an_end_whose_time_is_over_takes_its_transaction_along() {
     // Whether the client meant its transaction to end there.
-    for (begin, ends) in [
-        ("SAVEPOINT s", true),
-        ("BEGIN; SAVEPOINT s", false),
-        ("SAVEPOINT r; SAVEPOINT s", false),
+    for (begin, end, ends) in [
+        ("BEGIN", "COMMIT", true),
+        ("SAVEPOINT s", "RELEASE s", true),
+        ("BEGIN; SAVEPOINT s", "RELEASE s", false),
+        ("SAVEPOINT r; SAVEPOINT s", "RELEASE s", false),
     ] {
+        // The terms are written at the end, and in small pages that takes long enough for a look at the clock.
         let (_, mut connection) = writer();
         script(
             &mut connection,
@@ -549,9 +529,10 @@ fn a_release_whose_time_is_over_takes_its_transaction_along() {
             &format!("{begin}; INSERT INTO t VALUES (1); INSERT INTO f {WORDS}"),
         );
         let mut late = Budget::lasting(Duration::ZERO, 1000);
-        let ended = connection.execute("RELEASE s", &Args::NONE, true, &mut late);
+        let ended = connection.execute(end, &Args::NONE, true, &mut late);
         let ended = ended.expect_err("it ends");
         assert!(ended.message().ends_with("rolled back"), "{begin}: {ended:?}");
+        assert!(connection.is_autocommit(), "{begin}");
         if !ends {
             assert_eq!(
                 error(&mut connection, "INSERT INTO t VALUES (2)").kind(),

@@ -551,7 +551,16 @@ fn a_full_text_index_that_others_wrote_is_not_called_corrupt() {
         "CREATE VIRTUAL TABLE f USING fts5(x); INSERT INTO f VALUES ('a')",
     );
     let mut reader = open_reader(&memory);
-    for check in ["PRAGMA integrity_check", "PRAGMA Quick_Check(f)"] {
+    let checks = [
+        "PRAGMA integrity_check",
+        "PRAGMA Quick_Check(f)",
+        "SELECT * FROM pragma_integrity_check",
+        "SELECT * FROM Pragma_Quick_Check('f')",
+    ];
+    for (check, begin) in checks
+        .into_iter()
+        .flat_map(|check| ["", "BEGIN", ""].map(|begin| (check, begin)))
+    {
         assert_eq!(
             integer(&mut reader, "SELECT count(*) FROM f WHERE f MATCH 'a'"),
             1
@@ -560,6 +569,8 @@ fn a_full_text_index_that_others_wrote_is_not_called_corrupt() {
             &mut writer,
             "INSERT INTO f VALUES ('b'); INSERT INTO f (f) VALUES ('optimize')",
         );
-        assert_eq!(rows(&mut reader, check), [[text("ok")]], "{check}");
+        script(&mut reader, begin);
+        assert_eq!(rows(&mut reader, check), [[text("ok")]], "{begin}: {check}");
+        reader.rollback();
     }
 }
