@@ -34,6 +34,29 @@ pub trait Work: Send + 'static {
     }
 }
 
+/// For one that is large: it is passed by value through every future of a request.
+impl<W: Work> Work for Box<W> {
+    fn statements(&self, visit: &mut dyn FnMut(&str)) {
+        W::statements(self, visit);
+    }
+
+    fn resume(&mut self, connection: &mut Connection) -> Progress {
+        W::resume(self, connection)
+    }
+
+    fn restart(&mut self) {
+        W::restart(self);
+    }
+
+    fn lose_turn(&mut self, why: &Error) -> bool {
+        W::lose_turn(self, why)
+    }
+
+    fn record(&self) -> Option<Bytes> {
+        W::record(self)
+    }
+}
+
 /// Why [`Work::resume`] returned.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Progress {

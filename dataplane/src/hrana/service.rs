@@ -267,7 +267,7 @@ impl<T: Target> Service<T> {
             plan.closes = true;
         }
         let (closes, requests) = (plan.closes, plan.tasks.len());
-        let unit = Unit::new(plan, options.access, self.share(database));
+        let unit = Box::new(Unit::new(plan, options.access, self.share(database)));
         let finished = match self.place(database, &mut stream, unit, options).await {
             Ok(finished) => finished,
             Err(error) => {
@@ -345,9 +345,9 @@ impl<T: Target> Service<T> {
         &self,
         database: &T,
         stream: &mut Stream<T::Stream>,
-        mut unit: Unit,
+        mut unit: Box<Unit>,
         options: &RequestOptions,
-    ) -> WorkResult<Unit> {
+    ) -> WorkResult<Box<Unit>> {
         if stream.connection.is_none() {
             let mut finished = database.run(unit, options).await?;
             if let Some(bytes) = finished.work.starved() {

@@ -167,7 +167,10 @@ impl Unit {
     }
 
     fn batch(&mut self, steps: &[BatchStep], connection: &mut Connection) -> Result<(), Stop> {
-        for step in &steps[self.batch.step_results.len()..] {
+        let left = &steps[self.batch.step_results.len()..];
+        self.batch.step_results.reserve_exact(left.len());
+        self.batch.step_errors.reserve_exact(left.len());
+        for step in left {
             let runs = step
                 .condition
                 .as_ref()
