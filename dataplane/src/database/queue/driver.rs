@@ -6,6 +6,7 @@
 use super::landing::not_applied;
 use super::{Job, Key, Queue, State, Turn};
 use crate::database::Error;
+use crate::database::brief::BRIEF;
 use crate::database::request::Erased;
 use orion_api::Code;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -52,10 +53,17 @@ impl Queue {
         }
     }
 
+    /// The same, on this thread as long as that is brief.
+    pub(super) fn drive_briefly(self: &Arc<Self>) {
+        if self.begin_driving() {
+            Arc::clone(self).drive(None, Pace::Brief(Instant::now() + BRIEF));
+        }
+    }
+
     /// True if there is something to do and nobody is at it: then the caller is to see to it.
     pub(super) fn begin_driving(&self) -> bool {
         let state = &mut *self.state.lock();
-        let has_work = state.head.fresh.is_some()
+        let has_work = (state.head.fresh.is_some() && !state.is_held())
             || state.head.failed.is_some()
             || (!state.turn_is_taken && !state.jobs.is_empty());
         if state.is_driven || !has_work {

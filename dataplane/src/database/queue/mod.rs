@@ -7,11 +7,13 @@
 //!    transactions of its own, unless its idempotency key is known (`keys`); a stream runs on its own connection.
 //! 3. Each SQLite commit is one of the `steps` on top of the head. Only the holder of the turn sees it.
 //! 4. Whenever fewer than `flights_max` entries are in the air, and no request waits or enough are merged, all steps so far
-//!    are proposed (`takeoff`) as one `entry`. Without peers one joins another in the air only if enough are merged.
+//!    are proposed (`takeoff`) as one `entry`. Without peers one joins another in the air only if enough are merged. A small one waits for what else its
+//!    event loop has ready (`boarding`).
 //! 5. Raft reports the outcome (`landing`): those who waited for the entry are answered, the next one takes off, and the queue is driven on.
 //!
 //! LIMIT: requests that wait; bytes of an entry, beyond which it goes in parts; entries in the air.
 
+mod boarding;
 mod driver;
 mod entry;
 mod keys;
@@ -22,7 +24,6 @@ mod takeoff;
 mod writer;
 
 use super::allowance::Allowance;
-use super::brief::BRIEF;
 use super::counters::Counters;
 use super::handle::stopped;
 use super::head::Head;
@@ -33,7 +34,6 @@ use super::threads::{Lane, SqlThreads};
 use super::{Error, Options};
 use crate::group::{self, Group, Groups};
 use crate::sql::Observer;
-use driver::Pace;
 use keys::Key;
 use orion_api::{Code, Version};
 use parking_lot::Mutex;
@@ -78,6 +78,10 @@ struct State {
     /// A driver runs or is about to.
     is_driven: bool,
     first_fresh: Option<Instant>,
+    /// The round of the event loop on which the first of what is fresh ran is not over.
+    is_boarding: bool,
+    /// When a loop that serves others too last brought a request.
+    last_write: Option<Instant>,
     /// What is in the air goes in parts, and alone: nothing is proposed until it has landed.
     is_in_parts: bool,
     /// Pauses that are not over: nothing is proposed.
@@ -88,6 +92,7 @@ impl State {
     fn is_idle(&self) -> bool {
         let in_the_air = self.head.flights.iter().any(|waiting| !waiting.landed);
         !self.is_driven
+            && !self.is_boarding
             && !self.turn_is_taken
             && self.jobs.is_empty()
             && self.head.fresh.is_none()
@@ -175,6 +180,8 @@ impl Queue {
                 commits: None,
                 is_driven: false,
                 first_fresh: None,
+                is_boarding: false,
+                last_write: None,
                 is_in_parts: false,
                 pauses: 0,
             }),
@@ -191,6 +198,7 @@ impl Queue {
         request: Box<dyn Erased>,
         key: Option<Box<Key>>,
     ) -> Result<u64, Error> {
+        self.begin_boarding();
         let place = self.enqueue(Job::Request { request, key })?;
         self.wake();
         Ok(place)
@@ -198,10 +206,9 @@ impl Queue {
 
     /// Queues a request that writes, and if nobody drives the queue, drives it here and now as long as that is brief.
     pub(super) fn push_briefly(self: &Arc<Self>, request: Box<dyn Erased>) -> Result<u64, Error> {
+        self.begin_boarding();
         let place = self.enqueue(Job::Request { request, key: None })?;
-        if self.begin_driving() {
-            Arc::clone(self).drive(None, Pace::Brief(Instant::now() + BRIEF));
-        }
+        self.drive_briefly();
         Ok(place)
     }
 

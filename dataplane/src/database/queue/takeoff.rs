@@ -17,7 +17,7 @@ use prost::Message;
 use std::sync::Arc;
 
 /// Bytes of pages that Raft's thread makes an entry of: some tens of microseconds' work.
-const LIGHT: u64 = 64 << 10;
+pub(super) const LIGHT: u64 = 64 << 10;
 
 /// A flight whose entry is not made yet.
 ///
@@ -54,7 +54,7 @@ impl Queue {
         // A lone disk syncs one entry after the other: a second one would only wait there, and cost as much as a fuller one. Members' disks
         // and the ways to them work at the same time.
         let gains_by_haste = in_the_air == 0 || self.group.has_peers();
-        let is_due = (gains_by_haste && (state.jobs.is_empty() || state.turn_is_taken))
+        let is_due = (gains_by_haste && !state.is_held() && (state.jobs.is_empty() || state.turn_is_taken))
             || state.head.fresh_requests >= self.options.merge_requests
             || state.head.fresh_bytes >= self.options.entry_bytes
             || state

@@ -1,0 +1,60 @@
+//! An entry waits for the end of its event loop's round.
+//!
+//! A busy loop has many requests ready at once, and comes to their answers only when it has run them all. Writes that are proposed one by one
+//! meanwhile are hardly answered sooner, and each pays for an entry, which on three nodes costs ten times its SQL. So the first write of an entry
+//! keeps it open until the loop has run what else is ready. There is no timer: on a loop with nothing else to do that is at once.
+//!
+//! INVARIANT: an entry is held only by a task that lets it go, also if it never runs. Tested by `a_loop_that_ends_leaves_no_entry_waiting`.
+//! LIMIT: `merge_time`, where a round is longer and somebody else comes to the queue.
+
+use super::takeoff::LIGHT;
+use super::{Queue, State};
+use crate::alone;
+use std::sync::Arc;
+use std::time::Instant;
+
+/// So many share the cost of an entry well enough; its disk may as well work while the loop does.
+const REQUESTS_ENOUGH: usize = 32;
+
+/// While there is one, the queue's next entry waits for more.
+struct Boarding(Arc<Queue>);
+
+impl State {
+    /// Whether what is merged waits for the end of a round. Not what is large: the loop would have to make its entry.
+    pub(super) fn is_held(&self) -> bool {
+        self.is_boarding && self.head.fresh_requests < REQUESTS_ENOUGH && self.head.fresh_bytes <= LIGHT
+    }
+}
+
+impl Queue {
+    /// A request of this loop is about to join the line.
+    pub(super) fn begin_boarding(self: &Arc<Self>) {
+        if alone::is_alone() {
+            return;
+        }
+        {
+            let state = &mut *self.state.lock();
+            let now = Instant::now();
+            // Where writes are rare no other will come, and waiting costs a task and a system call.
+            let before = state.last_write.replace(now);
+            let is_busy = before.is_some_and(|at| now - at < self.options.merge_time);
+            if !is_busy || state.is_boarding || state.head.fresh.is_some() {
+                return;
+            }
+            state.is_boarding = true;
+        }
+        let boarding = Boarding(Arc::clone(self));
+        tokio::spawn(async move {
+            // Goes on when the runtime has run what was ready.
+            tokio::task::yield_now().await;
+            drop(boarding);
+        });
+    }
+}
+
+impl Drop for Boarding {
+    fn drop(&mut self) {
+        self.0.state.lock().is_boarding = false;
+        self.0.drive_briefly();
+    }
+}
