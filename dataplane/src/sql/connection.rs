@@ -196,11 +196,6 @@ impl Connection {
     ) -> Result<StatementResult, Error> {
         self.arm(budget, began);
         let mut prepared = self.prepare(sql, For::Running)?;
-        if prepared.facts.checks_integrity {
-            drop(prepared);
-            self.refresh_modules();
-            prepared = self.prepare(sql, For::Running)?;
-        }
         let mut facts = prepared.facts;
         facts.compares_polygons |= more.compares_polygons;
         facts.asks_auxiliaries |= more.asks_auxiliaries;

@@ -43,6 +43,8 @@ impl Connection {
 
     /// Before a check of integrity. FTS5 checks an index by what it knew of it when a cursor was last opened, and calls it corrupt if another
     /// connection has written since. Tested by `a_full_text_index_that_others_wrote_is_not_called_corrupt`.
+    ///
+    /// LIMIT: SQLite does not tell its authorizer of a pragma's table whose only column is named by `USING` or a natural join.
     pub(super) fn refresh_modules(&self) {
         // What is in the way here the check meets too, and reports.
         let _ = self.internally(|sqlite| match sqlite.is_autocommit() {

@@ -67,6 +67,11 @@ impl Connection {
             installed.map_err(|error| self.failed(error))?;
             self.has_auxiliaries.set(true);
         }
+        // Only with the turn, if it needs one: this takes the snapshot of an open transaction.
+        if facts.checks_integrity {
+            self.refresh_modules();
+            self.check_transaction()?;
+        }
         let has_columns = wanted != Wanted::Nothing && !facts.without_columns;
         if has_columns && writes {
             // What it does would not be undone for names that are too long.

@@ -33,7 +33,11 @@ async fn waiting_for_the_turn_leaves_no_trace() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_first_write_to_a_virtual_table_is_not_overtaken() {
-    for module in ["fts5", "rtree"] {
+    for (module, write) in [
+        ("fts5", "INSERT INTO m VALUES (1, 2, 3)"),
+        ("rtree", "INSERT INTO m VALUES (1, 2, 3)"),
+        ("fts5", "INSERT INTO m SELECT 1, 2, 3 FROM pragma_quick_check"),
+    ] {
         let dir = tempfile::tempdir().expect("a folder");
         let setup = Setup::start(dir.path(), |_| {}).await;
         let create = format!("CREATE VIRTUAL TABLE m USING {module} (a, b, c)");
@@ -51,7 +55,7 @@ async fn a_first_write_to_a_virtual_table_is_not_overtaken() {
             setup.until_waiting(1).await;
             all(&first, &["COMMIT"]).await;
         };
-        tokio::join!(all(&second, &["INSERT INTO m VALUES (1, 2, 3)"]), overtake);
+        tokio::join!(async { all(&second, &[write]).await }, overtake);
         // It still has its pragma and its savepoint.
         all(&second, &["INSERT INTO child VALUES (9)", "ROLLBACK TO s"]).await;
         all(&second, &["INSERT INTO m VALUES (4, 5, 6)", "COMMIT"]).await;

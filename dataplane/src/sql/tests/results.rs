@@ -550,27 +550,37 @@ fn a_full_text_index_that_others_wrote_is_not_called_corrupt() {
         &mut writer,
         "CREATE VIRTUAL TABLE f USING fts5(x); INSERT INTO f VALUES ('a')",
     );
-    let mut reader = open_reader(&memory);
+    let mut checker = open_writer(&memory);
+    script(&mut checker, "CREATE TEMP TABLE said (x)");
+    const IN_A_SCRIPT: &str = "INSERT INTO temp.said SELECT * FROM pragma_integrity_check";
     let checks = [
         "PRAGMA integrity_check",
         "PRAGMA Quick_Check(f)",
         "SELECT * FROM pragma_integrity_check",
         "SELECT * FROM Pragma_Quick_Check('f')",
+        IN_A_SCRIPT,
     ];
     for (check, begin) in checks
         .into_iter()
         .flat_map(|check| ["", "BEGIN", ""].map(|begin| (check, begin)))
     {
         assert_eq!(
-            integer(&mut reader, "SELECT count(*) FROM f WHERE f MATCH 'a'"),
+            integer(&mut checker, "SELECT count(*) FROM f WHERE f MATCH 'a'"),
             1
         );
         script(
             &mut writer,
             "INSERT INTO f VALUES ('b'); INSERT INTO f (f) VALUES ('optimize')",
         );
-        script(&mut reader, begin);
-        assert_eq!(rows(&mut reader, check), [[text("ok")]], "{begin}: {check}");
-        reader.rollback();
+        script(&mut checker, begin);
+        let said = match check {
+            IN_A_SCRIPT => {
+                script(&mut checker, check);
+                rows(&mut checker, "DELETE FROM said RETURNING x")
+            }
+            _ => rows(&mut checker, check),
+        };
+        assert_eq!(said, [[text("ok")]], "{begin}: {check}");
+        checker.rollback();
     }
 }
