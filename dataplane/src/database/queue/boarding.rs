@@ -5,7 +5,7 @@
 //! keeps it open until the loop has run what else is ready. There is no timer: on a loop with nothing else to do that is at once.
 //!
 //! INVARIANT: an entry is held only by a task that lets it go, also if it never runs. Tested by `a_loop_that_ends_leaves_no_entry_waiting`.
-//! LIMIT: `merge_time`, where a round is longer and somebody else comes to the queue.
+//! LIMIT: a round that lasts longer than `merge_time` holds it only until the next write comes, or an entry lands.
 
 use super::takeoff::LIGHT;
 use super::{Queue, State};
