@@ -41,17 +41,6 @@ pub(super) fn run(connection: &mut Connection, sql: &str) -> Result<StatementRes
     connection.execute(sql, &Args::NONE, true, &mut budget())
 }
 
-/// A way in which a text comes to be prepared.
-pub(super) type Way = fn(&mut Connection, &str, &mut Budget) -> Result<(), Error>;
-
-/// All of them.
-pub(super) const WAYS: [Way; 4] = [
-    |connection, sql, budget| connection.execute(sql, &Args::NONE, true, budget).map(drop),
-    |connection, sql, budget| connection.sequence(sql, budget),
-    |connection, sql, budget| connection.classify(sql, budget).map(drop),
-    |connection, sql, budget| connection.describe(sql, budget).map(drop),
-];
-
 /// Runs a script that must succeed.
 pub(super) fn script(connection: &mut Connection, sql: &str) {
     if let Err(error) = connection.sequence(sql, &mut budget()) {

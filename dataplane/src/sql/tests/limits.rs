@@ -1,9 +1,9 @@
 //! Hostile SQL ends in a typed error and leaves the connection usable.
 
 use super::fixture::{
-    WAYS, assert_sound, budget, error, integer, open_reader, rows, run, script, writer, writer_with,
+    assert_sound, budget, error, integer, open_reader, rows, run, script, writer, writer_with,
 };
-use crate::sql::{Args, Budget, Code, Connection, Kind, Value, compile_options};
+use crate::sql::{Args, Budget, Code, Connection, Error, Kind, Value, compile_options};
 use rusqlite::ffi;
 use std::time::{Duration, Instant};
 
@@ -495,8 +495,13 @@ fn a_transaction_that_preparing_ends_is_lost() {
         &format!("CREATE TABLE t (x); CREATE VIEW v AS {long}"),
     );
     let insert = "INSERT INTO t VALUES (2)";
-    // One that is late is not described at all.
-    for (number, way) in WAYS.into_iter().take(3).enumerate() {
+    type Way = fn(&mut Connection, &str, &mut Budget) -> Result<(), Error>;
+    let ways: [Way; 3] = [
+        |connection, sql, late| connection.execute(sql, &Args::NONE, true, late).map(drop),
+        |connection, sql, late| connection.sequence(sql, late),
+        |connection, sql, late| connection.classify(sql, late).map(drop),
+    ];
+    for (number, way) in ways.into_iter().enumerate() {
         // After this SQLite reads the schema anew.
         let begin = "BEGIN; INSERT INTO t VALUES (1); SAVEPOINT s; CREATE TABLE q (a); ROLLBACK TO s";
         script(&mut connection, begin);

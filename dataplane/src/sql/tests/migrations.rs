@@ -1,7 +1,7 @@
 //! Another connection changes the schema while a statement is prepared.
 
-use super::fixture::{WAYS, budget, integer, run, script, writer};
-use crate::sql::{Connection, Options, Role};
+use super::fixture::{budget, integer, run, script, writer};
+use crate::sql::{Connection, Error, Options, Role};
 use crate::vfs::{Backend, Batch, ReadError, Refusal, View};
 use parking_lot::Mutex;
 use rand::rngs::StdRng;
@@ -50,6 +50,15 @@ impl Backend for Overtaken {
     }
 }
 
+type Way = fn(&mut Connection, &str) -> Result<(), Error>;
+
+const WAYS: [Way; 4] = [
+    |reader, sql| run(reader, sql).map(|result| assert_eq!(result.rows.len(), 1)),
+    |reader, sql| reader.sequence(sql, &mut budget()),
+    |reader, sql| reader.describe(sql, &mut budget()).map(drop),
+    |reader, sql| reader.classify(sql, &budget()).map(drop),
+];
+
 fn overtaken(module: &str, share: f64) -> (Arc<Overtaken>, Connection) {
     let (memory, mut writer) = writer();
     let table = format!("CREATE VIRTUAL TABLE v USING {module}(id, a, b); INSERT INTO v VALUES (1, 2, 3)");
@@ -74,12 +83,11 @@ fn migrations_fail_no_query_of_a_virtual_table() {
             for round in 0..200 {
                 // The one is new to the connection each time, the other comes out of its cache.
                 for sql in [&format!("SELECT * FROM v -- {round}"), "SELECT * FROM v"] {
-                    if let Err(error) = way(&mut reader, sql, &mut budget()) {
+                    if let Err(error) = way(&mut reader, sql) {
                         panic!("{module}, way {number}, round {round}, {sql}: {error:?}");
                     }
                 }
             }
-            assert_eq!(integer(&mut reader, "SELECT count(*) FROM v"), 1);
         }
     }
 }

@@ -550,7 +550,7 @@ fn a_full_text_index_that_others_wrote_is_not_called_corrupt() {
         &mut writer,
         "CREATE VIRTUAL TABLE f USING fts5(x); INSERT INTO f VALUES ('a')",
     );
-    let mut checker = open_writer(&memory);
+    let mut checker = open_reader(&memory);
     script(&mut checker, "CREATE TEMP TABLE said (x)");
     const IN_A_SCRIPT: &str = "INSERT INTO temp.said SELECT * FROM pragma_integrity_check";
     let checks = [
