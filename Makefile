@@ -15,7 +15,6 @@ tools: ## Go, Node.js, Python and curl, where the machine lacks one
 	tests/tools $(TOOLS)
 
 test: tools ## All tests; installs what they need from the package registries
-	e2e/build cluster
 	$(CARGO) test --workspace --features orion/failpoints
 	ORION_BIN=$${CARGO_TARGET_DIR:-$(CURDIR)/target}/debug/orion tests/clients/run
 	tests/stores/run
@@ -29,22 +28,16 @@ lint:
 	$(CARGO) fmt --all --check
 	$(CARGO) clippy --workspace --all-targets --features orion/failpoints -- -D warnings
 
-# Built once for each version, outside the checkout; without optimization, because it runs for seconds. Advisories are
-# not among the checks: their database is no package of a registry.
-DENY_VERSION := 0.20.2
-DENY := $(TOOLS)/cargo-deny-$(DENY_VERSION)
-
+# Advisories are not among the checks: their database is no package of a registry.
 deny: ## Licenses, sources and crates of the dependencies, as deny.toml wants them
-	[ -x $(DENY)/bin/cargo-deny ] || CARGO_PROFILE_DEV_DEBUG=0 \
-		$(CARGO) install cargo-deny --version $(DENY_VERSION) --locked --debug --root $(DENY)
-	$(DENY)/bin/cargo-deny check licenses bans sources
+	deny=$$(tests/program cargo-deny) && "$$deny" check licenses bans sources
 
-generate: tools ## The definitions of the kinds from crds/src, and config/rbac and config/manager from charts/orion
+generate: ## The definitions of the kinds from crds/src, and config/rbac and config/manager from charts/orion
 	$(CARGO) build --workspace --features orion/failpoints --bin orion-crds
 	$${CARGO_TARGET_DIR:-target}/debug/orion-crds config/crd charts/orion/crds
 	config/generate
 
-manifests: tools ## The chart, and that kustomize installs what it does
+manifests: ## The chart, and that kustomize installs what it does
 	config/generate --check
 
 images: ## With Docker: orion:0.1.0 and orion-operator:0.1.0

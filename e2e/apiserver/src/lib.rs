@@ -1,5 +1,5 @@
 //! A real API server of Kubernetes for tests: etcd and kube-apiserver, and the controllers where they are wanted, as
-//! processes of one program that `e2e/build` makes. No kubelet and no scheduler: pods stay as a test sets them.
+//! `tests/program` installs them. No kubelet and no scheduler: pods stay as a test sets them.
 //!
 //! One server is started for each test binary ([`shared`]) and ends with it, however it ends. Tests keep apart by
 //! namespaces of their own ([`ApiServer::namespace`]).
@@ -21,7 +21,7 @@ use std::sync::OnceLock;
 /// The test binary's own server, started at the first call.
 ///
 /// # Panics
-/// If it cannot be built or does not start; the message says what is missing.
+/// If it cannot be installed or does not start; the message says what is missing.
 pub fn shared(controllers: Controllers) -> &'static ApiServer {
     static SERVER: OnceLock<ApiServer> = OnceLock::new();
     SERVER.get_or_init(|| match ApiServer::start(controllers) {
@@ -30,17 +30,13 @@ pub fn shared(controllers: Controllers) -> &'static ApiServer {
     })
 }
 
-/// The program with all processes of a cluster; built at the first time, which takes minutes.
-pub fn program() -> Result<PathBuf> {
-    let build = concat!(env!("CARGO_MANIFEST_DIR"), "/../build");
-    let output = Command::new(build)
-        .arg("cluster")
+/// The path of a program that `tests/program` knows, such as `kubectl`; installed at the first time.
+pub fn program(name: &str) -> Result<PathBuf> {
+    let output = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/program"))
+        .arg(name)
         .stderr(std::process::Stdio::inherit())
         .output()
-        .context("cannot run e2e/build")?;
-    anyhow::ensure!(
-        output.status.success(),
-        "e2e/build failed: it needs Go (see e2e/cluster/go.mod for the version)"
-    );
+        .context("cannot run tests/program")?;
+    anyhow::ensure!(output.status.success(), "{name} could not be installed");
     Ok(PathBuf::from(String::from_utf8(output.stdout)?.trim()))
 }

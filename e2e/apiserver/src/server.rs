@@ -41,23 +41,17 @@ pub struct ApiServer {
     server_arguments: Vec<String>,
 }
 
-/// Where the processes have their files, and what they are.
+/// Where the processes have their files.
 struct Place {
-    program: PathBuf,
     directory: PathBuf,
 }
 
 impl Place {
     fn start(&self, name: &str, arguments: &[String]) -> Result<Guarded> {
-        let arguments: Vec<String> = [name]
-            .into_iter()
-            .map(str::to_owned)
-            .chain(arguments.to_vec())
-            .collect();
         // etcd ends last.
         let remove = (name == "etcd").then_some(&*self.directory);
         let log = self.directory.join(format!("{name}.log"));
-        Guarded::start(&self.program, &arguments, &log, remove)
+        Guarded::start(&crate::program(name)?, arguments, &log, remove)
     }
 }
 
@@ -66,7 +60,6 @@ impl ApiServer {
     pub fn start(controllers: Controllers) -> Result<ApiServer> {
         let directory = tempfile::Builder::new().prefix("orion-apiserver-").tempdir()?;
         let place = Place {
-            program: crate::program()?,
             directory: directory.keep(),
         };
         let at = place.directory.as_path();

@@ -27,8 +27,7 @@ fn said(command: &mut Command) -> Vec<u8> {
 
 /// Installs the chart's roles, and its guard of authors, for these namespaces; none: for all.
 fn install_roles(ground: &Ground, namespaces: &[&str]) {
-    let helm = said(Command::new(root().join("e2e/build")).arg("helm"));
-    let helm = String::from_utf8(helm).expect("a path");
+    let helm = orion_apiserver::program("helm").expect("Helm");
     let chosen = format!("namespaces={{{}}}", namespaces.join(","));
     let set: &[&str] = if namespaces.is_empty() {
         &[]
@@ -36,7 +35,7 @@ fn install_roles(ground: &Ground, namespaces: &[&str]) {
         &["--set", &chosen]
     };
     let rendered = said(
-        Command::new(helm.trim())
+        Command::new(helm)
             .args([
                 "template",
                 "orion",
@@ -55,9 +54,8 @@ fn install_roles(ground: &Ground, namespaces: &[&str]) {
 
 /// The error is what it said.
 fn kubectl(ground: &Ground, arguments: &[&str], input: &[u8]) -> Result<(), String> {
-    let program = orion_apiserver::program().expect("the program of the cluster");
+    let program = orion_apiserver::program("kubectl").expect("kubectl");
     let mut kubectl = Command::new(program)
-        .arg("kubectl")
         .args(arguments)
         .env("KUBECONFIG", ground.server.kubeconfig())
         .stdin(Stdio::piped())

@@ -1,4 +1,4 @@
-//! `orion-languages <folder> <package>…` installs packages of conda-forge, with what they need, into a new folder.
+//! `orion-installer <folder> <package>…` installs packages of conda-forge, with what they need, into a new folder.
 //!
 //! rattler is conda's own client library. Its command line would do the same, but does not build without CMake.
 
