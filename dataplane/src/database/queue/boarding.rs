@@ -11,7 +11,7 @@ use super::takeoff::LIGHT;
 use super::{Queue, State};
 use crate::alone;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 /// So many share the cost of an entry well enough; its disk may as well work while the loop does.
 const REQUESTS_ENOUGH: usize = 32;
@@ -24,25 +24,27 @@ impl State {
     pub(super) fn is_held(&self) -> bool {
         self.is_boarding && self.head.fresh_requests < REQUESTS_ENOUGH && self.head.fresh_bytes <= LIGHT
     }
+
+    /// A request of this loop joins the line. True if an entry waits from now on: [`Queue::end_boarding_with_round`] must follow.
+    pub(super) fn begin_boarding(&mut self, merge_time: Duration) -> bool {
+        if alone::is_alone() {
+            return false;
+        }
+        let now = Instant::now();
+        // Where writes are rare no other will come, and waiting costs a task and a system call.
+        let is_busy = self
+            .last_write
+            .replace(now)
+            .is_some_and(|at| now - at < merge_time);
+        let begins = is_busy && !self.is_boarding && self.head.fresh.is_none();
+        self.is_boarding |= begins;
+        begins
+    }
 }
 
 impl Queue {
-    /// A request of this loop is about to join the line.
-    pub(super) fn begin_boarding(self: &Arc<Self>) {
-        if alone::is_alone() {
-            return;
-        }
-        {
-            let state = &mut *self.state.lock();
-            let now = Instant::now();
-            // Where writes are rare no other will come, and waiting costs a task and a system call.
-            let before = state.last_write.replace(now);
-            let is_busy = before.is_some_and(|at| now - at < self.options.merge_time);
-            if !is_busy || state.is_boarding || state.head.fresh.is_some() {
-                return;
-            }
-            state.is_boarding = true;
-        }
+    /// Not under the lock: a loop that has ended drops the task at once.
+    pub(super) fn end_boarding_with_round(self: &Arc<Self>) {
         let boarding = Boarding(Arc::clone(self));
         tokio::spawn(async move {
             // Goes on when the runtime has run what was ready.

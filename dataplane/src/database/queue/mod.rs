@@ -198,7 +198,6 @@ impl Queue {
         request: Box<dyn Erased>,
         key: Option<Box<Key>>,
     ) -> Result<u64, Error> {
-        self.begin_boarding();
         let place = self.enqueue(Job::Request { request, key })?;
         self.wake();
         Ok(place)
@@ -206,7 +205,6 @@ impl Queue {
 
     /// Queues a request that writes, and if nobody drives the queue, drives it here and now as long as that is brief.
     pub(super) fn push_briefly(self: &Arc<Self>, request: Box<dyn Erased>) -> Result<u64, Error> {
-        self.begin_boarding();
         let place = self.enqueue(Job::Request { request, key: None })?;
         self.drive_briefly();
         Ok(place)
@@ -228,8 +226,8 @@ impl Queue {
         drop(job);
     }
 
-    fn enqueue(&self, job: Job) -> Result<u64, Error> {
-        let state = &mut *self.state.lock();
+    fn enqueue(self: &Arc<Self>, job: Job) -> Result<u64, Error> {
+        let mut state = self.state.lock();
         if state.jobs.len() >= self.options.waiting_max {
             let message = format!(
                 "{} requests wait for this database already; try again later",
@@ -237,7 +235,13 @@ impl Queue {
             );
             return Err(Error::new(Code::Overloaded, message));
         }
-        Ok(state.jobs.join(job))
+        let boards = matches!(job, Job::Request { .. }) && state.begin_boarding(self.options.merge_time);
+        let place = state.jobs.join(job);
+        drop(state);
+        if boards {
+            self.end_boarding_with_round();
+        }
+        Ok(place)
     }
 
     /// Who counts what runs on the database's connections.
