@@ -35,6 +35,7 @@ pub trait Work: Send + 'static {
 }
 
 /// For one that is large: it is passed by value through every future of a request.
+#[deny(clippy::missing_trait_methods)]
 impl<W: Work> Work for Box<W> {
     fn statements(&self, visit: &mut dyn FnMut(&str)) {
         W::statements(self, visit);
