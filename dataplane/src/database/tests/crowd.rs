@@ -133,7 +133,13 @@ async fn long_writes_make_their_database_greedy() {
     let (setup, crowd) = crowded(dir.path(), |_| {}).await;
     // All at once: the writer is busy however slow the disk is.
     let write = format!("INSERT INTO t (v) {LONG}");
-    let writes = async || setup.run(&[&write]).await.remove(0).expect("it runs");
+    let writes = async || {
+        setup.run(&[&write]).await.remove(0).expect("it runs");
+        // One rest shows it. Those of all that wait would be longer, on a slow core, than the last of them may wait.
+        if crowd.rested_micros() > 0 {
+            crowd.stay_crowded(false);
+        }
+    };
     let mut rows = 0;
     while crowd.rested_micros() == 0 {
         assert!(rows < 10_000, "none has rested");
