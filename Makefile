@@ -19,7 +19,7 @@ test: tools ## All tests; installs what they need from the package registries
 	ORION_BIN=$${CARGO_TARGET_DIR:-$(CURDIR)/target}/debug/orion tests/clients/run
 	tests/stores/run
 
-e2e: tools ## Scenarios on a Kubernetes cluster of three nodes: by kind where Docker runs, else without it (root, Debian's packages)
+e2e: ## Scenarios on a Kubernetes cluster of three nodes: by kind where Docker runs, else without it (root, Debian's packages)
 	e2e/run
 
 check: lint deny manifests test e2e ## What CI runs

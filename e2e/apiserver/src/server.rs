@@ -58,6 +58,8 @@ impl Place {
 impl ApiServer {
     /// Starts one and waits until it is ready.
     pub fn start(controllers: Controllers) -> Result<ApiServer> {
+        // Before there is a folder, which only goes with etcd.
+        crate::program("etcd")?;
         let directory = tempfile::Builder::new().prefix("orion-apiserver-").tempdir()?;
         let place = Place {
             directory: directory.keep(),

@@ -8,7 +8,7 @@ use futures::StreamExt;
 use k8s_openapi::api::core::v1::{PersistentVolume, PersistentVolumeClaim};
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use kube::api::{Patch, PatchParams};
-use kube::runtime::controller::Action;
+use kube::runtime::controller::{self, Action};
 use kube::runtime::{Controller, watcher};
 use kube::{Api, Client, ResourceExt};
 use serde_json::json;
@@ -46,17 +46,23 @@ async fn main() -> anyhow::Result<()> {
     });
     let claims = Controller::new(Api::all(disks.client.clone()), watcher::Config::default())
         .run(look_at_claim, try_again, Arc::clone(&disks))
-        .count();
+        .for_each(report);
     let volumes = Controller::new(disks.volumes.clone(), watcher::Config::default())
         .run(look_at_volume, try_again, disks)
-        .count();
+        .for_each(report);
     tokio::join!(claims, volumes);
     Ok(())
 }
 
-fn try_again<K: ResourceExt>(object: Arc<K>, error: &Error, _: Arc<Disks>) -> Action {
-    // Nobody may be reading.
-    let _ = writeln!(std::io::stderr(), "{}: {error}", object.name_any());
+/// Logs what failed: a look at an object, or a watch.
+async fn report<T>(outcome: Result<T, controller::Error<Error, watcher::Error>>) {
+    if let Err(error) = outcome {
+        // Nobody may be reading.
+        let _ = writeln!(std::io::stderr(), "{:#}", anyhow::Error::new(error));
+    }
+}
+
+fn try_again<K>(_: Arc<K>, _: &Error, _: Arc<Disks>) -> Action {
     Action::requeue(Duration::from_millis(500))
 }
 
@@ -77,8 +83,11 @@ async fn look_at_volume(volume: Arc<PersistentVolume>, disks: Arc<Disks>) -> Res
     if let Some(folder) = folder_to_delete(&volume).filter(|folder| folder.starts_with(&disks.root)) {
         match tokio::fs::remove_dir_all(folder).await {
             Err(error) if error.kind() != ErrorKind::NotFound => return Err(error.into()),
-            _ => disks.volumes.delete(&volume.name_any(), &<_>::default()).await?,
-        };
+            _ => {}
+        }
+        if volume.metadata.deletion_timestamp.is_none() {
+            disks.volumes.delete(&volume.name_any(), &<_>::default()).await?;
+        }
     }
     Ok(Action::await_change())
 }
@@ -145,7 +154,6 @@ fn folder_to_delete(volume: &PersistentVolume) -> Option<&Path> {
     let spec = volume.spec.as_ref()?;
     let goes = volume.annotations().get(PROVISIONED_BY)? == PROVISIONER
         && volume.status.as_ref()?.phase.as_deref()? == "Released"
-        && spec.persistent_volume_reclaim_policy.as_deref()? == "Delete"
-        && volume.metadata.deletion_timestamp.is_none();
+        && spec.persistent_volume_reclaim_policy.as_deref()? == "Delete";
     goes.then_some(Path::new(&spec.local.as_ref()?.path))
 }
