@@ -35,6 +35,20 @@ impl Group {
         handing_over.await.unwrap_or(false)
     }
 
+    /// Whether a write is to be refused because the disk is full; if so, [`Group::wait_for_refusal`] ends.
+    pub(crate) fn refuses_for_room(&self) -> bool {
+        let is_full = !self.has_disk_room();
+        if is_full {
+            self.refused_for_room.notify_one();
+        }
+        is_full
+    }
+
+    /// Until a write is refused because the disk is full, or was since the last call.
+    pub(crate) async fn wait_for_refusal(&self) {
+        self.refused_for_room.notified().await;
+    }
+
     /// A full disk stops no heartbeat, so nobody would replace this leader, which refuses all writes. Tested by
     /// `a_leader_with_a_full_disk_makes_way_for_a_majority_with_room`.
     ///

@@ -114,6 +114,8 @@ pub(crate) struct Group {
     pub(super) called: Arc<parking_lot::Mutex<Option<Instant>>>,
     /// Told of each heartbeat that was accepted.
     pub(super) heard: Arc<Notify>,
+    /// Told of each write that is refused because the disk is full.
+    pub(super) refused_for_room: Notify,
     has_led_until_stop: AtomicBool,
     /// Held while the membership is changed, or leadership handed over.
     pub(super) changing_members: tokio::sync::Mutex<()>,
@@ -229,6 +231,7 @@ impl Group {
             leadership,
             read_indexes: ReadIndexes::default(),
             awaited: parking_lot::Mutex::default(),
+            refused_for_room: Notify::new(),
             has_led_until_stop: AtomicBool::new(false),
             changing_members: tokio::sync::Mutex::default(),
             called: Arc::default(),
@@ -408,7 +411,7 @@ impl Group {
         if !self.serves() {
             return Err(NotProposed::NotLeader);
         }
-        if !self.has_disk_room() && !makes_room(&proposal) {
+        if !makes_room(&proposal) && self.refuses_for_room() {
             return Err(NotProposed::DiskFull);
         }
         match &self.deferred {

@@ -83,33 +83,43 @@ impl Companion {
     pub(super) async fn run(self, stop: CancellationToken) {
         let mut said = String::new();
         loop {
-            let pause = match stop.run_until_cancelled(self.step()).await {
-                None => return,
-                Some(Ok(())) => {
-                    self.unsettled.clear();
-                    if self.group.has_disk_room() {
-                        WATCH
-                    } else {
-                        WATCH_FULL
-                    }
-                }
-                Some(Err(error)) => {
-                    let text = causes::text(&error);
-                    self.unsettled.note(error.trouble(&text));
-                    if text != said {
-                        tracing::info!(group = %self.group.name, "not settled in the group yet: {text}");
-                        said = text;
-                    }
-                    PAUSE
-                }
+            let Some(stepped) = stop.run_until_cancelled(self.step()).await else {
+                return;
             };
+            if let Err(error) = &stepped {
+                let text = causes::text(error);
+                self.unsettled.note(error.trouble(&text));
+                if text != said {
+                    tracing::info!(group = %self.group.name, "not settled in the group yet: {text}");
+                    said = text;
+                }
+            } else {
+                self.unsettled.clear();
+            }
             if stop
-                .run_until_cancelled(tokio::time::sleep(pause))
+                .run_until_cancelled(self.pause(stepped.is_ok()))
                 .await
                 .is_none()
             {
                 return;
             }
+        }
+    }
+
+    /// Until the next look is due.
+    ///
+    /// A refused write ends a long pause: a full disk has room again after each purge of the log, so that looks at fixed times may never find it full.
+    async fn pause(&self, is_settled: bool) {
+        if !is_settled {
+            tokio::time::sleep(PAUSE).await;
+        } else if !self.group.has_disk_room() {
+            tokio::time::sleep(WATCH_FULL).await;
+        } else if tokio::time::timeout(WATCH, self.group.wait_for_refusal())
+            .await
+            .is_ok()
+        {
+            // Disks of one size fill together: the others are to have said so.
+            tokio::time::sleep(PAUSE).await;
         }
     }
 

@@ -17,7 +17,7 @@ impl Database {
     /// refused by the log is refused at once: behind entries that wait for room on the disk it would wait for
     /// its time-out.
     pub(in crate::database) async fn wait_for_room(&self) -> Result<(), Error> {
-        if !self.group.has_disk_room() {
+        if self.group.refuses_for_room() {
             return Err(disk_full());
         }
         let is_stuck = || self.entry.is_stuck.load(Ordering::Relaxed);
