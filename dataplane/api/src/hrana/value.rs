@@ -2,24 +2,29 @@
 
 use crate::Value;
 use base64::Engine;
-use base64::alphabet;
 use base64::display::Base64Display;
-use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
+use base64::engine::{self, DecodePaddingMode, GeneralPurposeConfig};
 use bytes::Bytes;
 use serde::de::{Error as _, MapAccess, Unexpected, Visitor};
 use serde::ser::SerializeMap;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::borrow::Cow;
 use std::fmt;
+use std::sync::LazyLock;
 
 /// Writes without padding, reads with or without; stray low bits at the end are forgiven as other servers do.
-pub(super) const BASE64: GeneralPurpose = GeneralPurpose::new(
-    &alphabet::STANDARD,
-    GeneralPurposeConfig::new()
-        .with_encode_padding(false)
-        .with_decode_padding_mode(DecodePaddingMode::Indifferent)
-        .with_decode_allow_trailing_bits(true),
-);
+const FORM: GeneralPurposeConfig = GeneralPurposeConfig::new()
+    .with_encode_padding(false)
+    .with_decode_padding_mode(DecodePaddingMode::Indifferent)
+    .with_decode_allow_trailing_bits(true);
+
+/// With the vector instructions that the processor has.
+#[cfg(any(target_arch = "x86_64", target_arch = "aarch64"))]
+pub(super) static BASE64: LazyLock<engine::Simd> = LazyLock::new(|| engine::Simd::standard(FORM));
+
+#[cfg(not(any(target_arch = "x86_64", target_arch = "aarch64")))]
+pub(super) static BASE64: LazyLock<engine::GeneralPurpose> =
+    LazyLock::new(|| engine::GeneralPurpose::new(&base64::alphabet::STANDARD, FORM));
 
 impl Serialize for Value {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
@@ -42,7 +47,7 @@ impl Serialize for Value {
             }
             Value::Blob(bytes) => {
                 map.serialize_entry("type", "blob")?;
-                map.serialize_entry("base64", &Displayed(Base64Display::new(bytes, &BASE64)))?;
+                map.serialize_entry("base64", &Displayed(Base64Display::new(bytes, &*BASE64)))?;
             }
         }
         map.end()
@@ -223,5 +228,26 @@ impl<'de> Deserialize<'de> for Scalar<'de> {
         }
 
         deserializer.deserialize_any(ScalarVisitor)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proptest::collection::vec;
+    use proptest::prelude::*;
+
+    proptest! {
+        #[test]
+        fn base64_is_the_same_on_any_processor(bytes in vec(any::<u8>(), 0..300), at in 0..400_usize, stray in any::<u8>()) {
+            let plain = engine::GeneralPurpose::new(&base64::alphabet::STANDARD, FORM);
+            let mut text = BASE64.encode(&bytes).into_bytes();
+            prop_assert_eq!(&text, &plain.encode(&bytes).into_bytes());
+            prop_assert_eq!(BASE64.decode(&text), Ok(bytes));
+            if let Some(byte) = text.get_mut(at) {
+                *byte = stray;
+            }
+            prop_assert_eq!(BASE64.decode(&text).ok(), plain.decode(&text).ok());
+        }
     }
 }

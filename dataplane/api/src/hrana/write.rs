@@ -6,7 +6,7 @@
 //! INVARIANT: there is one form on the wire. Tested by `outcomes_are_written_as_they_are_serialized`.
 
 use super::value::BASE64;
-use super::{BatchResult, Outcome, Response, StatementResult};
+use super::{BatchResult, Column, Outcome, Response, StatementResult};
 use crate::Value;
 use base64::Engine;
 use serde::Serialize;
@@ -55,7 +55,7 @@ impl Writer<'_> {
     }
 
     fn statement(&mut self, result: &StatementResult) -> &mut Self {
-        self.raw(r#"{"cols":"#).serialized(&result.cols);
+        self.raw(r#"{"cols":"#).list(&result.cols, Writer::column);
         self.raw(r#","rows":"#)
             .list(&result.rows, |writer, row| writer.row(row));
         self.raw(r#","affected_row_count":"#)
@@ -69,6 +69,13 @@ impl Writer<'_> {
         self.raw(r#","query_duration_ms":"#)
             .serialized(&result.query_duration_ms);
         self.raw("}")
+    }
+
+    fn column(&mut self, column: &Column) {
+        self.raw(r#"{"name":"#).text_or_null(column.name.as_deref());
+        self.raw(r#","decltype":"#)
+            .text_or_null(column.decltype.as_deref());
+        self.raw("}");
     }
 
     fn row(&mut self, row: &[Value]) {
@@ -107,6 +114,13 @@ impl Writer<'_> {
         match text.bytes().fold(false, |any, byte| any | is_escaped(byte)) {
             true => self.serialized(text),
             false => self.raw("\"").raw(text).raw("\""),
+        }
+    }
+
+    fn text_or_null(&mut self, text: Option<&str>) -> &mut Self {
+        match text {
+            Some(text) => self.text(text),
+            None => self.raw("null"),
         }
     }
 
