@@ -202,11 +202,16 @@ impl<S: Source, W: Write> Dump<'_, S, W> {
         Ok(())
     }
 
-    /// Shadow tables are left out, and SQLite knows them by their names alone. FTS5 and FTS4 number the columns of their own.
+    /// Shadow tables are left out, and SQLite knows them by their names alone. Those that a full-text index may lack, so that a
+    /// table of the user's can have the name, are told by their columns here.
     fn must_hide_no_table(&mut self) -> Result<(), Error> {
-        let hidden = "SELECT s.name FROM pragma_table_list s WHERE s.schema = 'main' AND s.type = 'shadow' AND s.name GLOB '*_content'
-                      AND 2 > (SELECT count(*) FROM pragma_table_info(s.name) c
-                               WHERE (c.cid = 0 AND c.name IN ('id', 'docid')) OR (c.cid = 1 AND c.name GLOB 'c[0-9]*'))";
+        let hidden = "WITH own(ending, columns) AS (VALUES
+                          ('%!_content', 'id INTEGER,c[0-9]*'), ('%!_content', 'docid INTEGER,c[0-9]*'),
+                          ('%!_docsize', 'id INTEGER,sz BLOB*'), ('%!_docsize', 'docid INTEGER,size BLOB'),
+                          ('%!_stat', 'id INTEGER,value BLOB'))
+                      SELECT s.name FROM pragma_table_list s JOIN own ON s.name LIKE own.ending ESCAPE '!'
+                      WHERE s.schema = 'main' AND s.type = 'shadow' GROUP BY s.name
+                      HAVING NOT max((SELECT group_concat(c.name || ' ' || c.type) FROM pragma_table_info(s.name) c) GLOB own.columns)";
         let hidden = self.rows(hidden, &Args::NONE)?;
         let Some([Value::Text(table)]) = hidden.first().map(Vec::as_slice) else {
             return Ok(());

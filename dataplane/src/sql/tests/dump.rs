@@ -131,21 +131,44 @@ fn a_comment_that_a_view_ends_in_swallows_nothing() {
 
 #[test]
 fn a_table_that_is_named_like_a_shadow_is_not_left_out_silently() {
-    for (key, column) in [("id", "x"), ("k", "c0")] {
+    for (name, columns, using) in [
+        (
+            "f_content",
+            "id INTEGER PRIMARY KEY, x",
+            "fts5(x, content=f_content)",
+        ),
+        (
+            "f_content",
+            "k INTEGER PRIMARY KEY, c0",
+            "fts5(c0, content=f_content)",
+        ),
+        (
+            "F_Content",
+            "id INTEGER PRIMARY KEY, x",
+            "fts5(x, content=F_Content)",
+        ),
+        ("f_docsize", "id INTEGER PRIMARY KEY, sz", "fts5(x, columnsize=0)"),
+        (
+            "f_docsize",
+            "docid INTEGER PRIMARY KEY",
+            "fts4(x, matchinfo=fts3)",
+        ),
+        ("f_stat", "id INTEGER PRIMARY KEY, value", "fts3(x)"),
+    ] {
         let (_, mut connection) = writer();
-        let schema = format!(
-            "CREATE TABLE f_content({key} INTEGER PRIMARY KEY, {column});
-             CREATE VIRTUAL TABLE f USING fts5({column}, content=f_content, content_rowid={key})"
-        );
+        let schema = format!("CREATE TABLE {name}({columns}); CREATE VIRTUAL TABLE f USING {using}");
         script(&mut connection, &schema);
-        let refused = dump(&mut connection, &budget(), &mut Vec::new()).expect_err("it would lack a table");
-        assert!(crate::causes::text(&refused).contains("f_content"), "{refused:?}");
+        let refused = dump(&mut connection, &budget(), &mut Vec::new()).expect_err(&schema);
+        assert!(crate::causes::text(&refused).contains(name), "{refused:?}");
     }
 }
 
 #[test]
 fn full_text_tables_of_every_form_are_dumped_so_that_they_can_be_made() {
     for using in [
+        "fts3(a)",
+        "fts4(a, languageid=l)",
+        "fts5(a, content='', contentless_delete=1)",
         "fts4(a, content='')",
         "fts5(a, content='', columnsize=0)",
         "fts5(a, b UNINDEXED, content='', contentless_unindexed=1)",
