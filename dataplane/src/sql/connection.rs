@@ -7,6 +7,7 @@ use super::facts::{Classification, Facts, Instead};
 use super::options::{Access, Options, Role};
 use super::policy::Policy;
 use super::prepare::For;
+use super::quietly::hush_expected_panics;
 use super::result::{Description, Parameter, StatementResult};
 use super::statement::{Wanted, columns, take_column, take_columns, too_large};
 use super::turn::Opening;
@@ -66,6 +67,7 @@ impl InterruptHandle {
 impl Connection {
     /// Opens a connection on `backend`.
     pub fn open(backend: Arc<dyn Backend>, options: Options) -> Result<Connection, Error> {
+        hush_expected_panics();
         let link = Link::new(
             backend,
             Settings {

@@ -17,6 +17,7 @@
 mod full;
 mod manifests;
 mod oracle;
+mod panics;
 mod parts;
 #[path = "../../src/port.rs"]
 mod port;

@@ -28,6 +28,8 @@ pub struct Life<'a> {
     pub slow_at: Option<&'a str>,
     /// MiB of a file system of its own for the data directory, which only it sees, and ends with it.
     pub disk_mib: Option<u32>,
+    /// A file for its standard error, in place of the test's.
+    pub log: Option<&'a Path>,
 }
 
 impl Default for Life<'_> {
@@ -40,6 +42,7 @@ impl Default for Life<'_> {
             stop_at: None,
             slow_at: None,
             disk_mib: None,
+            log: None,
         }
     }
 }
@@ -85,6 +88,9 @@ impl Server {
             .arg("--config")
             .arg(&config)
             .stdout(Stdio::null());
+        if let Some(log) = life.log {
+            command.stderr(std::fs::File::create(log).expect("a file for its log"));
+        }
         if let Some(order) = life.die_at {
             command.env("ORION_DIE_AT", order);
         }
