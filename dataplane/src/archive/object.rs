@@ -268,7 +268,8 @@ fn place(entry: &Entry) -> (Option<DatabaseId>, Option<(Epoch, Version)>) {
             | Kind::SetSigningKey(_)
             | Kind::Archived(_)
             | Kind::SetObject(_)
-            | Kind::End(_),
+            | Kind::End(_)
+            | Kind::Forget(_),
         )
         | None => (None, None),
     }

@@ -7,7 +7,10 @@ use bytes::Bytes;
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Command {
     /// What to do.
-    #[prost(oneof = "Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15")]
+    #[prost(
+        oneof = "Kind",
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16"
+    )]
     pub kind: Option<Kind>,
 }
 
@@ -59,6 +62,9 @@ pub enum Kind {
     /// The group is over: it has no databases, and gets none. Since level 3.
     #[prost(message, tag = "15")]
     End(End),
+    /// Tombstones leave the catalog. Since level 4.
+    #[prost(message, tag = "16")]
+    Forget(Forget),
 }
 
 impl Kind {
@@ -80,6 +86,7 @@ impl Kind {
             Kind::SetTokenKeys(_) => "set_token_keys",
             Kind::SetPolicy(_) => "set_policy",
             Kind::End(_) => "end",
+            Kind::Forget(_) => "forget",
         }
     }
 }
@@ -144,9 +151,17 @@ pub struct Purged {
     /// Database id, 16 bytes.
     #[prost(bytes = "bytes", tag = "1")]
     pub database: Bytes,
-    /// Wall clock of the proposer, for people only.
+    /// Wall clock of the proposer; the tombstone's last week counts from it.
     #[prost(uint64, tag = "2")]
     pub purged_at_ms: u64,
+}
+
+/// Purged databases whose ids the object store remembers from now on. Others among them stay.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct Forget {
+    /// Database ids, 16 bytes each.
+    #[prost(bytes = "bytes", repeated, tag = "1")]
+    pub databases: Vec<Bytes>,
 }
 
 /// Every page as of `version` is in the object store, at the named checkpoint.

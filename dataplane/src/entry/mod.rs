@@ -19,8 +19,8 @@ use std::fmt;
 use std::sync::{Arc, Weak};
 
 pub use command::{
-    Archived, Command, Create, Drop, End, Kind, Materialized, Pages, Purged, SetFormatLevel, SetLimits,
-    SetObject, SetPolicy, SetSigningKey, SetTokenKeys, Unpin,
+    Archived, Command, Create, Drop, End, Forget, Kind, Materialized, Pages, Purged, SetFormatLevel,
+    SetLimits, SetObject, SetPolicy, SetSigningKey, SetTokenKeys, Unpin,
 };
 pub use commit::{Commit, CommitBody, PageChange, PageContent, Record};
 pub use limits::Limits;
@@ -31,7 +31,10 @@ use crate::page::{Image, PageNo};
 
 /// The newest format that this release proposes; it reads those before it too. Since level 2 databases can have keys of their own:
 /// a member that does not know these would go on believing tokens that were revoked. Since level 3 they can have policies of their own, and groups can end.
-pub const FORMAT_LEVEL: u32 = 3;
+pub const FORMAT_LEVEL: u32 = FORGET_FORMAT;
+
+/// The level since which tombstones leave the catalog.
+pub const FORGET_FORMAT: u32 = 4;
 
 /// A command on its way through Raft.
 #[derive(Clone)]

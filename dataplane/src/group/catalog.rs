@@ -266,6 +266,14 @@ impl Database {
     pub(crate) fn is_active(&self) -> bool {
         *self.state.read() == State::Active
     }
+
+    /// When its objects went, if they have.
+    pub(crate) fn purged_at_ms(&self) -> Option<u64> {
+        match *self.state.read() {
+            State::Purged { at_ms, .. } => Some(at_ms),
+            State::Active | State::Dropped { .. } => None,
+        }
+    }
 }
 
 /// All databases of the group, tombstones included.
@@ -423,6 +431,16 @@ impl Catalog {
         let mut names = self.names.write();
         if names.get(&database.name) == Some(&database.id) {
             names.remove(&database.name);
+        }
+    }
+
+    /// Lets go of those of these databases that are purged.
+    pub(super) fn forget(&self, ids: &[DatabaseId]) {
+        let mut databases = self.databases.write();
+        for id in ids {
+            if databases.get(id).is_some_and(|it| it.purged_at_ms().is_some()) {
+                databases.remove(id);
+            }
         }
     }
 

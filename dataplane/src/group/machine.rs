@@ -153,6 +153,7 @@ impl Machine {
             Kind::Create(create) => self.create(create).map(|()| None),
             Kind::Drop(drop) => self.drop_database(drop).map(|()| None),
             Kind::Purged(purged) => self.purged(purged).map(|()| None),
+            Kind::Forget(forget) => self.forget(forget).map(|()| None),
             Kind::Materialized(materialized) => self.materialized(materialized).map(|()| None),
             Kind::Unpin(unpin) => self.active(&unpin.database).map(|_| None),
             Kind::SetLimits(limits) => {
@@ -291,6 +292,12 @@ impl Machine {
             dropped_at_ms: at_ms,
             at_ms: purged.purged_at_ms,
         };
+        Ok(())
+    }
+
+    fn forget(&self, forget: &entry::Forget) -> Result<(), Refused> {
+        let ids: Result<Vec<_>, _> = forget.databases.iter().map(|id| database_id(id)).collect();
+        self.catalog.forget(&ids?);
         Ok(())
     }
 

@@ -218,6 +218,9 @@ impl Hosted {
         if self.group.catalog.has_ended() {
             return Err(LifecycleError::Ended(self.group.name.clone()));
         }
+        if operation.is_some() && self.has_dropped(id).await? {
+            return Err(LifecycleError::NotFound(name.to_string()));
+        }
         let served = self.group.catalog.served();
         if served >= self.databases_max.load(Ordering::Relaxed) {
             return Err(LifecycleError::Full(served));
@@ -548,8 +551,8 @@ impl Hosted {
         Ok(())
     }
 
-    /// Ends what interrupted drops left, and deletes the objects of databases that were dropped long enough ago, as long as this node
-    /// leads, until `stop`.
+    /// Ends what interrupted drops left, deletes the objects of databases that were dropped long enough ago, and later their tombstones,
+    /// as long as this node leads, until `stop`.
     pub(super) async fn purge_dropped(self: Arc<Hosted>, stop: CancellationToken) {
         let mut ticks = tokio::time::interval(Duration::from_secs(60));
         // Nobody asks for a tick while another node leads.
@@ -560,29 +563,39 @@ impl Hosted {
         };
         let mut finished = HashSet::new();
         while let Some(Ok(())) = stop.run_until_cancelled(next()).await {
-            for database in self.group.catalog.all() {
-                let State::Dropped { at_ms } = *database.state.read() else {
-                    continue;
-                };
-                let age = Duration::from_millis(now_ms().saturating_sub(at_ms));
-                let retention = database.policy().retention().unwrap_or(self.drop_retention);
-                let result = if age >= retention {
-                    self.purge(&database).await
-                } else if age < FINISHED_WITHIN && !finished.contains(&database.id) {
-                    self.finish_drop(&database).await.map_err(Into::into)
-                } else {
-                    continue;
-                };
-                match result {
-                    Ok(()) => {
-                        finished.insert(database.id);
-                    }
-                    Err(error) => {
-                        tracing::warn!(database = %database.id, error = causes::text(&*error), "a dropped database was not tidied up; it will be tried again");
-                    }
+            finished = self.tidy_dropped(&finished).await;
+            if let Some(Err(error)) = stop.run_until_cancelled(self.forget_purged(now_ms())).await {
+                tracing::warn!(group = %self.group.name, error = causes::text(&error), "old tombstones were not let go; it will be tried again");
+            }
+        }
+    }
+
+    /// One turn. Answers the drops that are `finished` by now, and wait for their purge.
+    async fn tidy_dropped(&self, finished: &HashSet<DatabaseId>) -> HashSet<DatabaseId> {
+        let mut waiting = HashSet::new();
+        for database in self.group.catalog.all() {
+            let State::Dropped { at_ms } = *database.state.read() else {
+                continue;
+            };
+            let age = Duration::from_millis(now_ms().saturating_sub(at_ms));
+            let retention = database.policy().retention().unwrap_or(self.drop_retention);
+            let result = if age >= retention {
+                self.purge(&database).await
+            } else if age < FINISHED_WITHIN && !finished.contains(&database.id) {
+                self.finish_drop(&database).await.map_err(Into::into)
+            } else {
+                Ok(())
+            };
+            match result {
+                Ok(()) => {
+                    waiting.insert(database.id);
+                }
+                Err(error) => {
+                    tracing::warn!(database = %database.id, error = causes::text(&*error), "a dropped database was not tidied up; it will be tried again");
                 }
             }
         }
+        waiting
     }
 
     pub(super) async fn purge(&self, database: &group::Database) -> Result<(), Box<dyn Error + Send + Sync>> {

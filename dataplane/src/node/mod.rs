@@ -7,6 +7,7 @@
 mod cluster;
 mod ending;
 mod first_entries;
+mod forgetting;
 mod hosted;
 mod identity;
 mod incarnation;

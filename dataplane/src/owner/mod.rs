@@ -4,6 +4,7 @@
 //! db/<database id>/owner/<epoch>    the owner since that epoch; the highest is the owner
 //! names/<name>/<n>                  the database that the name means, or nobody; the highest counts
 //! groups/<group>/begun/<n>          the node that began the n-th incarnation of a group; see [`Founding`] for the others there
+//! groups/<group>/forgotten/<id>     a database that the group had, and whose tombstone has left its catalog
 //! ```
 //! Numbers have 20 digits, so that lists are in order, begin with 1 and have no gaps. Nothing is ever changed; only the
 //! purge of a dropped database removes its owner chain as a whole.
@@ -24,6 +25,7 @@
 //! releasing the name undoes it.
 
 mod chains;
+mod forgotten;
 mod groups;
 #[cfg(test)]
 mod model;

@@ -2,7 +2,7 @@
 
 use super::several::wait;
 use super::{options, started};
-use crate::entry::{FORMAT_LEVEL, Limits, Policy};
+use crate::entry::{Limits, Policy};
 use crate::node::Node;
 use crate::node::lifecycle::LifecycleError;
 use crate::node::options::Options;
@@ -72,7 +72,6 @@ async fn policies_come_back_by_the_log_and_by_a_snapshot() {
 #[tokio::test(flavor = "multi_thread")]
 async fn nobody_has_policies_that_a_member_may_not_know() {
     let dir = tempfile::tempdir().expect("a folder");
-    assert_eq!(POLICY_FORMAT, FORMAT_LEVEL, "the test is of the newest format");
     let node = start(dir.path(), |options| options.format_level = POLICY_FORMAT - 1).await;
     create(&node, "app").await.expect("created");
     let local = |policy: Policy| policy.with_reads(ReadPolicy::Local);
