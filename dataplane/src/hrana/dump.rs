@@ -77,6 +77,11 @@ impl Dump {
                 Code::ResponseTooLarge,
                 format!("the dump would be larger than {BYTES_MAX} bytes"),
             )),
+            Some(DumpError::Sql(error)) if error.code() == sql::Code::ResponseTooLarge => Err((
+                Code::ResponseTooLarge,
+                "a row is larger than the database's limit of results: raise that, or use `orion db export`"
+                    .to_owned(),
+            )),
             Some(DumpError::Sql(error)) => {
                 let code = match error.kind() {
                     sql::Kind::Gone => Code::DatabaseNotFound,

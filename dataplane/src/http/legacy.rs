@@ -2,7 +2,7 @@
 //!
 //! `{"statements": ["SELECT 1", {"q": "SELECT ?", "params": [1]}]}` is answered by an array with one
 //! `{"results": {"columns", "rows"}}` or `{"error": {"message"}}` for each statement. Several statements are
-//! one transaction; if that could not begin or commit, each has its error. Values are plain JSON (integers too: this form cannot say
+//! one transaction; if that could not begin or commit, each has its error, and if one of them ends it, the rest is not run. Values are plain JSON (integers too: this form cannot say
 //! more), blobs are `{"base64": …}`.
 
 use super::body::Arrival;
@@ -15,7 +15,7 @@ use crate::hrana::{Databases, Outcomes};
 use axum::extract::{Request, State};
 use axum::response::Response;
 use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
+use base64::engine::general_purpose::STANDARD_PAD_INDIFFERENT as BASE64;
 use bytes::Bytes;
 use orion_api::hrana::{
     self, Batch, BatchResult, Condition, NamedArg, Outcome, PipelineRequest, REQUESTS_MAX, Statement,
@@ -25,10 +25,14 @@ use orion_api::{Code, Value};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use std::collections::BTreeMap;
+use std::iter::{once, repeat};
 use std::sync::Arc;
 
 /// What the body is to be.
 const BODY: &str = "a batch of statements";
+
+/// LIMIT: of an error's text that each statement gets. It was taken from the room for replies once, and may have names of any length in it.
+const REPEATED_BYTES_MAX: usize = 100;
 
 #[derive(Deserialize)]
 #[serde(expecting = "an object with a list of statements")]
@@ -184,7 +188,7 @@ fn value(plain: Plain) -> Result<Value, HttpError> {
         Plain::Integer(number) => Value::Integer(number),
         Plain::Real(number) => Value::Real(number),
         Plain::Text(text) => Value::Text(text),
-        Plain::Blob { base64 } => Value::Blob(Bytes::from(STANDARD.decode(base64).map_err(|error| {
+        Plain::Blob { base64 } => Value::Blob(Bytes::from(BASE64.decode(base64).map_err(|error| {
             let message = format!("the body is not {BODY}: invalid base64: {error}");
             HttpError::new(Code::HranaProtoError, message)
         })?)),
@@ -201,7 +205,10 @@ fn alone(statements: Vec<Statement>) -> Batch {
     }
 }
 
-/// BEGIN, each statement if the one before worked, COMMIT or else ROLLBACK.
+/// BEGIN, each statement if the one before worked and left the transaction open, COMMIT or else ROLLBACK.
+///
+/// INVARIANT: the COMMIT here is of all statements or is not run, so that its error is true of each. Tested by
+/// `a_legacy_batch_that_ends_its_transaction_is_told_what_was_done`.
 fn in_transaction(statements: Vec<Statement>) -> Batch {
     let mut steps = vec![Step {
         condition: None,
@@ -209,8 +216,9 @@ fn in_transaction(statements: Vec<Statement>) -> Batch {
     }];
     let commit = Statement::new("COMMIT");
     for (before, stmt) in (0..).zip(statements.into_iter().chain([commit])) {
+        let is_open = Condition::Not(Box::new(Condition::IsAutocommit));
         steps.push(Step {
-            condition: Some(Condition::Ok(before)),
+            condition: Some(Condition::And(vec![Condition::Ok(before), is_open])),
             stmt,
         });
     }
@@ -245,7 +253,7 @@ fn replies(mut batch: BatchResult, count: usize) -> Vec<LegacyReply> {
                 message: error.message,
             },
             (None, None) => LegacyReply::Error {
-                message: "not run: a statement before it failed".to_owned(),
+                message: "not run: a statement before it failed, or ended the transaction".to_owned(),
             },
         })
         .collect()
@@ -253,10 +261,15 @@ fn replies(mut batch: BatchResult, count: usize) -> Vec<LegacyReply> {
 
 /// None of them was done, and why.
 fn failed(error: &hrana::Error, count: usize) -> Vec<LegacyReply> {
-    let reply = || LegacyReply::Error {
-        message: error.message.clone(),
+    let others = match error.message.len() <= REPEATED_BYTES_MAX {
+        true => &error.message,
+        false => "not done: the first statement's error says why",
     };
-    std::iter::repeat_with(reply).take(count).collect()
+    let messages = once(error.message.as_str()).chain(repeat(others));
+    let reply = |message: &str| LegacyReply::Error {
+        message: message.to_owned(),
+    };
+    messages.take(count).map(reply).collect()
 }
 
 fn results(result: StatementResult) -> LegacyReply {
@@ -278,7 +291,7 @@ fn plain(value: Value) -> Plain {
         Value::Real(number) => Plain::Real(number),
         Value::Text(text) => Plain::Text(text),
         Value::Blob(bytes) => Plain::Blob {
-            base64: STANDARD.encode(bytes),
+            base64: BASE64.encode(bytes),
         },
     }
 }
@@ -314,6 +327,23 @@ mod tests {
         }
         let replies: Vec<bool> = of(2).iter().map(is_error).collect();
         assert_eq!(replies, [false, true], "a statement's own error is its own");
+    }
+
+    #[test]
+    fn a_long_error_is_said_once() {
+        let long = "n".repeat(100_000);
+        let replies = failed(&hrana::Error::new(Code::Corrupt, &long), 1000);
+        let text = serde_json::to_string(&replies).expect("JSON");
+        assert_eq!(text.matches(&long).count(), 1);
+        assert_eq!(text.matches(r#"{"error":"#).count(), 1000);
+    }
+
+    #[test]
+    fn blobs_come_with_padding_or_without() {
+        for base64 in ["AA", "AA=="].map(str::to_owned) {
+            let blob = value(Plain::Blob { base64 }).ok();
+            assert_eq!(blob, Some(Value::Blob(Bytes::from_static(&[0]))));
+        }
     }
 
     #[test]

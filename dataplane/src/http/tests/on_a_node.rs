@@ -160,6 +160,39 @@ async fn a_dump_takes_the_time_that_it_needs() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_dump_of_a_row_beyond_the_limit_of_results_is_not_to_be_tried_again() {
+    let running = start_with(|options| options.database.sql.result_bytes = 100_000).await;
+    let server = &running.server;
+    let fill = "INSERT INTO t VALUES (zeroblob(200000))";
+    server.pipeline(&closed(&[fill])).await;
+    let dump = server.send("GET", "/app/dump", &[], "").await;
+    assert_eq!(dump.code(), "RESPONSE_TOO_LARGE", "{}", dump.body);
+    running.node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_legacy_batch_that_ends_its_transaction_is_told_what_was_done() {
+    let running = start().await;
+    let server = &running.server;
+    let insert = "INSERT INTO t VALUES (1)";
+    for (statements, ran, rows) in [
+        (&[insert, "COMMIT"][..], 2, "1"),
+        (&[insert, "COMMIT", insert], 2, "2"),
+        (&[insert, "ROLLBACK", insert], 2, "2"),
+        (&[insert, insert], 2, "4"),
+    ] {
+        let body = json!({"statements": statements}).to_string();
+        let reply = server.send("POST", "/app", &[], body).await;
+        for index in 0..statements.len() {
+            let has_results = reply.json()[index].get("results").is_some();
+            assert_eq!(has_results, index < ran, "{statements:?}: {}", reply.body);
+        }
+        assert_eq!(count(server).await, rows, "{statements:?}");
+    }
+    running.node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn equal_keys_at_once_write_once() {
     let running = start().await;
     let server = &running.server;
