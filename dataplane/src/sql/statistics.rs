@@ -20,6 +20,9 @@ pub const SHAPES_MAX: usize = 8192;
 
 const SHARDS: usize = 16;
 
+/// LIMIT: of a text that are hashed. A request may name a stored text of megabytes 100,000 times, and each is counted also when its time is over.
+const HASHED_BYTES_MAX: usize = 16 << 10;
+
 /// Calls that find no room in a shard, at most, before room is made.
 const FOLD_AFTER: u64 = 1024;
 
@@ -85,7 +88,7 @@ impl Cost {
 pub struct Shape {
     /// Whose statements; the nil id for those that are counted together.
     pub database: DatabaseId,
-    /// XXH3-64 of the text without white space around it.
+    /// XXH3-64 of the text's first 16 KiB, without white space around them.
     pub fingerprint: u64,
 }
 
@@ -130,7 +133,8 @@ impl Observer {
 
     /// A statement or a script ended.
     pub(super) fn ended(&self, sql: &str, took: Duration, outcome: Result<u64, &Error>) {
-        let fingerprint = xxh3_64(sql.trim().as_bytes()).max(1);
+        let hashed = sql[..sql.floor_char_boundary(HASHED_BYTES_MAX)].trim();
+        let fingerprint = xxh3_64(hashed.as_bytes()).max(1);
         let shape = Shape {
             database: self.database,
             fingerprint,
@@ -204,6 +208,17 @@ mod tests {
             observer.ended("SELECT 1", Duration::ZERO, Ok(1));
         }
         assert_eq!(statistics.shapes().len(), SHAPES_MAX / 2);
+    }
+
+    #[test]
+    fn a_long_text_is_known_by_its_beginning() {
+        let statistics = Arc::new(Statistics::default());
+        let observer = Observer::new(Arc::clone(&statistics), DatabaseId::random());
+        for end in ['a', 'b'] {
+            let sql = format!("SELECT  '{}{end}'", "é".repeat(HASHED_BYTES_MAX));
+            observer.ended(&sql, Duration::ZERO, Ok(1));
+        }
+        assert_eq!(statistics.shapes().len(), 1);
     }
 
     #[test]
