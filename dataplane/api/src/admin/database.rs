@@ -121,7 +121,7 @@ impl DatabaseState {
 #[serde(deny_unknown_fields)]
 #[serde(expecting = "limits, an object of numbers")]
 pub struct Limits {
-    /// Pages times page size; writes beyond it are refused with `ORION_QUOTA`.
+    /// Pages times page size; writes beyond it fail with `SQLITE_FULL`.
     #[serde(
         default,
         deserialize_with = "crate::number::optional",

@@ -6,7 +6,7 @@ use utoipa::OpenApi;
 #[openapi(
     info(
         title = "Orion admin API",
-        description = "Databases, groups and nodes of Orion's data plane. Errors are `{\"error\", \"message\", \"code\"}`.",
+        description = "Databases, groups and nodes of Orion's data plane. Errors are `{\"error\", \"message\", \"code\"}`. Beside those that it lists, each operation answers 400 to a path or body of the wrong form.",
         license(name = "Apache-2.0", identifier = "Apache-2.0"),
         contact()
     ),
