@@ -11,6 +11,7 @@
 //! that are no UTF-8 are U+FFFD.
 
 use super::arguments::borrowed;
+use super::pieces::Pieces;
 use super::{Args, Budget, Code, Connection, Error, Kind, Value};
 use rusqlite::types::ValueRef;
 use std::io::{self, Write};
@@ -135,7 +136,7 @@ fn whole(source: impl Source, out: &mut impl Write) -> Result<(), DumpError> {
 pub(super) enum For {
     /// To be read, by people too, and run as a whole.
     Reading,
-    /// To be run in parts: nothing that takes as long as a table is large comes after its rows.
+    /// To be run in parts: nothing that takes as long as a table is large comes after its rows, and a large row comes in [`Pieces`].
     Copying,
 }
 
@@ -203,13 +204,13 @@ impl<S: Source, W: Write> Dump<'_, S, W> {
     }
 
     /// Shadow tables are left out, and SQLite knows them by their names alone. Those that a full-text index may lack, so that a
-    /// table of the user's can have the name, are told by their columns here.
+    /// table of the user's can have the name, are told by their columns here. The parentheses fail where a table hides the pragma itself.
     fn must_hide_no_table(&mut self) -> Result<(), Error> {
         let hidden = "WITH own(ending, columns) AS (VALUES
                           ('%!_content', 'id INTEGER,c[0-9]*'), ('%!_content', 'docid INTEGER,c[0-9]*'),
                           ('%!_docsize', 'id INTEGER,sz BLOB*'), ('%!_docsize', 'docid INTEGER,size BLOB'),
                           ('%!_stat', 'id INTEGER,value BLOB'))
-                      SELECT s.name FROM pragma_table_list s JOIN own ON s.name LIKE own.ending ESCAPE '!'
+                      SELECT s.name FROM pragma_table_list() s JOIN own ON s.name LIKE own.ending ESCAPE '!'
                       WHERE s.schema = 'main' AND s.type = 'shadow' GROUP BY s.name
                       HAVING NOT max((SELECT group_concat(c.name || ' ' || c.type) FROM pragma_table_info(s.name) c) GLOB own.columns)";
         let hidden = self.rows(hidden, &Args::NONE)?;
@@ -238,18 +239,8 @@ impl<S: Source, W: Write> Dump<'_, S, W> {
     fn statement(&mut self, sql: &str) -> io::Result<()> {
         self.line.clear();
         self.line.extend_from_slice(sql.as_bytes());
-        // A view's text may end in a comment.
-        if sql.contains("--") {
-            self.line.push(b'\n');
-        }
-        if sql
-            .rsplit_once("/*")
-            .is_some_and(|(_, rest)| !rest.contains("*/"))
-        {
-            // Closes one that is open, and is an empty one otherwise.
-            self.line.extend_from_slice(b" /**/");
-        }
-        self.line.extend_from_slice(b";\n");
+        self.line.extend_from_slice(terminator(sql).as_bytes());
+        self.line.push(b'\n');
         self.out.write_all(&self.line)
     }
 
@@ -304,19 +295,30 @@ impl<S: Source, W: Write> Dump<'_, S, W> {
         }
         let list = columns.join(",");
         let Dump {
-            source, out, line, ..
+            source,
+            out,
+            line,
+            purpose,
         } = self;
         let mut insert = |values: &[ValueRef<'_>]| {
+            let pieces = match purpose {
+                For::Copying => Pieces::send_ahead(values, out)?,
+                For::Reading => None,
+            };
             line.clear();
             write!(line, "INSERT INTO {table}({list}) VALUES(")?;
             for (index, value) in values.iter().enumerate() {
                 if index > 0 {
                     line.push(b',');
                 }
-                write_literal(line, *value)?;
+                match pieces.as_ref().and_then(|pieces| pieces.joined(index, *value)) {
+                    Some(joined) => line.extend_from_slice(joined.as_bytes()),
+                    None => write_literal(line, *value)?,
+                }
             }
             line.extend_from_slice(b");\n");
-            out.write_all(line)
+            out.write_all(line)?;
+            pieces.map_or(Ok(()), |pieces| pieces.remove(out))
         };
         // A virtual table need not be good at finding a rowid, nor at its order.
         source.each(&table, &list, rowid.filter(|_| !is_virtual), &mut insert)
@@ -392,6 +394,20 @@ impl<S: Source, W: Write> Dump<'_, S, W> {
     }
 }
 
+/// What ends a statement of the schema: a view's text may end in a comment.
+pub(crate) fn terminator(sql: &str) -> &'static str {
+    let may_be_open = sql
+        .rsplit_once("/*")
+        .is_some_and(|(_, rest)| !rest.contains("*/"));
+    // `/**/` closes a comment that is open, and is an empty one otherwise.
+    match (sql.contains("--"), may_be_open) {
+        (false, false) => ";",
+        (false, true) => " /**/;",
+        (true, false) => "\n;",
+        (true, true) => "\n /**/;",
+    }
+}
+
 /// `text` between quotes, those inside doubled.
 fn quoted(text: &str, quote: char) -> String {
     let mut out = String::with_capacity(text.len() + 2);
@@ -433,7 +449,7 @@ fn write_literal(out: &mut impl Write, value: ValueRef<'_>) -> io::Result<()> {
     }
 }
 
-fn write_blob(out: &mut impl Write, bytes: &[u8]) -> io::Result<()> {
+pub(super) fn write_blob(out: &mut impl Write, bytes: &[u8]) -> io::Result<()> {
     const DIGITS: &[u8; 16] = b"0123456789ABCDEF";
     let mut text = Vec::with_capacity(bytes.len() * 2 + 3);
     text.extend_from_slice(b"X'");

@@ -130,6 +130,29 @@ async fn a_file_in_the_default_mode_is_copied_to_the_last_byte() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn rows_that_are_larger_than_a_request_as_sql_are_imported() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let running = Running::start(config(dir.path(), "")).await.expect("starts");
+    let (source, copy) = (dir.path().join("source.db"), dir.path().join("copy.db"));
+    let before = Connection::open(&source).expect("a file");
+    let filled = before.execute_batch(
+        "CREATE TABLE t (a, b, c);
+         INSERT INTO t VALUES (1, randomblob(17000000), 'é' || hex(randomblob(1000)) || CAST(x'00ff' AS TEXT));
+         INSERT INTO t VALUES (printf('%.*c', 6000000, char(1)), x'', NULL)",
+    );
+    filled.expect("filled");
+    assert_done(&orion_db(&running, &["import", "shop"], &source).await);
+    assert_done(&orion_db(&running, &["export", "shop"], &copy).await);
+    let after = Connection::open(&copy).expect("a file");
+    assert_eq!(shown(&after, "SELECT name FROM sqlite_schema").len(), 1);
+    let attached = after.execute("ATTACH ? AS source", [source.to_str()]);
+    attached.expect("attached");
+    let same = "SELECT count(*) FROM main.t m JOIN source.t s ON (m.rowid, m.a, m.b, m.c) IS (s.rowid, s.a, s.b, s.c)";
+    assert_eq!(shown(&after, same), ["Integer(2)"]);
+    running.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn what_cannot_be_copied_is_said() {
     let dir = tempfile::tempdir().expect("a folder");
     let running = Running::start(config(dir.path(), "")).await.expect("starts");

@@ -28,7 +28,7 @@ pub(super) struct Options {
     #[command(flatten)]
     remote: Remote,
     /// Run this SQL and leave.
-    #[arg(long, short)]
+    #[arg(long, short, allow_hyphen_values = true)]
     execute: Option<String>,
     /// How results look.
     #[arg(long, short, value_enum, default_value_t)]

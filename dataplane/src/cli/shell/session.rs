@@ -14,6 +14,7 @@ use super::dot::{self, Dot, HELP};
 use super::render::{self, Mode};
 use super::splitter::{Splitter, words};
 use crate::cli::db;
+use crate::sql::terminator;
 
 const TABLES: &str = "SELECT name FROM sqlite_schema WHERE type IN ('table', 'view') AND name NOT LIKE 'sqlite!_%' ESCAPE '!' ORDER BY name";
 /// Without what SQLite makes by itself, and would refuse to be told: its own tables, and those of virtual ones.
@@ -204,10 +205,10 @@ impl Session {
             }
             Dot::Databases => db::databases(&self.client.all_databases(false).await?).print(out)?,
             Dot::Metrics => db::metrics(&self.client.metrics().await?).print(out)?,
-            Dot::Tables => self.print_column(Statement::new(TABLES), "", out).await?,
+            Dot::Tables => self.print_column(Statement::new(TABLES), |_| "", out).await?,
             Dot::Schema(table) => {
                 let table = table.map_or(Value::Null, Value::Text);
-                self.print_column(Statement::new(SCHEMA).with_args(vec![table]), ";", out)
+                self.print_column(Statement::new(SCHEMA).with_args(vec![table]), terminator, out)
                     .await?;
             }
             Dot::Dump => match self.client.dump(|piece| out.write_all(&piece)).await {
@@ -246,12 +247,12 @@ impl Session {
     async fn print_column(
         &mut self,
         statement: Statement,
-        after: &str,
+        after: fn(&str) -> &'static str,
         out: &mut impl Write,
     ) -> anyhow::Result<()> {
         for row in self.execute(statement).await?.rows {
             if let Some(Value::Text(text)) = row.first() {
-                writeln!(out, "{text}{after}")?;
+                writeln!(out, "{text}{}", after(text))?;
             }
         }
         Ok(())

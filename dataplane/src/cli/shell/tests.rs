@@ -252,6 +252,13 @@ async fn a_schema_can_be_run_again() {
 }
 
 #[tokio::test]
+async fn a_view_that_ends_in_a_comment_is_shown_with_its_end() {
+    let (schema, result) = shell(".timer off\nCREATE VIEW v AS SELECT 1 -- one\n;\n.schema").await;
+    result.expect("no error");
+    assert_eq!(schema, "CREATE VIEW v AS SELECT 1 -- one\n;\n");
+}
+
+#[tokio::test]
 async fn a_carriage_return_in_a_text_stays() {
     let (out, result) = shell(".timer off\r\nSELECT hex('a\r\nb');\r\n").await;
     result.expect("no error");

@@ -164,6 +164,14 @@ fn a_table_that_is_named_like_a_shadow_is_not_left_out_silently() {
 }
 
 #[test]
+fn a_table_that_hides_the_list_of_tables_makes_no_empty_dump() {
+    let (_, mut connection) = writer();
+    let hides = "CREATE TABLE pragma_table_list AS SELECT * FROM pragma_table_list WHERE 0";
+    script(&mut connection, hides);
+    dump(&mut connection, &budget(), &mut Vec::new()).expect_err("it would lack all tables");
+}
+
+#[test]
 fn full_text_tables_of_every_form_are_dumped_so_that_they_can_be_made() {
     for using in [
         "fts3(a)",
