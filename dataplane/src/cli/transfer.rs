@@ -53,7 +53,7 @@ pub(super) async fn import(
     let made = client.create_database(&wish).await?;
     let database = client.with_database(made.name.as_str());
     if let Err(error) = signals.unless(fill(&database, path, operation)).await {
-        let dropped = client.drop_database(&made.name).await;
+        let dropped = client.drop_database_by_id(&made.name, made.id).await;
         return Err(match dropped {
             Ok(_) => error.context(format!("nothing of {} was kept", path.display())),
             Err(why) => error.context(format!("{} is half-way, and was not dropped: {why}", made.name)),

@@ -11,6 +11,7 @@
 //! ran, but SQLite knows of each whether it could change anything. If none could, nothing was done, and the request goes on
 //! as if it had never been sent; the stream that it was in is lost. What may have been done is `ORION_COMMIT_UNKNOWN`.
 
+use super::admin::deletes_by_name;
 use super::headers::IDEMPOTENCY_KEY;
 use super::status::{CODE, HttpError};
 use crate::peer::{Elsewhere, Link, NotDone, PassError, pass_on};
@@ -282,9 +283,12 @@ fn is_unknown(response: &Response) -> bool {
         && code.is_some_and(|code| code == Code::DatabaseNotFound.as_str())
 }
 
-/// By its method (RFC 9110, 9.2.2), which the admin API keeps to, or by its key.
+/// By its method (RFC 9110, 9.2.2) or by its key.
+///
+/// INVARIANT: one request drops one database at most. Tested by `what_deletes_by_name_is_not_done_again`.
 fn may_be_repeated(parts: &Parts) -> bool {
-    parts.method.is_idempotent() || parts.headers.contains_key(IDEMPOTENCY_KEY)
+    let is_idempotent = parts.method.is_idempotent() || parts.headers.contains_key(IDEMPOTENCY_KEY);
+    is_idempotent && !deletes_by_name(&parts.method, &parts.uri)
 }
 
 fn unknown() -> Response {
@@ -455,5 +459,23 @@ mod tests {
             .expect("it is read");
         let has_room = |database| Share::for_database(&room, Some(database)).try_take(100 << 10);
         assert!(!has_room(database) && has_room(DatabaseId::random()));
+    }
+
+    #[test]
+    fn what_deletes_by_name_is_not_done_again() {
+        let by_id = format!("/databases/app?id={}", DatabaseId::random());
+        for (method, path, expected) in [
+            ("DELETE", "/databases/app", false),
+            ("DELETE", "/databases/app?id=", false),
+            ("DELETE", "/objects/databases/app", false),
+            ("DELETE", &by_id, true),
+            ("DELETE", "/groups/default/members/00000000000000a1", true),
+            ("PUT", "/objects/databases/app", true),
+        ] {
+            let request = Request::builder().method(method).uri(format!("/_orion/v1{path}"));
+            let request = request.header(IDEMPOTENCY_KEY, "means nothing here").body(());
+            let (parts, ()) = request.expect("a request").into_parts();
+            assert_eq!(may_be_repeated(&parts), expected, "{method} {path}");
+        }
     }
 }

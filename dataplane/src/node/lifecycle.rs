@@ -489,10 +489,17 @@ impl Hosted {
         }
     }
 
-    /// Drops a database: it is not served any more, and its objects go when retention is over.
-    pub(super) async fn drop_database(&self, name: &str) -> Result<DatabaseInfo, LifecycleError> {
+    /// See [`Node::drop_database_if`](super::Node::drop_database_if).
+    pub(super) async fn drop_database(
+        &self,
+        name: &str,
+        id: Option<DatabaseId>,
+    ) -> Result<DatabaseInfo, LifecycleError> {
         self.group.check_leads()?;
         let database = self.find(name)?;
+        if id.is_some_and(|id| id != database.id) {
+            return Err(LifecycleError::NotFound(format!("{name} of that id")));
+        }
         self.check_owns(&database).await?;
         // As long as its versions are there to be named.
         let tombstone = self.tombstone(&database);

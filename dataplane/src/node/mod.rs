@@ -454,7 +454,16 @@ impl Node {
 
     /// Drops a database: it is not served any more, and its objects go when retention is over.
     pub async fn drop_database(&self, name: &str) -> Result<DatabaseInfo, LifecycleError> {
-        self.of(name).drop_database(name).await
+        self.drop_database_if(name, None).await
+    }
+
+    /// The same, if it has this `id` or none is given.
+    pub(crate) async fn drop_database_if(
+        &self,
+        name: &str,
+        id: Option<DatabaseId>,
+    ) -> Result<DatabaseInfo, LifecycleError> {
+        self.of(name).drop_database(name, id).await
     }
 
     /// Frees the name of a dropped database whose drop was interrupted.

@@ -114,6 +114,28 @@ impl NodeAdmin {
         named.pop()
     }
 
+    /// The tombstone for a drop that is asked for again. Its name is freed, if that was interrupted.
+    async fn dropped_before(
+        &self,
+        name: &DatabaseName,
+        id: Option<DatabaseId>,
+    ) -> Result<Option<DatabaseInfo>, LifecycleError> {
+        let mut meant = self.node.list(true);
+        meant.retain(|info| {
+            info.name == *name && info.dropped_at_ms.is_some() && id.is_none_or(|id| id == info.id)
+        });
+        let Some(tombstone) = meant.into_iter().max_by_key(|info| info.dropped_at_ms) else {
+            return Ok(None);
+        };
+        match self.node.holder(name).await? {
+            Some(holder) if holder == tombstone.id => self.node.finish_drop(holder).await?,
+            // The name is another's by now, of a group that has not said so here.
+            Some(_) if id.is_none() => return Ok(None),
+            Some(_) | None => {}
+        }
+        Ok(Some(tombstone))
+    }
+
     fn hosted(&self, name: &GroupName) -> Result<Arc<Hosted>, Error> {
         let hosted = self.node.hosted_named(name);
         hosted.ok_or_else(|| error(name, LifecycleError::NoGroup(name.clone())))
@@ -302,26 +324,15 @@ impl Admin for NodeAdmin {
         Ok(self.database(info.map_err(|why| self.error(&name, why))?))
     }
 
-    async fn drop_database(&self, name: DatabaseName) -> Result<Database, Error> {
-        match self.node.drop_database(name.as_str()).await {
-            Ok(info) => Ok(self.database(info)),
-            Err(LifecycleError::NotFound(_)) => {
-                let tombstone = self.get_database(name.clone()).await?;
-                // The name may be another's by now, of a group that has not said so here.
-                match self.node.holder(&name).await {
-                    Ok(Some(id)) if id != tombstone.id => {
-                        Err(self.error(&name, LifecycleError::NotFound(name.to_string())))
-                    }
-                    Ok(None) => Ok(tombstone),
-                    Ok(Some(id)) => match self.node.finish_drop(id).await {
-                        Ok(()) => Ok(tombstone),
-                        Err(why) => Err(self.error(&name, why)),
-                    },
-                    Err(why) => Err(self.error(&name, why.into())),
-                }
+    async fn drop_database(&self, name: DatabaseName, id: Option<DatabaseId>) -> Result<Database, Error> {
+        let dropped = match self.node.drop_database_if(name.as_str(), id).await {
+            Err(unknown @ LifecycleError::NotFound(_)) => {
+                let before = self.dropped_before(&name, id).await;
+                before.and_then(|tombstone| tombstone.ok_or(unknown))
             }
-            Err(other) => Err(self.error(&name, other)),
-        }
+            dropped => dropped,
+        };
+        Ok(self.database(dropped.map_err(|why| self.error(&name, why))?))
     }
 
     async fn list_groups(&self) -> Result<GroupList, Error> {

@@ -35,8 +35,8 @@ pub use seen::Seen;
 pub use source::{SourceSeen, is_loaded};
 
 use k8s_openapi::jiff::Timestamp;
-use orion_api::DatabaseName;
 use orion_api::admin::{ChangeDatabase, CreateDatabase, Database as Made, TokenKeys};
+use orion_api::{DatabaseId, DatabaseName};
 use orion_crds::Database;
 use orion_crds::database::DatabaseStatus;
 use steps::Planner;
@@ -129,8 +129,8 @@ pub enum DatabaseAction {
     Change(DatabaseName, ChangeDatabase),
     /// Apply its Secrets and its Service, and delete those that the spec names no more.
     ApplyObjects,
-    /// Drop it in its group.
-    Drop(DatabaseName),
+    /// Drop it in its group, and no other one that has its name by then.
+    Drop(DatabaseName, DatabaseId),
     /// Let the object go.
     RemoveFinalizer,
 }
@@ -144,7 +144,7 @@ impl DatabaseAction {
             DatabaseAction::Load(_) => "Load",
             DatabaseAction::Change(..) => "Change",
             DatabaseAction::ApplyObjects => "ApplyObjects",
-            DatabaseAction::Drop(_) => "Drop",
+            DatabaseAction::Drop(..) => "Drop",
             DatabaseAction::RemoveFinalizer => "RemoveFinalizer",
         }
     }

@@ -343,7 +343,7 @@ impl<'a> Planner<'a> {
                 // INVARIANT: nothing is dropped before its group knows how long its objects are to stay: nobody can say so later.
                 // Tested by `a_database_is_dropped_when_its_retention_is_known`.
                 let action = match change == ChangeDatabase::default() {
-                    true => DatabaseAction::Drop(made.name.clone()),
+                    true => DatabaseAction::Drop(made.name.clone(), made.id),
                     false => DatabaseAction::Change(made.name.clone(), change),
                 };
                 self.actions.push(action);

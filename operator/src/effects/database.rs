@@ -53,7 +53,7 @@ pub async fn reconcile_database(shared: &Shared, database: &Database) -> Result<
             return Ok(Duration::from_secs(60));
         }
         let notice = database_action_notice(&action);
-        let is_vital = matches!(action, DatabaseAction::Create(_) | DatabaseAction::Drop(_));
+        let is_vital = matches!(action, DatabaseAction::Create(_) | DatabaseAction::Drop(..));
         match look.carry_out(&api, action).await {
             Err(Error::Node(error)) if is_vital => {
                 look.note_failure(&error);
@@ -314,9 +314,9 @@ impl<'a> Look<'a> {
                 self.observed.source = source::load(self.shared, self.database, node, &name).await?;
                 Ok(())
             }
-            (DatabaseAction::Drop(name), Some(node)) => {
+            (DatabaseAction::Drop(name, id), Some(node)) => {
                 writes.next()?;
-                let made = node.drop_database(&name).await?;
+                let made = node.drop_database_by_id(&name, id).await?;
                 self.note(&made);
                 self.observed.made = Seen::Known(Some(made));
                 Ok(())

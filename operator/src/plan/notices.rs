@@ -354,7 +354,7 @@ pub fn retained_notice(observed: &DatabaseObserved) -> Option<Notice> {
 /// What an action on a database that was carried out means to people; None: nothing.
 pub fn database_action_notice(action: &DatabaseAction) -> Option<Notice> {
     match action {
-        DatabaseAction::Drop(name) => {
+        DatabaseAction::Drop(name, _) => {
             let note = format!("the database {name} is dropped, as deletionPolicy says");
             Some(normal("DatabaseDropped", "Drop", note))
         }

@@ -90,7 +90,7 @@ fn deleting(mut database: Database) -> Database {
 fn drops(plan: &DatabasePlan) -> bool {
     plan.actions
         .iter()
-        .any(|action| matches!(action, DatabaseAction::Drop(_)))
+        .any(|action| matches!(action, DatabaseAction::Drop(..)))
 }
 
 fn goes(plan: &DatabasePlan) -> bool {

@@ -124,7 +124,7 @@ impl World {
                 },
                 DatabaseAction::Change(_, change) => refused = self.change(change).err().or(refused),
                 DatabaseAction::ApplyObjects => self.objects_are_right = true,
-                DatabaseAction::Drop(_) => self.drop_it(&object),
+                DatabaseAction::Drop(..) => self.drop_it(&object),
                 DatabaseAction::Load(_) => panic!("there is no script"),
             }
         }

@@ -280,7 +280,7 @@ impl CreateDatabase {
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
 pub struct ListDatabases {
-    /// Also those that are dropped and not yet purged.
+    /// Also those that are dropped, until a week after their objects have gone.
     #[serde(default)]
     pub include_deleted: bool,
     /// Only those after this one: the `next` of the page before, or a name.
@@ -289,6 +289,17 @@ pub struct ListDatabases {
     /// At most so many; the server may give fewer.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub limit: Option<u32>,
+}
+
+/// Query of `DELETE /databases/{name}`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+#[serde(deny_unknown_fields)]
+pub struct DropDatabase {
+    /// Only the database of this id, and not another one that has its name by now. With it the request may be repeated.
+    #[serde(default)]
+    #[param(value_type = Option<String>, format = "uuid")]
+    pub id: Option<DatabaseId>,
 }
 
 /// Answer of `GET /databases`, by name.

@@ -9,7 +9,7 @@ mod token_keys;
 mod topology;
 
 pub use database::{
-    ChangeDatabase, CreateDatabase, Database, DatabaseChecksum, DatabaseList, DatabaseState,
+    ChangeDatabase, CreateDatabase, Database, DatabaseChecksum, DatabaseList, DatabaseState, DropDatabase,
     IDEMPOTENCY_KEY_BYTES_MAX, Limits, LimitsChange, ListDatabases, POLICY_FORMAT,
 };
 pub use metrics::{BlobMetrics, IdempotencyMetrics, Metrics, PlacementMetrics, RaftMetrics, StorageMetrics};

@@ -10,7 +10,7 @@ use crate::admin::{
     AppliedObject, ChangeDatabase, ChangeFormatLevel, ChangeLeader, ChangeMembers, CreateDatabase, Database,
     DatabaseChecksum, DatabaseList, Group, GroupList, ListDatabases, Metrics, NodeList, ObjectList, ROOT,
 };
-use crate::{DatabaseName, GroupName, NodeId};
+use crate::{DatabaseId, DatabaseName, GroupName, NodeId};
 
 impl Client {
     /// One page of the databases.
@@ -81,9 +81,16 @@ impl Client {
             .await
     }
 
-    /// Drops a database and answers with its tombstone.
+    /// Drops the database that has this name, and answers with its tombstone. Repeated, it may drop the next one of that name.
     pub async fn drop_database(&self, name: &DatabaseName) -> Result<Database, Error> {
         let url = self.admin_url(&format!("/databases/{name}"));
+        self.json(Method::DELETE, url, HeaderMap::new(), None::<&()>)
+            .await
+    }
+
+    /// The same of the one with this id only. It may be repeated.
+    pub async fn drop_database_by_id(&self, name: &DatabaseName, id: DatabaseId) -> Result<Database, Error> {
+        let url = self.admin_url(&format!("/databases/{name}?id={id}"));
         self.json(Method::DELETE, url, HeaderMap::new(), None::<&()>)
             .await
     }

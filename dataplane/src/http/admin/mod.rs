@@ -17,14 +17,14 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::{delete, get, put};
 use bytes::Bytes;
 use futures::stream::BoxStream;
-use http::{HeaderMap, StatusCode, Uri, header};
+use http::{HeaderMap, Method, StatusCode, Uri, header};
 use orion_api::admin::{
     AppliedObject, ChangeDatabase, ChangeFormatLevel, ChangeLeader, ChangeMembers, CreateDatabase, Database,
-    DatabaseChecksum, DatabaseList, Group, GroupList, IDEMPOTENCY_KEY_BYTES_MAX, ListDatabases, Metrics,
-    NodeList, ObjectList, Outcome, ROOT,
+    DatabaseChecksum, DatabaseList, DropDatabase, Group, GroupList, IDEMPOTENCY_KEY_BYTES_MAX, ListDatabases,
+    Metrics, NodeList, ObjectList, Outcome, ROOT,
 };
 use orion_api::error::ErrorBody;
-use orion_api::{Code, DatabaseName, GroupName, NodeId};
+use orion_api::{Code, DatabaseId, DatabaseName, GroupName, NodeId};
 
 use serde_json::Value;
 
@@ -53,8 +53,8 @@ pub trait Admin: Send + Sync + 'static {
     async fn copy_database(&self, name: DatabaseName) -> Result<Copy, Error>;
     /// Changes its limits, as far as said; answers with it.
     async fn change_database(&self, name: DatabaseName, change: ChangeDatabase) -> Result<Database, Error>;
-    /// Drops it; answers with the tombstone, also if it was dropped before.
-    async fn drop_database(&self, name: DatabaseName) -> Result<Database, Error>;
+    /// Drops it, if it has this `id` or none is given; answers with the tombstone, also if it was dropped before.
+    async fn drop_database(&self, name: DatabaseName, id: Option<DatabaseId>) -> Result<Database, Error>;
     /// Groups with a member here.
     async fn list_groups(&self) -> Result<GroupList, Error>;
     /// One of them.
@@ -221,12 +221,26 @@ async fn change_database(
 }
 
 /// Drop a database. Its data is kept until the retention is over; its name is free at once.
-#[utoipa::path(delete, path = "/_orion/v1/databases/{name}", tag = "databases", params(("name" = String, Path)), responses(
+#[utoipa::path(delete, path = "/_orion/v1/databases/{name}", tag = "databases", params(("name" = String, Path), DropDatabase), responses(
     (status = 200, body = Database, description = "the tombstone, also if it was dropped before"),
     (status = 404, body = ErrorBody, description = "no such database")
 ))]
-async fn drop_database(State(admin): Server, NamePath(name): NamePath) -> Result<Json<Database>, Error> {
-    Ok(Json(admin.drop_database(parse_name(&name)?).await?))
+async fn drop_database(
+    State(admin): Server,
+    NamePath(name): NamePath,
+    uri: Uri,
+) -> Result<Json<Database>, Error> {
+    let DropDatabase { id } = query(&uri)?;
+    Ok(Json(admin.drop_database(parse_name(&name)?, id).await?))
+}
+
+/// Whether a request deletes whatever has a name at that moment: done twice, it may delete what somebody has made in between.
+pub(super) fn deletes_by_name(method: &Method, uri: &Uri) -> bool {
+    let Some(path) = uri.path().strip_prefix(ROOT).filter(|_| method == Method::DELETE) else {
+        return false;
+    };
+    let has_id = || query(uri).is_ok_and(|DropDatabase { id }| id.is_some());
+    path.starts_with("/objects/") || (path.starts_with("/databases/") && !has_id())
 }
 
 /// Groups with a member on this node.

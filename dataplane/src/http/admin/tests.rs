@@ -6,7 +6,7 @@ use futures::StreamExt;
 use orion_api::admin::{DatabaseState, Limits, LimitsChange, TokenKeys};
 use orion_api::client::Client;
 use orion_api::hrana::ReadPolicy;
-use orion_api::{DatabaseId, Epoch, Version};
+use orion_api::{Epoch, Version};
 use parking_lot::Mutex;
 use serde_json::json;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -97,7 +97,7 @@ impl Admin for Map {
         Ok(database)
     }
 
-    async fn drop_database(&self, name: DatabaseName) -> Result<Database, Error> {
+    async fn drop_database(&self, name: DatabaseName, _: Option<DatabaseId>) -> Result<Database, Error> {
         let mut database = self.get_database(name.clone()).await?;
         database.state = DatabaseState::Dropped;
         database.deleted_at_ms = Some(2);

@@ -47,13 +47,40 @@ async fn of_creates_of_one_name_at_once_one_is_new() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_drop_by_id_leaves_the_next_database_of_the_name_alone() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let (node, admin) = start(dir.path()).await;
+    let drop = async |id| {
+        admin
+            .drop_database("app".parse().expect("a name"), Some(id))
+            .await
+    };
+    admin.create_database(wish("app")).await.expect("created");
+    let first = node.get("app").expect("there").id;
+    for _ in 0..2 {
+        let tombstone = drop(first).await.expect("dropped");
+        assert_eq!((tombstone.id, tombstone.state), (first, DatabaseState::Dropped));
+        admin.create_database(wish("app")).await.expect("there");
+    }
+    let refused = drop(DatabaseId::random()).await.expect_err("there never was one");
+    assert_eq!(refused.code, Code::DatabaseNotFound);
+    assert_eq!(
+        node.list(true).len(),
+        2,
+        "the first, and the second as it was made"
+    );
+    assert_ne!(node.get("app").expect("there").id, first);
+    node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn pages_show_a_database_beside_those_of_its_name_that_were_dropped() {
     let dir = tempfile::tempdir().expect("a folder");
     let (node, admin) = start(dir.path()).await;
     for _ in 0..3 {
         admin.create_database(wish("app")).await.expect("created");
         let name = "app".parse().expect("a name");
-        admin.drop_database(name).await.expect("dropped");
+        admin.drop_database(name, None).await.expect("dropped");
     }
     for name in ["app", "app-b"] {
         admin.create_database(wish(name)).await.expect("created");

@@ -285,7 +285,7 @@ impl Reconciler {
                 }
                 changed
             }
-            DatabaseAction::Drop(name) => {
+            DatabaseAction::Drop(name, id) => {
                 // INVARIANT: only by the object as it is: whoever calls the end off before the drop is heard. Tested by
                 // `a_drop_that_is_called_off_on_its_way_is_not_done`.
                 let _one = hosted.changing_objects.lock().await;
@@ -296,7 +296,7 @@ impl Reconciler {
                         "the object was changed meanwhile",
                     ));
                 }
-                self.admin.drop_database(name).await
+                self.admin.drop_database(name, Some(id)).await
             }
             DatabaseAction::Load(_) => {
                 if let Seen::Known(Some(made)) = &observed.made {
