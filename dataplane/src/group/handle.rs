@@ -572,6 +572,9 @@ fn raft_config(name: &GroupName) -> openraft::Config {
         // `Leadership` would take an older entry of the same term for the term's first. Tested by
         // `a_restarted_server_answers_only_when_what_it_acknowledged_is_applied`.
         enable_leader_restore: Some(lapse::made(Lapse::LeaderIsRestored)),
+        // A member that was restored from a backup has lost entries that it acknowledged. The next leader would send them; this one would
+        // count them as there, and send nothing. Tested by `a_member_that_was_restored_from_a_backup_catches_up`.
+        allow_log_reversion: Some(true),
         ..openraft::Config::default()
     }
 }

@@ -14,7 +14,8 @@
 use super::{Error, Group};
 use crate::lapse::{self, Lapse};
 use crate::peer::wire::{Join, Joined};
-use crate::raft::Place;
+use crate::raft::{Place, Types};
+use openraft::errors::{ClientWriteError, RaftError};
 use openraft::{ChangeMembers, RaftMetrics};
 use orion_api::NodeId;
 use orion_api::admin::Role;
@@ -33,7 +34,7 @@ const WRITE: Duration = Duration::from_secs(2);
 const SHOWN: Duration = Duration::from_secs(2);
 
 type Change = ChangeMembers<u64, Place>;
-type Metrics = RaftMetrics<crate::raft::Types>;
+type Metrics = RaftMetrics<Types>;
 
 pub(super) fn voters(metrics: &Metrics) -> BTreeSet<u64> {
     metrics.membership_config.membership().voter_ids().collect()
@@ -78,50 +79,15 @@ impl Group {
         if !self.serves() {
             return Ok(not_yet("this node does not lead the group"));
         }
+        // INVARIANT: not with the turn to change members, which a hand-over needs: on a full disk this takes all of its time. Tested by
+        // `a_newcomer_that_waits_for_a_snapshot_holds_up_no_hand_over`.
+        if self.admit(&join, &self.metrics())?.is_none() {
+            self.receive_newcomer().await;
+        }
         let (_one, metrics) = self.begin_change().await?;
         let membership = metrics.membership_config.membership();
-        let level = self.catalog.format_level();
-        if join.format_level < level {
-            let reads = join.format_level;
-            return Err(Error::FormatLevel { level, reads });
-        }
-        let Some(known) = membership.get_node(&join.node) else {
-            if self.catalog.has_left(join.node) {
-                let message = format!(
-                    "node {} was removed from the group; with an empty data directory it comes back as another one",
-                    NodeId(join.node)
-                );
-                return Err(Error::Membership(message));
-            }
-            // INVARIANT: all members have one object store. Tested by `a_node_with_another_groups_store_is_not_taken_in`.
-            if let Some(founder) = join
-                .founder
-                .map(NodeId)
-                .filter(|founder| self.never_had(*founder))
-            {
-                return Err(Error::Membership(format!(
-                    "the newcomer's object store has another group of this name, begun by node {founder}; give it the object_store.url of the members"
-                )));
-            }
-            self.receive_newcomer().await?;
-            // One that is not to vote asks no second time: a replica whose disk it replaces leaves now.
-            let voters = voters(&metrics);
-            let replaced = membership
-                .nodes()
-                .filter(|(id, node)| !join.votes && node.address == join.address && !voters.contains(id));
-            let replaced = ChangeMembers::RemoveNodes(replaced.map(|(id, _)| *id).collect());
-            let place = Place {
-                address: join.address,
-                role: if join.votes {
-                    Role::Voter
-                } else {
-                    Role::ReadReplica
-                },
-                format_level: join.format_level,
-            };
-            let added = ChangeMembers::AddNodes(BTreeMap::from([(join.node, place)]));
-            self.change(ChangeMembers::Batch(vec![replaced, added]), true)
-                .await?;
+        let Some(known) = self.admit(&join, &metrics)? else {
+            self.add_learner(join, &metrics).await?;
             return Ok(not_yet("it learns"));
         };
         if known.address != join.address || known.format_level != join.format_level {
@@ -156,6 +122,68 @@ impl Group {
         })
     }
 
+    /// The place that a node has, none if it is new; an error if it may have none.
+    fn admit<'m>(&self, join: &Join, metrics: &'m Metrics) -> Result<Option<&'m Place>, Error> {
+        let (level, reads) = (self.catalog.format_level(), join.format_level);
+        if reads < level {
+            return Err(Error::FormatLevel { level, reads });
+        }
+        let membership = metrics.membership_config.membership();
+        if let Some(known) = membership.get_node(&join.node) {
+            return Ok(Some(known));
+        }
+        if self.catalog.has_left(join.node) {
+            return Err(Error::Membership(format!(
+                "node {} was removed from the group; with an empty data directory it comes back as another one",
+                NodeId(join.node)
+            )));
+        }
+        // INVARIANT: all members have one object store. Tested by `a_node_with_another_groups_store_is_not_taken_in`.
+        if let Some(founder) = join
+            .founder
+            .map(NodeId)
+            .filter(|founder| self.never_had(*founder))
+        {
+            return Err(Error::Membership(format!(
+                "the newcomer's object store has another group of this name, begun by node {founder}; give it the object_store.url of the members"
+            )));
+        }
+        // INVARIANT: nobody takes the place of a member that answers. Tested by `a_newcomer_with_the_address_of_a_running_member_is_not_taken_in`.
+        let is_there = |id: &NodeId| {
+            membership
+                .get_node(&id.0)
+                .is_some_and(|place| place.address == join.address)
+        };
+        match self.reachable().into_iter().find(is_there) {
+            Some(member) => Err(Error::Membership(format!(
+                "node {member} has answered at {} a moment ago; unless the newcomer replaces it, give it a cluster.advertise of its own",
+                join.address
+            ))),
+            None => Ok(None),
+        }
+    }
+
+    async fn add_learner(&self, join: Join, metrics: &Metrics) -> Result<(), Error> {
+        // One that is not to vote asks no second time: a replica whose disk it replaces leaves now.
+        let voters = voters(metrics);
+        let members = metrics.membership_config.membership().nodes();
+        let replaced =
+            members.filter(|(id, node)| !join.votes && node.address == join.address && !voters.contains(id));
+        let replaced = ChangeMembers::RemoveNodes(replaced.map(|(id, _)| *id).collect());
+        let place = Place {
+            address: join.address,
+            role: if join.votes {
+                Role::Voter
+            } else {
+                Role::ReadReplica
+            },
+            format_level: join.format_level,
+        };
+        let added = ChangeMembers::AddNodes(BTreeMap::from([(join.node, place)]));
+        self.change(ChangeMembers::Batch(vec![replaced, added]), true)
+            .await
+    }
+
     /// The turn to change members, and who they are.
     ///
     /// INVARIANT: a change is judged by one set of voters. Half-way through an earlier one those who are about to go would count too. Tested
@@ -175,6 +203,19 @@ impl Group {
             () = changed => assert!(is_joint(&self.metrics())),
             ended = self.raft.change_membership(voters, true) => panic!("{ended:?}"),
         }
+    }
+
+    /// Gives a voter another role and leaves it its vote, as a leader does that is lost in between.
+    #[cfg(test)]
+    pub(crate) async fn demote_half_way(&self, member: NodeId) {
+        let metrics = self.metrics();
+        let place = metrics.membership_config.membership().get_node(&member.0);
+        let place = Place {
+            role: Role::Learner,
+            ..place.expect("a member").clone()
+        };
+        let _one = self.changing_members.lock().await;
+        self.set_place(member, place).await.expect("changed");
     }
 
     /// Some begin to vote, others leave, at once.
@@ -242,17 +283,41 @@ impl Group {
                 return Err(Error::Membership(message));
             }
         }
-        if !places.is_empty() {
-            self.change(ChangeMembers::SetNodes(places), true).await?;
+        match places.is_empty() {
+            // It may be so only for a leader that was replaced.
+            true => self.barrier().await?,
+            false => self.change(ChangeMembers::SetNodes(places), true).await?,
         }
+        match wanted == now {
+            true => Ok(()),
+            false => self.replace_voters(wanted).await,
+        }
+    }
+
+    /// Who stops voting goes on learning.
+    async fn replace_voters(&self, voters: BTreeSet<u64>) -> Result<(), Error> {
+        if !voters.contains(&self.node.0) {
+            self.leadership.stop_trusting();
+        }
+        self.change(ChangeMembers::ReplaceAllVoters(voters), true).await
+    }
+
+    /// Takes the vote from those who have another role: that is an entry of its own, after which a leader may be lost. Who is to vote asks itself.
+    /// Tested by `a_voter_that_was_given_another_role_loses_its_vote`.
+    async fn end_demotions(&self) -> Result<(), Error> {
+        let metrics = self.metrics();
+        let (membership, now) = (metrics.membership_config.membership(), voters(&metrics));
+        let mut wanted = now.clone();
+        wanted.retain(|id| {
+            membership
+                .get_node(id)
+                .is_some_and(|place| place.role == Role::Voter)
+        });
         if wanted == now {
             return Ok(());
         }
-        if !wanted.contains(&self.node.0) {
-            self.leadership.stop_trusting();
-        }
-        // Who stops voting goes on learning.
-        self.change(ChangeMembers::ReplaceAllVoters(wanted), true).await
+        self.check_can_decide(wanted.clone()).await?;
+        self.replace_voters(wanted).await
     }
 
     /// Waits until the members or their places are others than now.
@@ -282,12 +347,14 @@ impl Group {
             },
             "a majority has the log",
         );
-        match answers && write.await.is_ok() {
-            true => Ok(()),
-            false => Err(Error::Membership(format!(
-                "{many} would vote then, and no majority of them answers and writes: the group could not write any more; bring those back that are away, or remove them first"
-            ))),
+        if answers && write.await.is_ok() {
+            return Ok(());
         }
+        // Nobody answers one that was replaced meanwhile.
+        self.check_leads()?;
+        Err(Error::Membership(format!(
+            "{many} would vote then, and no majority of them answers and writes: the group could not write any more; bring those back that are away, or remove them first"
+        )))
     }
 
     /// As the leader: ends a change of members that was left half-way, until when a majority of the old voters and one of the
@@ -299,9 +366,13 @@ impl Group {
             return Ok(());
         }
         self.end_half().await?;
+        let demoted = self.end_demotions().await;
         let votes = voters(&self.metrics()).contains(&self.node.0);
         drop(one);
-        if votes || self.hand_over().await || !self.serves() {
+        if votes {
+            return demoted;
+        }
+        if self.hand_over().await || !self.serves() {
             return Ok(());
         }
         Err(Error::Membership(
@@ -320,7 +391,8 @@ impl Group {
         self.check_leads()?;
         let (_one, metrics) = self.begin_change().await?;
         if metrics.membership_config.membership().get_node(&node.0).is_none() {
-            return Ok(());
+            // Another leader may have taken it in.
+            return self.barrier().await;
         }
         self.exchange(BTreeSet::new(), &BTreeSet::from([node.0]), &voters(&metrics))
             .await
@@ -383,9 +455,7 @@ impl Group {
             self.leadership.stop_trusting();
         }
         let changed = self.raft.change_membership(change, retain).await;
-        let at = changed
-            .map_err(|error| Error::Membership(error.to_string()))?
-            .log_id;
+        let at = changed.map_err(not_changed)?.log_id;
         // Whoever asks next is to see it: Raft tells of it a moment after it answers.
         let wait = self.raft.wait(Some(SHOWN));
         let told = wait.metrics(
@@ -403,6 +473,20 @@ impl Group {
     }
 }
 
+/// INVARIANT: only what has left no entry is called a conflict. A change is up to three entries, and a leader that is lost may have
+/// made some. Tested by `a_change_of_members_whose_leader_is_lost_has_an_unknown_outcome`.
+fn not_changed(error: RaftError<Types, ClientWriteError<Types>>) -> Error {
+    match error {
+        RaftError::APIError(ClientWriteError::ChangeMembershipError(why)) => {
+            Error::Membership(why.to_string())
+        }
+        lost => {
+            tracing::info!(error = %lost, "a change of members did not get to its end here");
+            Error::Unknown
+        }
+    }
+}
+
 /// Whoever waits for `change` may leave; it goes on.
 async fn to_its_end(change: impl Future<Output = Result<(), Error>> + Send + 'static) -> Result<(), Error> {
     let changed = tokio::spawn(change).await;
@@ -413,5 +497,24 @@ fn not_yet(detail: &str) -> Joined {
     Joined {
         done: false,
         detail: detail.to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use openraft::errors::{ChangeMembershipError, EmptyMembership, ForwardToLeader};
+
+    #[test]
+    fn a_change_of_members_whose_leader_is_lost_has_an_unknown_outcome() {
+        let of = |error| not_changed(RaftError::APIError(error));
+        for lost in [
+            ClientWriteError::ForwardToLeader,
+            ClientWriteError::LogEntryDiscarded,
+        ] {
+            assert!(matches!(of(lost(ForwardToLeader::empty())), Error::Unknown));
+        }
+        let refused = ChangeMembershipError::EmptyMembership(EmptyMembership {});
+        assert!(matches!(of(refused.into()), Error::Membership(_)));
     }
 }

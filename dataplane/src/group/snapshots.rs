@@ -14,6 +14,9 @@ const NEWCOMER_BYTES: u64 = 1 << 20;
 /// How long it waits for the rest to reach the object store. Well within the time that it waits for an answer.
 const NEWCOMER_FLUSH: Duration = Duration::from_secs(3);
 
+/// And then for a local snapshot; both together are within that time too.
+const NEWCOMER_SNAPSHOT: Duration = Duration::from_secs(5);
+
 /// See [`Options::snapshot_log_bytes`]; bounds what is replayed at a start.
 const LARGE_OVERLAYS: u64 = 4;
 
@@ -146,19 +149,19 @@ impl Group {
 
     /// Before a member is taken in that has nothing: what it is to be sent is a local snapshot, which has no page that is in the
     /// object store, and not a long log of pages. Who lags behind now is sent the same.
-    /// As long as nothing at all is archived, the log stays and is what is sent.
-    pub(super) async fn receive_newcomer(&self) -> Result<(), Error> {
+    /// As long as nothing at all is archived, or no snapshot is written in time, the log stays and is what is sent.
+    pub(super) async fn receive_newcomer(&self) {
         let stored = std::fs::metadata(&self.snapshot_path).map_or(0, |file| file.len());
         if self.log.bytes() + stored <= NEWCOMER_BYTES {
-            return Ok(());
+            return;
         }
         let _urgent = Urgent::new();
         // Without the object store it is sent the overlays.
         let _ = tokio::time::timeout(NEWCOMER_FLUSH, self.flush_overlays(NEWCOMER_BYTES)).await;
-        self.snapshot().await?;
-        let newest = self.metrics().snapshot;
-        self.purge(newest.map_or(0, |id| id.index)).await;
-        Ok(())
+        if let Ok(Ok(())) = tokio::time::timeout(NEWCOMER_SNAPSHOT, self.snapshot()).await {
+            let newest = self.metrics().snapshot;
+            self.purge(newest.map_or(0, |id| id.index)).await;
+        }
     }
 
     /// Has what is applied now materialized, but for the smallest overlays of at most `bytes_left` together, and waits for that.

@@ -158,6 +158,12 @@ impl Disk {
         })
     }
 
+    /// The groups whose logs were found, and not asked for yet.
+    pub(crate) fn unclaimed(&self) -> Vec<String> {
+        let found = self.found.lock();
+        found.values().map(|found| found.meta.name.clone()).collect()
+    }
+
     /// The log of a group, made if it is new. To be asked for once per group.
     pub(crate) fn group(&self, name: &str) -> GroupLog {
         let mut found = self.found.lock();

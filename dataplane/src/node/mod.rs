@@ -111,6 +111,16 @@ pub enum Error {
         "this data directory has databases of a group {0} that was not begun in this object store; go back to the object_store.url of before, or copy all its objects to this one first"
     )]
     OtherStore(GroupName),
+    /// The data directory was used under another name.
+    #[error(
+        "this data directory is of the group {found}, and `group` says {group}; correct that, or start with an empty data directory"
+    )]
+    OtherGroup {
+        /// What is configured.
+        group: GroupName,
+        /// Whose logs it has.
+        found: String,
+    },
     /// The first request of a new node got no answer.
     #[error(
         "the object store gave no answer within {0:?}; check its endpoint, and that no firewall drops what is sent there"
@@ -180,6 +190,7 @@ impl Node {
             ..options.log.clone()
         };
         let disk = Disk::open(&dir.join("log"), log)?;
+        check_groups(&disk, &options)?;
         let id = identity::load_or_make(&id_path)?;
         let temp_dir = options.database.temp_dir.clone();
         std::fs::create_dir_all(&temp_dir).map_err(io("create", &temp_dir))?;
@@ -312,7 +323,9 @@ impl Node {
         // Who cannot write down a vote does not learn of a new leader, and would pass requests on to the old one.
         let follows = self.peers().is_some() && !self.disk().waits_for_room();
         let serves = group.serves() || (follows && group.leader().is_some() && group.retired().is_none());
-        serves && group.is_in_touch() && group.catalog.secret().is_known() && !self.disk().is_poisoned()
+        // Who restarts the next member when this one is ready counts on its log.
+        let is_up = group.is_in_touch() && !group.is_behind();
+        serves && is_up && group.catalog.secret().is_known() && !self.disk().is_poisoned()
     }
 
     /// Waits until its groups have the secrets that sign batons and session tokens.
@@ -492,6 +505,30 @@ impl Node {
             .iter()
             .find(|hosted| hosted.group.catalog.find(name).is_some());
         Arc::clone(its.unwrap_or(&self.home))
+    }
+}
+
+/// A log that no group of the node goes on with is never purged, and keeps all that the others write behind it.
+///
+/// INVARIANT: a slip in `group` makes no such log. Tested by `a_data_directory_of_another_group_is_refused`.
+fn check_groups(disk: &Disk, options: &Options) -> Result<(), Error> {
+    let configured = || options.more_groups.iter().chain([&options.group]);
+    let mut left = disk.unclaimed();
+    let is_new = !left.iter().any(|found| found == options.group.as_str());
+    left.retain(|found| configured().all(|name| name.as_str() != found));
+    match left.join(", ") {
+        found if found.is_empty() => Ok(()),
+        found if is_new => Err(Error::OtherGroup {
+            group: options.group.clone(),
+            found,
+        }),
+        found => {
+            tracing::warn!(
+                groups = found,
+                "the log cannot get shorter: it has groups that are not in `more_groups`"
+            );
+            Ok(())
+        }
     }
 }
 

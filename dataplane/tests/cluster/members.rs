@@ -552,6 +552,31 @@ async fn a_member_that_is_cut_off_is_not_ready_and_its_leader_says_so() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_member_that_was_restored_from_a_backup_catches_up() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let mut cluster = Cluster::start(dir.path(), 3).await;
+    write(&cluster, 1).await;
+    let leader = cluster.leader().await.expect("one leads");
+    let (restored, backup) = ((leader + 1) % 3, dir.path().join("backup"));
+    cluster.nodes[restored].terminate().await;
+    copy(&cluster.data(restored), &backup);
+    cluster.repair().await;
+    write(&cluster, 5).await;
+    same_everywhere::check(&urls(&cluster)).await;
+    cluster.nodes[restored].terminate().await;
+    cluster.lose_disk(restored);
+    std::fs::rename(backup, cluster.data(restored)).expect("restored");
+    cluster.repair().await;
+    same_everywhere::check(&urls(&cluster)).await;
+    // As a rolling restart goes on.
+    cluster.nodes[(leader + 2) % 3].terminate().await;
+    let client = cluster.nodes[leader].client();
+    let insert = Statement::new("INSERT INTO t DEFAULT VALUES");
+    let written = client.execute(insert, &SqlOptions::default()).await;
+    written.expect("two have the log");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn members_that_were_restored_from_a_backup_elect_nobody() {
     let dir = tempfile::tempdir().expect("a folder");
     let mut cluster = Cluster::start(dir.path(), 3).await;

@@ -372,6 +372,20 @@ async fn a_database_whose_pages_are_lost_holds_up_no_other() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_data_directory_of_another_group_is_refused() {
+    let dir = tempfile::tempdir().expect("a folder");
+    started(options(dir.path())).await.stop().await;
+    let mut mistyped = options(dir.path());
+    mistyped.group = "defualt".parse().expect("a name");
+    for _ in 0..2 {
+        let refused = Node::start(mistyped.clone()).await.map(drop);
+        let error = refused.expect_err("it would begin a second group").to_string();
+        assert!(error.contains("of the group default,"), "{error}");
+    }
+    started(options(dir.path())).await.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_node_whose_log_is_gone_does_not_start() {
     let dir = tempfile::tempdir().expect("a folder");
     let node = Node::start(options(dir.path())).await.expect("starts");

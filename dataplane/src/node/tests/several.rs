@@ -928,6 +928,68 @@ fn members_of(node: &Node) -> BTreeMap<u64, String> {
     members.map(|(id, place)| (*id, place.address.clone())).collect()
 }
 
+/// What a new read replica asks for.
+fn replica(node: u64, address: SocketAddr) -> Join {
+    Join {
+        founder: None,
+        node,
+        address: address.to_string(),
+        votes: false,
+        format_level: crate::entry::FORMAT_LEVEL,
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_newcomer_with_the_address_of_a_running_member_is_not_taken_in() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let addresses = [free_address(), free_address()];
+    let nodes = group(dir.path(), &addresses).await;
+    let leads = leader(&nodes).await;
+    leads.home.group.barrier().await.expect("the other one answers");
+    for address in addresses {
+        let refused = leads.home.group.take_in(replica(7, address)).await;
+        let refused = refused.expect_err("its configuration is a copy").to_string();
+        assert!(refused.contains("cluster.advertise"), "{refused}");
+    }
+    assert_eq!(members_of(leads).len(), 2);
+    stop(nodes).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_newcomer_that_waits_for_a_snapshot_holds_up_no_hand_over() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let addresses = [free_address(), free_address(), free_address()];
+    let nodes = group(dir.path(), &addresses[..2]).await;
+    let first = Arc::clone(leader(&nodes).await);
+    let created = first.create(None, "app", Default::default(), None).await;
+    created.expect("created");
+    super::run(&first, "app", &["CREATE TABLE t AS SELECT randomblob(2000000)"]).await;
+    let mut joins = Box::pin(first.home.group.take_in(replica(7, addresses[2])));
+    assert!(futures::poll!(joins.as_mut()).is_pending(), "it takes its time");
+    assert!(first.home.group.hand_over().await);
+    drop(joins);
+    stop(nodes).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_voter_that_was_given_another_role_loses_its_vote() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let addresses = [free_address(), free_address(), free_address()];
+    let nodes = group(dir.path(), &addresses).await;
+    let leads = leader(&nodes).await;
+    let other = nodes.iter().find(|node| node.id() != leads.id());
+    let other = other.expect("a follower");
+    leads.home.group.demote_half_way(other.id()).await;
+    wait(other, "it only learns", || {
+        let metrics = other.home.group.metrics();
+        let mut voters = metrics.membership_config.membership().voter_ids();
+        voters.all(|voter| voter != other.id().0)
+    })
+    .await;
+    assert_eq!(members_of(other).len(), 3);
+    stop(nodes).await;
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_replica_that_lost_its_disk_takes_the_place_of_its_old_id() {
     let dir = tempfile::tempdir().expect("a folder");
@@ -935,14 +997,10 @@ async fn a_replica_that_lost_its_disk_takes_the_place_of_its_old_id() {
     let nodes = group(dir.path(), &addresses[..1]).await;
     let group = &leader(&nodes).await.home.group;
     for node in [7, 8] {
-        let join = Join {
-            founder: None,
-            node,
-            address: addresses[1].to_string(),
-            votes: false,
-            format_level: group.reads_format,
-        };
-        group.take_in(join).await.expect("taken in");
+        group
+            .take_in(replica(node, addresses[1]))
+            .await
+            .expect("taken in");
         let members = members_of(&nodes[0]);
         assert!(members.len() == 2 && members.contains_key(&node), "{members:?}");
     }
