@@ -82,6 +82,16 @@ fn main() {
             )
             .build(),
         )
+        .method(
+            method(
+                "try_store",
+                "TryStore",
+                "Can you write to the object store?",
+                "TryStore",
+                "Stored",
+            )
+            .build(),
+        )
         .method(method("join", "Join", "Take me in as a member.", "Join", "Joined").build())
         .method(
             method(

@@ -110,6 +110,11 @@ impl Bases {
         }))
     }
 
+    /// Where they are.
+    pub(crate) fn store(&self) -> &Store {
+        &self.0.store
+    }
+
     /// The page `no` as of `at`, or `None` if it was not stored there: it is beyond the end, or was never written
     /// (and is zeros). The header tells which.
     pub async fn page(&self, at: &Checkpoint, no: PageNo) -> Result<Option<StoredPage>, Error> {

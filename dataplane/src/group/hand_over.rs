@@ -67,7 +67,7 @@ impl Group {
         }
     }
 
-    fn is_peer_full(&self, node: NodeId) -> bool {
+    pub(super) fn is_peer_full(&self, node: NodeId) -> bool {
         self.peers.as_ref().is_some_and(|peers| peers.links.is_full(node))
     }
 

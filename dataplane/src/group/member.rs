@@ -171,6 +171,10 @@ impl Member for Group {
         self.read_at(question).await.map_err(|error: Error| gone(&error))
     }
 
+    async fn try_store(&self) -> bool {
+        self.can_store().await
+    }
+
     async fn join(&self, join: Join) -> Result<Joined, Gone> {
         self.take_in(join).await.map_err(|error| gone(&error))
     }

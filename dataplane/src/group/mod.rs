@@ -29,6 +29,7 @@ mod snapshots;
 #[cfg(test)]
 pub(crate) mod tests;
 mod ticks;
+mod without_store;
 
 pub(crate) use catalog::{Catalog, Database, PartsHash, State};
 pub(crate) use groups::Groups;

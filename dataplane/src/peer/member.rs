@@ -60,6 +60,9 @@ pub(crate) trait Member: Send + Sync {
     /// As the leader: up to where a follower must have applied to answer a strong read that is asked now.
     async fn read_index(&self, question: ReadIndex) -> Result<ReadAt, Gone>;
 
+    /// Whether the object store takes a write from here now.
+    async fn try_store(&self) -> bool;
+
     /// As the leader: takes a node in. May be repeated until it answers that it is done.
     async fn join(&self, join: Join) -> Result<Joined, Gone>;
 }

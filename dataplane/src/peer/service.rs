@@ -6,7 +6,7 @@ use super::member::{Gone, Member};
 use super::snapshot::Incoming;
 use super::wire::{
     Append, Appended, Ballot, FROM, GROUP, Hello, INCARNATION, Join, Joined, Known, Malformed, PROTOCOLS,
-    Part, ReadAt, ReadIndex, SnapshotPart, SnapshotTaken, TO, Transfer, Transferred, Voted,
+    Part, ReadAt, ReadIndex, SnapshotPart, SnapshotTaken, Stored, TO, Transfer, Transferred, TryStore, Voted,
 };
 use super::{Peers, forward, tls};
 use crate::raft::Types;
@@ -255,6 +255,11 @@ impl Peer for Service {
         let member = self.member(request.metadata())?;
         let at = member.read_index(request.into_inner()).await.map_err(gone)?;
         Ok(Response::new(at))
+    }
+
+    async fn try_store(&self, request: Request<TryStore>) -> Result<Response<Stored>, Status> {
+        let works = self.member(request.metadata())?.try_store().await;
+        Ok(Response::new(Stored { works }))
     }
 
     async fn join(&self, request: Request<Join>) -> Result<Response<Joined>, Status> {

@@ -284,6 +284,10 @@ impl Member for InIncarnation {
         nothing()
     }
 
+    async fn try_store(&self) -> bool {
+        false
+    }
+
     async fn join(&self, _: Join) -> Result<Joined, Gone> {
         nothing()
     }

@@ -6,16 +6,19 @@
 //!
 //! The store is away until so many writes were refused: no time is measured.
 
+use crate::port::free_address;
 use crate::running::{PATIENCE, Running, config};
 use crate::s3::{S3Server, Trouble};
 use futures::future::join_all;
 use orion::config::Config;
+use orion_api::admin::{Group, RaftState};
 use orion_api::{Code, Kind, Value};
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::time::Duration;
+use tokio::net::TcpListener;
 
 const DATABASES: &[&str] = &["first", "second", "third", "fourth"];
 const WRITERS: usize = 12;
@@ -277,4 +280,59 @@ async fn a_lost_base_is_not_begun_anew() {
     node.materialized().await;
     oracle.check(&node, "mounted again").await;
     node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_leader_that_alone_has_no_store_makes_way() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let peers = [free_address(), free_address()];
+    let mut nodes = Vec::new();
+    for own in peers {
+        // A way of its own to the same objects.
+        let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+        let way = S3Server::serve(0, listener, &dir.path().join("objects")).expect("served");
+        let cluster = format!(
+            "cluster: {{listen: '{own}', peers: ['{}', '{}']}}\n",
+            peers[0], peers[1]
+        );
+        let config = on_s3(&dir.path().join(own.port().to_string()), &way, &cluster);
+        let node = Running::start(config).await.expect("starts");
+        let members = nodes.len() + 1;
+        let all_vote = |group: &Group| group.members.iter().filter(|member| member.votes).count() == members;
+        group_when(&node, "all vote", all_vote).await;
+        nodes.push((node, way));
+    }
+    let (first, its_way) = &nodes[0];
+    first.create("app").await;
+    its_way.make(Trouble {
+        failed: 1000,
+        ..Trouble::default()
+    });
+    first.run("app", "CREATE TABLE t (v)").await.expect("written");
+    let (second, _) = &nodes[1];
+    group_when(second, "the other one leads", |group| {
+        group.state == RaftState::Leader
+    })
+    .await;
+    first.create("other").await;
+    its_way.make(Trouble::default());
+    for (node, _way) in nodes {
+        node.stop().await;
+    }
+}
+
+async fn group_when(node: &Running, what: &str, holds: impl Fn(&Group) -> bool) {
+    let name = "default".parse().expect("a name");
+    let mut looks = tokio::time::interval(Duration::from_millis(50));
+    let wait = async {
+        while !node
+            .client
+            .get_group(&name)
+            .await
+            .is_ok_and(|group| holds(&group))
+        {
+            looks.tick().await;
+        }
+    };
+    tokio::time::timeout(PATIENCE, wait).await.expect(what);
 }

@@ -928,6 +928,20 @@ fn members_of(node: &Node) -> BTreeMap<u64, String> {
     members.map(|(id, place)| (*id, place.address.clone())).collect()
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn nobody_is_better_off_where_the_store_is_the_same_for_all() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let nodes = group(dir.path(), &[free_address(), free_address()]).await;
+    let group = &leader(&nodes).await.home.group;
+    assert_eq!(group.better_off().await, []);
+    let probe = dir.path().join("objects/groups/default/probe");
+    std::fs::remove_file(&probe).expect("it was written");
+    std::fs::create_dir(&probe).expect("nobody can write it any more");
+    assert!(!group.try_store().await);
+    assert_eq!(group.better_off().await, []);
+    stop(nodes).await;
+}
+
 /// What a new read replica asks for.
 fn replica(node: u64, address: SocketAddr) -> Join {
     Join {

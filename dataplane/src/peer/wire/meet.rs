@@ -131,3 +131,15 @@ pub(crate) struct ReadAt {
     #[prost(uint64, tag = "1")]
     pub(crate) index: u64,
 }
+
+/// A leader that cannot write to the object store asks whether a member can.
+#[derive(Clone, Copy, PartialEq, prost::Message)]
+pub(crate) struct TryStore {}
+
+/// The answer to a [`TryStore`].
+#[derive(Clone, Copy, PartialEq, prost::Message)]
+pub(crate) struct Stored {
+    /// It has just written an object.
+    #[prost(bool, tag = "1")]
+    pub(crate) works: bool,
+}

@@ -9,7 +9,9 @@ mod meet;
 mod raft;
 
 pub(crate) use forward::{Chunk, Header, Part, ReplyHead, RequestHead, part};
-pub(crate) use meet::{Hello, Join, Joined, Known, KnownGroup, KnownMember, ReadAt, ReadIndex};
+pub(crate) use meet::{
+    Hello, Join, Joined, Known, KnownGroup, KnownMember, ReadAt, ReadIndex, Stored, TryStore,
+};
 pub(crate) use raft::{
     Append, Appended, Ballot, Malformed, SnapshotPart, SnapshotTaken, Transfer, Transferred, Voted,
 };

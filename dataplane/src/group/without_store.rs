@@ -1,0 +1,74 @@
+//! A leader that cannot write to the object store makes way for a voter that can.
+//!
+//! It still commits, so nobody would replace it, until its overlays are full and it refuses all writes: for one node's route or credentials.
+//!
+//! INVARIANT: where the store is away for all, the leader stays: it has the pages in its cache. So the successor must have written while
+//! the leader could not, several times in a row. Tested by `nobody_is_better_off_where_the_store_is_the_same_for_all` and
+//! `a_leader_that_alone_has_no_store_makes_way`.
+
+use super::Group;
+use super::membership::voters;
+use crate::peer::wire::TryStore;
+use futures::future::join_all;
+use object_store::path::Path;
+use object_store::{ObjectStoreExt, PutPayload};
+use orion_api::NodeId;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::{MissedTickBehavior, interval, timeout};
+
+const LOOK: Duration = Duration::from_secs(3);
+
+/// Looks in a row that must find somebody better off: a store that fails now and then costs no leader.
+const LOOKS: u32 = 3;
+
+/// How long a write may take that is to show that the store works.
+const WRITE: Duration = Duration::from_secs(2);
+
+impl Group {
+    /// Runs for ever. It makes no request while the store answers.
+    pub(crate) async fn make_way_without_store(self: Arc<Group>) {
+        let mut looks = interval(LOOK);
+        looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut in_a_row = 0;
+        loop {
+            looks.tick().await;
+            // A read that works ends a trouble, also where writes are refused.
+            let is_in_doubt = in_a_row > 0 || self.pages.bases.store().metrics().trouble().is_some();
+            let able = match is_in_doubt && self.serves() {
+                true => self.better_off().await,
+                false => Vec::new(),
+            };
+            in_a_row = if able.is_empty() { 0 } else { in_a_row + 1 };
+            if in_a_row >= LOOKS && self.hand_over_to(move |node| able.contains(&node)).await {
+                tracing::warn!(group = %self.name, "the object store takes no writes from here: another node leads now");
+            }
+        }
+    }
+
+    /// The voters that can write to the store now, if this node cannot.
+    pub(crate) async fn better_off(&self) -> Vec<NodeId> {
+        let mut others: Vec<NodeId> = voters(&self.metrics()).into_iter().map(NodeId).collect();
+        others.retain(|node| *node != self.node && !self.is_peer_full(*node));
+        if others.is_empty() || self.can_store().await {
+            return Vec::new();
+        }
+        let asked = others.into_iter().map(|node| self.if_it_can_store(node));
+        join_all(asked).await.into_iter().flatten().collect()
+    }
+
+    async fn if_it_can_store(&self, node: NodeId) -> Option<NodeId> {
+        let link = self.peers.as_ref()?.links.to(node)?;
+        let request = link.request(Some((&self.name, self.incarnation)), TryStore {});
+        let answer = timeout(WRITE, link.control.clone().try_store(request)).await;
+        answer.ok()?.ok()?.into_inner().works.then_some(node)
+    }
+
+    /// Writes an empty object, unless the group has ended: nobody would delete it.
+    pub(super) async fn can_store(&self) -> bool {
+        let path = Path::from_iter(["groups", self.name.as_str(), "probe"]);
+        let objects = self.pages.bases.store().objects();
+        let write = timeout(WRITE, objects.put(&path, PutPayload::new()));
+        !self.catalog.has_ended() && matches!(write.await, Ok(Ok(_)))
+    }
+}
