@@ -343,7 +343,10 @@ impl Planner<'_> {
         let asked = entries
             .iter()
             .find(|entry| entry.name.pod(self.context.name()) == pod);
-        let Some(entry) = asked.filter(|entry| entry.is_ready() && entry.votes()) else {
+        // One with a full disk, or without its object store, would hand over again at once.
+        let Some(entry) =
+            asked.filter(|entry| entry.is_ready() && entry.votes() && entry.troubles.is_empty())
+        else {
             return;
         };
         let is_quiet = self.is_settled && self.under_way().next().is_none() && membership.leader.is_some();

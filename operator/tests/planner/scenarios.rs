@@ -890,6 +890,21 @@ fn the_asked_pod_leads() {
 }
 
 #[test]
+fn the_asked_pod_does_not_lead_while_it_has_a_trouble() {
+    let mut world = settled(3);
+    world.annotate(names::LEAD, "g-a-2-0");
+    let mut observed = world.observed();
+    let leads = |action: &Action| matches!(action, Action::ChangeLeader { .. });
+    assert!(world.plan_of(&observed).actions.iter().any(leads));
+    let trouble = Trouble {
+        kind: TroubleKind::ObjectStoreDenied,
+        message: "refused".into(),
+    };
+    observed.answers.insert(member("a", 2), vec![trouble]);
+    assert!(!world.plan_of(&observed).actions.iter().any(leads));
+}
+
+#[test]
 fn voters_move_to_another_set() {
     let mut world = settled(3);
     world.change(json!([voters("a", 0), voters("b", 3)]));
