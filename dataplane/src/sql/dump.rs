@@ -11,7 +11,7 @@
 //! that are no UTF-8 are U+FFFD.
 
 use super::arguments::borrowed;
-use super::pieces::Pieces;
+use super::pieces::{self, Pieces};
 use super::{Args, Budget, Code, Connection, Error, Kind, Value};
 use rusqlite::types::ValueRef;
 use std::io::{self, Write};
@@ -206,13 +206,15 @@ impl<S: Source, W: Write> Dump<'_, S, W> {
     /// Shadow tables are left out, and SQLite knows them by their names alone. Those that a full-text index may lack, so that a
     /// table of the user's can have the name, are told by their columns here. The parentheses fail where a table hides the pragma itself.
     fn must_hide_no_table(&mut self) -> Result<(), Error> {
+        // Without the columns of texts, locales and language, which are numbered and have no type.
         let hidden = "WITH own(ending, columns) AS (VALUES
-                          ('%!_content', 'id INTEGER,c[0-9]*'), ('%!_content', 'docid INTEGER,c[0-9]*'),
-                          ('%!_docsize', 'id INTEGER,sz BLOB*'), ('%!_docsize', 'docid INTEGER,size BLOB'),
-                          ('%!_stat', 'id INTEGER,value BLOB'))
+                          ('%!_content', 'id INTEGER'), ('%!_content', 'docid INTEGER'), ('%!_stat', 'id INTEGER,value BLOB'),
+                          ('%!_docsize', 'id INTEGER,sz BLOB'), ('%!_docsize', 'id INTEGER,sz BLOB,origin INTEGER'),
+                          ('%!_docsize', 'docid INTEGER,size BLOB'))
                       SELECT s.name FROM pragma_table_list() s JOIN own ON s.name LIKE own.ending ESCAPE '!'
                       WHERE s.schema = 'main' AND s.type = 'shadow' GROUP BY s.name
-                      HAVING NOT max((SELECT group_concat(c.name || ' ' || c.type) FROM pragma_table_info(s.name) c) GLOB own.columns)";
+                      HAVING NOT max(own.columns IS (SELECT group_concat(c.name || ' ' || c.type) FROM pragma_table_info(s.name) c
+                                                     WHERE c.type <> '' OR NOT (c.name GLOB '[cl][0-9]*' OR c.name = 'langid')))";
         let hidden = self.rows(hidden, &Args::NONE)?;
         let Some([Value::Text(table)]) = hidden.first().map(Vec::as_slice) else {
             return Ok(());
@@ -294,6 +296,7 @@ impl<S: Source, W: Write> Dump<'_, S, W> {
             }
         }
         let list = columns.join(",");
+        let head = format!("INSERT INTO {table}({list}) VALUES(");
         let Dump {
             source,
             out,
@@ -301,24 +304,14 @@ impl<S: Source, W: Write> Dump<'_, S, W> {
             purpose,
         } = self;
         let mut insert = |values: &[ValueRef<'_>]| {
-            let pieces = match purpose {
-                For::Copying => Pieces::send_ahead(values, out)?,
-                For::Reading => None,
-            };
-            line.clear();
-            write!(line, "INSERT INTO {table}({list}) VALUES(")?;
-            for (index, value) in values.iter().enumerate() {
-                if index > 0 {
-                    line.push(b',');
-                }
-                match pieces.as_ref().and_then(|pieces| pieces.joined(index, *value)) {
-                    Some(joined) => line.extend_from_slice(joined.as_bytes()),
-                    None => write_literal(line, *value)?,
-                }
+            write_insert(line, &head, values, None)?;
+            if *purpose == For::Reading || pieces::fits_a_request(line) {
+                return out.write_all(line);
             }
-            line.extend_from_slice(b");\n");
+            let pieces = Pieces::send_ahead(values, out)?;
+            write_insert(line, &head, values, Some(&pieces))?;
             out.write_all(line)?;
-            pieces.map_or(Ok(()), |pieces| pieces.remove(out))
+            pieces.remove(out)
         };
         // A virtual table need not be good at finding a rowid, nor at its order.
         source.each(&table, &list, rowid.filter(|_| !is_virtual), &mut insert)
@@ -392,6 +385,27 @@ impl<S: Source, W: Write> Dump<'_, S, W> {
     fn rows(&mut self, sql: &str, args: &Args) -> Result<Vec<Vec<Value>>, Error> {
         self.source.rows(sql, args)
     }
+}
+
+/// Makes `line` the statement for a row, whose large values may have gone ahead.
+fn write_insert(
+    line: &mut Vec<u8>,
+    head: &str,
+    row: &[ValueRef<'_>],
+    pieces: Option<&Pieces>,
+) -> io::Result<()> {
+    line.clear();
+    line.extend_from_slice(head.as_bytes());
+    for (index, value) in row.iter().enumerate() {
+        if index > 0 {
+            line.push(b',');
+        }
+        match pieces.and_then(|pieces| pieces.joined(index, *value)) {
+            Some(joined) => line.extend_from_slice(joined.as_bytes()),
+            None => write_literal(line, *value)?,
+        }
+    }
+    line.write_all(b");\n")
 }
 
 /// What ends a statement of the schema: a view's text may end in a comment.

@@ -1,6 +1,8 @@
 //! A row that is too large for one request goes ahead in pieces, into a table that is dropped when the row is there.
 //!
 //! As SQL a blob is twice as long as it is, and in a request's JSON a text up to six times. A value may be as large as a whole body.
+//!
+//! LIMIT: the database needs room for the row twice, and has those pages free afterwards.
 
 use super::dump::write_blob;
 use rusqlite::types::ValueRef;
@@ -10,10 +12,20 @@ use uuid::Uuid;
 /// Smaller values stay in the row's statement: of 2,000 columns they are 2 MiB.
 const AHEAD_FROM: usize = 1 << 10;
 
-/// So many bytes of larger values stay there too. Six times both together fit into a body.
-const IN_ROW_BYTES_MAX: usize = 3 << 20;
+/// Of a request's 32 MiB, with room for what is around the statement.
+const JSON_BYTES_MAX: usize = (32 << 20) - (4 << 10);
 
 const PIECE_BYTES: usize = 1 << 20;
+
+/// Whether a statement does as a string of JSON (RFC 8259, section 7).
+pub(super) fn fits_a_request(statement: &[u8]) -> bool {
+    let escaped = |byte: &u8| match byte {
+        b'"' | b'\\' | b'\n' | b'\r' | b'\t' => 2,
+        ..0x20 => 6,
+        _ => 1,
+    };
+    statement.len() <= JSON_BYTES_MAX / 6 || statement.iter().map(escaped).sum::<usize>() <= JSON_BYTES_MAX
+}
 
 /// The large values of one row.
 pub(super) struct Pieces {
@@ -21,23 +33,19 @@ pub(super) struct Pieces {
 }
 
 impl Pieces {
-    /// None, and nothing is written, if the row needs none. Each call of `out` gets one whole statement.
-    pub(super) fn send_ahead(row: &[ValueRef<'_>], out: &mut impl Write) -> io::Result<Option<Pieces>> {
-        let large = || row.iter().map(|value| ahead(*value).unwrap_or_default());
-        if large().map(<[u8]>::len).sum::<usize>() <= IN_ROW_BYTES_MAX {
-            return Ok(None);
-        }
+    /// Each call of `out` gets one whole statement.
+    pub(super) fn send_ahead(row: &[ValueRef<'_>], out: &mut impl Write) -> io::Result<Pieces> {
         let table = format!("pieces_{}", Uuid::new_v4().simple());
         out.write_all(format!("CREATE TABLE {table}(of_column, piece);\n").as_bytes())?;
-        for (column, bytes) in large().enumerate() {
-            for piece in bytes.chunks(PIECE_BYTES) {
+        for (column, value) in row.iter().enumerate() {
+            for piece in ahead(*value).unwrap_or_default().chunks(PIECE_BYTES) {
                 let mut insert = format!("INSERT INTO {table} VALUES({column},").into_bytes();
                 write_blob(&mut insert, piece)?;
                 insert.extend_from_slice(b");\n");
                 out.write_all(&insert)?;
             }
         }
-        Ok(Some(Pieces { table }))
+        Ok(Pieces { table })
     }
 
     /// The expression for the value of a column, if that went ahead.

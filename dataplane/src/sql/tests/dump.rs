@@ -153,6 +153,11 @@ fn a_table_that_is_named_like_a_shadow_is_not_left_out_silently() {
             "docid INTEGER PRIMARY KEY",
             "fts4(x, matchinfo=fts3)",
         ),
+        (
+            "f_content",
+            "id INTEGER PRIMARY KEY, c1 TEXT, title",
+            "fts5(c1, content=f_content)",
+        ),
         ("f_stat", "id INTEGER PRIMARY KEY, value", "fts3(x)"),
     ] {
         let (_, mut connection) = writer();
@@ -175,6 +180,7 @@ fn a_table_that_hides_the_list_of_tables_makes_no_empty_dump() {
 fn full_text_tables_of_every_form_are_dumped_so_that_they_can_be_made() {
     for using in [
         "fts3(a)",
+        "fts5(a, b, locale=1)",
         "fts4(a, languageid=l)",
         "fts5(a, content='', contentless_delete=1)",
         "fts4(a, content='')",
