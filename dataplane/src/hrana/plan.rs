@@ -91,7 +91,7 @@ impl Plan {
     /// How many results it has: of requests, and of steps.
     pub fn results(&self) -> usize {
         let of = |task: &Task| match task {
-            Task::Batch(steps) => steps.len(),
+            Task::Batch(steps) => steps.len().max(1),
             _ => 1,
         };
         self.tasks.iter().map(of).sum()

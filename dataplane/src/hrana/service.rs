@@ -15,7 +15,7 @@ use super::seats::{Full, Seat, Seats};
 use super::streams::{Kept, Lease, Rest, StreamError, StreamLimits, Streams};
 use super::target::{StreamTarget, Target};
 use super::texts::{Stored, Texts};
-use super::unit::{Placement, Unit, no_room};
+use super::unit::{Placement, RESULT_BYTES, Unit, no_room};
 use crate::database::{
     Access, Elsewhere, Error, IdempotencyKey, Position, Purpose, Recorded, RequestOptions, Work, WorkResult,
 };
@@ -268,7 +268,8 @@ impl<T: Target> Service<T> {
         }
         let (closes, requests) = (plan.closes, plan.tasks.len());
         let unit = Box::new(Unit::new(plan, options.access, self.share(database)));
-        let finished = match self.place(database, &mut stream, unit, options).await {
+        let placed = self.place(database, &mut stream, unit, options).await;
+        let finished = match placed.and_then(|ran| ran.work.refusal().map_or(Ok(ran), Err)) {
             Ok(finished) => finished,
             Err(error) => {
                 let is_undone = stream.connection.is_none() && error.kind() != Kind::CommitUnknown;
@@ -287,10 +288,20 @@ impl<T: Target> Service<T> {
             lease.give_back(stream, Instant::now())
         });
         let (fresh, share) = finished.work.into_outcomes();
-        let outcomes = match &finished.idempotency {
-            Some(Recorded::Replayed(reply)) => Outcomes::Stored(reply.clone()),
-            Some(Recorded::ReplayedWithoutReply) => Outcomes::Fresh(reply_was_not_kept(requests)),
-            _ => Outcomes::Fresh(fresh),
+        // What is replayed did not run, and so has taken no room.
+        let (outcomes, share) = match &finished.idempotency {
+            Some(Recorded::Replayed(reply)) => {
+                let share = self.reserve(database, reply.len() as u64).await?;
+                (Outcomes::Stored(reply.clone()), share)
+            }
+            Some(Recorded::ReplayedWithoutReply) => {
+                let share = self.reserve(database, requests as u64 * RESULT_BYTES).await?;
+                (Outcomes::Fresh(reply_was_not_kept(requests)), share)
+            }
+            _ => (
+                Outcomes::Fresh(fresh),
+                share.unwrap_or_else(|| self.share(database)),
+            ),
         };
         Ok(Answer {
             baton,
@@ -298,7 +309,7 @@ impl<T: Target> Service<T> {
             seen: finished.seen,
             staleness: finished.staleness,
             idempotency: finished.idempotency,
-            share: share.unwrap_or_else(|| self.share(database)),
+            share,
         })
     }
 

@@ -19,7 +19,7 @@ use super::plan::{BatchStep, Call, Plan, Task};
 use super::result;
 use crate::database::{self, Access, Progress, Work};
 use crate::room::{Room, Share};
-use crate::sql::{Budget, Connection, Role};
+use crate::sql::{Budget, Connection, Role, reply_bytes};
 use bytes::Bytes;
 use orion_api::Code;
 use orion_api::hrana::{
@@ -28,7 +28,7 @@ use orion_api::hrana::{
 use std::sync::Arc;
 
 /// What a result costs besides what its statement gives: about its length as JSON, with a short error's text.
-const RESULT_BYTES: u64 = 256;
+pub(super) const RESULT_BYTES: u64 = 256;
 /// So many cost nothing: the number of requests bounds them, and the smallest limit of results must not forbid transactions.
 const RESULTS_FREE: u64 = 64;
 /// Longer texts of errors have names or values of the statement in them.
@@ -65,6 +65,8 @@ pub struct Unit {
     given_bytes: u64,
     /// A reader found no room for a result; so many bytes it may have at most.
     starved: Option<u64>,
+    /// Why nothing of it ran, where it has too many requests for each to be told.
+    refusal: Option<Error>,
 }
 
 /// Why the walk stops before the statement at hand.
@@ -88,6 +90,7 @@ impl Unit {
             given: None,
             given_bytes: 0,
             starved: None,
+            refusal: None,
         }
     }
 
@@ -95,6 +98,16 @@ impl Unit {
     /// need. It may be run again then.
     pub fn starved(&self) -> Option<u64> {
         self.starved
+    }
+
+    /// The error of the whole, if there was no room for an outcome of each request. Nothing ran.
+    pub fn refusal(&self) -> Option<database::Error> {
+        let error = self.refusal.as_ref()?;
+        let code = match error.code == Code::Overloaded.as_str() {
+            true => Code::Overloaded,
+            false => Code::ResponseTooLarge,
+        };
+        Some(database::Error::new(code, &error.message))
     }
 
     /// Gives one that has not begun bytes that are its own already.
@@ -302,7 +315,7 @@ impl Unit {
             return Err(Stop(Progress::NeedsPatience));
         }
         if !connection.take_wants_turn() {
-            let bytes = error.message().len() as u64;
+            let bytes = reply_bytes(error.message());
             let taken = match bytes > ERROR_TEXT_BYTES {
                 true => self.take(bytes, connection),
                 false => Ok(()),
@@ -328,10 +341,13 @@ impl Work for Unit {
             let bytes = results.saturating_sub(RESULTS_FREE) * RESULT_BYTES;
             if let Err(error) = self.take(bytes, connection) {
                 // Nothing of it is run.
-                self.outcomes = vec![Outcome::Error(error); self.plan.tasks.len()];
+                match self.plan.tasks.len() {
+                    many if many as u64 > RESULTS_FREE => self.refusal = Some(error),
+                    few => self.outcomes = vec![Outcome::Error(error); few],
+                }
             }
         }
-        while self.outcomes.len() < self.plan.tasks.len() {
+        while self.refusal.is_none() && self.outcomes.len() < self.plan.tasks.len() {
             match self.task(connection) {
                 Ok(outcome) => self.outcomes.push(outcome),
                 Err(Stop(progress)) => {
@@ -359,6 +375,7 @@ impl Work for Unit {
         }
         self.moves = false;
         self.starved = None;
+        self.refusal = None;
     }
 
     fn lose_turn(&mut self, why: &database::Error) -> bool {

@@ -31,6 +31,9 @@ use std::sync::Arc;
 /// What the body is to be.
 const BODY: &str = "a batch of statements";
 
+/// Body, statements, a statement, its parameters, a blob.
+const DEPTH_MAX: usize = 5;
+
 /// LIMIT: of an error's text that each statement gets. It was taken from the room for replies once, and may have names of any length in it.
 const REPEATED_BYTES_MAX: usize = 100;
 
@@ -131,7 +134,10 @@ pub(super) async fn batch<D: Databases>(
 /// Each is a few bytes of text and some hundred in memory, where serde must look at it before it knows what it is: so they are
 /// counted in the text.
 fn read(text: &str) -> Result<(Vec<Statement>, usize), HttpError> {
-    let values = commas(text);
+    let Some(values) = commas(text) else {
+        let message = format!("the body is not {BODY}: it is nested more than {DEPTH_MAX} deep");
+        return Err(HttpError::new(Code::HranaProtoError, message));
+    };
     if values > REQUESTS_MAX {
         let message = format!(
             "the body is not {BODY}: it has more than {REQUESTS_MAX} statements and parameters, the most that one may have: send them in several"
@@ -143,9 +149,9 @@ fn read(text: &str) -> Result<(Vec<Statement>, usize), HttpError> {
     Ok((statements.collect::<Result<_, _>>()?, values))
 }
 
-/// Commas outside of strings: of a list there is one less than it has values.
-fn commas(text: &str) -> usize {
-    let (mut commas, mut is_string) = (0, false);
+/// Commas outside of strings: of a list there is one less than it has values. None if it is too deep: a list of one list has none.
+fn commas(text: &str) -> Option<usize> {
+    let (mut commas, mut depth, mut is_string) = (0, 0usize, false);
     let mut bytes = text.bytes();
     while let Some(byte) = bytes.next() {
         match byte {
@@ -154,11 +160,15 @@ fn commas(text: &str) -> usize {
             b'\\' => {
                 bytes.next();
             }
-            b',' if !is_string => commas += 1,
+            _ if is_string => {}
+            b',' => commas += 1,
+            b'[' | b'{' if depth == DEPTH_MAX => return None,
+            b'[' | b'{' => depth += 1,
+            b']' | b'}' => depth = depth.saturating_sub(1),
             _ => {}
         }
     }
-    commas
+    Some(commas)
 }
 
 fn statement(statement: LegacyStatement) -> Result<Statement, HttpError> {
@@ -349,6 +359,9 @@ mod tests {
     #[test]
     fn values_are_counted_and_commas_in_texts_are_not() {
         let text = r#"{"statements":["a,b\",,",{"q":"\\","params":[1,2,3]}]}"#;
-        assert_eq!(commas(text), 4);
+        assert_eq!(commas(text), Some(4));
+        let deepest = r#"{"statements":[{"q":"[[","params":[{"base64":""}]}]}"#;
+        assert_eq!(commas(deepest), Some(1));
+        assert_eq!(commas(r#"{"statements":[[[[[]]]]]}"#), None);
     }
 }

@@ -89,7 +89,7 @@ fn understand(asked: &mut Asked, body: &[u8]) -> Result<PipelineRequest, HttpErr
 /// Requests, and steps of batches.
 fn parts_of(pipeline: &PipelineRequest) -> usize {
     let of = |request: &HranaRequest| match request {
-        HranaRequest::Batch(batch) => batch.steps.len(),
+        HranaRequest::Batch(batch) => batch.steps.len().max(1),
         _ => 1,
     };
     pipeline.requests.iter().map(of).sum()

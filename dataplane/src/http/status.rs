@@ -73,10 +73,25 @@ impl From<database::Error> for HttpError {
     }
 }
 
+/// The beginning of a text, and its end, which may say where a fault is.
+///
+/// INVARIANT: an error is short: it has no share of the room for replies, and may quote a whole body. Tested by `an_error_quotes_little`.
+fn shortened(text: &str) -> String {
+    const KEPT_BYTES: usize = 2 << 10;
+    if text.len() <= 2 * KEPT_BYTES + " … ".len() {
+        return text.to_owned();
+    }
+    let (head, tail) = (
+        text.floor_char_boundary(KEPT_BYTES),
+        text.ceil_char_boundary(text.len() - KEPT_BYTES),
+    );
+    format!("{} … {}", &text[..head], &text[tail..])
+}
+
 impl IntoResponse for HttpError {
     fn into_response(self) -> Response {
         let status = self.status();
-        let body = ErrorBody::new(self.code, self.message);
+        let body = ErrorBody::new(self.code, shortened(&self.message));
         let mut response = (status, axum::Json(body)).into_response();
         if let Some(elsewhere) = self.elsewhere {
             response.extensions_mut().insert(elsewhere);

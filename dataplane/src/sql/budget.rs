@@ -75,16 +75,8 @@ impl Budget {
     }
 
     /// Counts what a text of `bytes` in SQLite has grown by, or will in a reply; false if that is too much.
-    ///
-    /// LIMIT: not quotes, tabs and ends of lines, which are common and only double.
     pub(super) fn take_growth(&mut self, text: &str, bytes: u64) -> bool {
-        if self.share.is_none() {
-            return true;
-        }
-        // As `\u0000`.
-        let is_control = |byte: &u8| (*byte < 0x20) & !matches!(byte, b'\t' | b'\n' | b'\r');
-        let grown = text.len() + 5 * text.bytes().filter(is_control).count();
-        self.take((grown as u64).saturating_sub(bytes))
+        self.share.is_none() || self.take(reply_bytes(text).saturating_sub(bytes))
     }
 
     /// Counts `bytes` of a result; false if they are too many.
@@ -101,6 +93,14 @@ impl Budget {
         self.taken += bytes;
         true
     }
+}
+
+/// About how long a text is in a reply, where a control character is as `\u0000`.
+///
+/// LIMIT: not quotes, tabs and ends of lines, which are common and only double.
+pub(crate) fn reply_bytes(text: &str) -> u64 {
+    let is_control = |byte: &u8| (*byte < 0x20) & !matches!(byte, b'\t' | b'\n' | b'\r');
+    (text.len() + 5 * text.bytes().filter(is_control).count()) as u64
 }
 
 /// Why the running statement was ended.

@@ -9,7 +9,7 @@ use super::policy::Policy;
 use super::prepare::For;
 use super::quietly::hush_expected_panics;
 use super::result::{Description, Parameter, StatementResult};
-use super::statement::{Wanted, columns, take_column, take_columns, too_large};
+use super::statement::{Wanted, columns, take_column, too_large};
 use super::turn::Opening;
 use super::{Code, Error, Kind, Limits, Savepoints, functions, schema};
 use crate::vfs::{self, Backend, Counters, Link, Settings};
@@ -332,10 +332,7 @@ impl Connection {
                     name: name.map(str::to_owned),
                 });
             }
-            let cols = columns(&statement);
-            if !take_columns(&cols, budget) {
-                return Err(too_large());
-            }
+            let cols = columns(&statement, Some(budget))?;
             Ok(Description {
                 params,
                 cols,

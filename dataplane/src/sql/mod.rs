@@ -35,6 +35,7 @@ mod turn;
 
 pub use arguments::Args;
 pub use budget::Budget;
+pub(crate) use budget::reply_bytes;
 pub use connection::{Connection, InterruptHandle};
 pub(crate) use dump::terminator;
 pub use dump::{DumpError, dump};

@@ -14,6 +14,10 @@ use std::ops::{Deref, DerefMut};
 /// Longer texts are prepared anew each time: the connection would keep a hundred of up to a megabyte.
 const KEPT_SQL_BYTES: usize = 16 << 10;
 
+/// LIMIT: of all texts that a connection keeps. They, and rusqlite's copies, count towards no quota, and a database may have hundreds of streams.
+/// Tested by `a_connection_keeps_few_long_texts`.
+const ALL_KEPT_SQL_BYTES: usize = 256 << 10;
+
 /// Why a statement is prepared.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum For {
@@ -216,7 +220,10 @@ impl Connection {
     /// A statement of rusqlite's cache is not prepared again, so what was seen then is kept beside it.
     fn remember(&self, text: &str, facts: Facts) -> Facts {
         let mut known = self.facts.borrow_mut();
-        if known.len() >= self.options.limits.cached_statements.saturating_mul(4) {
+        let bytes: usize = known.keys().map(|text| text.len()).sum();
+        if known.len() >= self.options.limits.cached_statements.saturating_mul(4)
+            || bytes >= ALL_KEPT_SQL_BYTES
+        {
             known.clear();
             // INVARIANT: facts are known of every cached statement.
             self.inner.flush_prepared_statement_cache();

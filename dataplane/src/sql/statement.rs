@@ -1,6 +1,6 @@
 //! Running a prepared statement: its limits, its steps and its values.
 
-use super::budget::{Budget, Ended};
+use super::budget::{Budget, Ended, reply_bytes};
 use super::connection::Connection;
 use super::error::Circumstances;
 use super::facts::{Facts, TransactionStep};
@@ -75,9 +75,7 @@ impl Connection {
         let has_columns = wanted != Wanted::Nothing && !facts.without_columns;
         if has_columns && writes {
             // What it does would not be undone for names that are too long.
-            if !take_columns(&columns(statement), budget) {
-                return Err(too_large());
-            }
+            columns(statement, Some(&mut *budget))?;
         }
         if facts.is_over_at_once() {
             self.watch.disarm();
@@ -133,12 +131,9 @@ impl Connection {
         let (rows, returned) = self.settle(result)?;
         // Only now: a statement that was prepared before the schema changed has learned its columns by its first step.
         let cols = match has_columns {
-            true => columns(statement),
+            true => columns(statement, (!writes).then_some(budget))?,
             false => Vec::new(),
         };
-        if !writes && !take_columns(&cols, budget) {
-            return Err(too_large());
-        }
         let written = self.inner.total_changes() - changes_before;
         // Else `changes()` is of what a module wrote for itself.
         let has_changed_rows = written > 0 && writes && !facts.is_command;
@@ -322,28 +317,33 @@ pub(super) fn too_large() -> Error {
 
 /// Counts a column of a result, or with its name alone a parameter; false if it is too much.
 pub(super) fn take_column(name: &str, decltype: Option<&str>, budget: &mut Budget) -> bool {
-    let bytes = name.len() + decltype.map_or(0, str::len);
-    budget.take(bytes as u64 + VALUE_OVERHEAD)
+    budget.take(reply_bytes(name) + decltype.map_or(0, reply_bytes) + VALUE_OVERHEAD)
 }
 
-pub(super) fn take_columns(columns: &[Column], budget: &mut Budget) -> bool {
-    let mut columns = columns.iter();
-    columns.all(|column| take_column(&column.name, column.decltype.as_deref(), budget))
-}
-
-pub(super) fn columns(statement: &Statement<'_>) -> Vec<Column> {
-    let column = |name: &str, decltype: Option<&str>| Column {
-        name: name.to_owned(),
-        decltype: decltype.map(str::to_owned),
+/// Each is counted before it is copied: 2,000 may have one long type. Without a budget they were counted before.
+pub(super) fn columns(
+    statement: &Statement<'_>,
+    mut budget: Option<&mut Budget>,
+) -> Result<Vec<Column>, Error> {
+    let mut column = |name: &str, decltype: Option<&str>| {
+        let fits = budget
+            .as_deref_mut()
+            .is_none_or(|budget| take_column(name, decltype, budget));
+        fits.then(|| Column {
+            name: name.to_owned(),
+            decltype: decltype.map(str::to_owned),
+        })
     };
     // SQLite cuts the last byte off a type that begins with a bracket, also in the middle of a character; rusqlite panics at that.
-    let typed = || {
-        statement
-            .columns()
+    let typed = quietly(|| {
+        let typed = statement.columns();
+        typed
             .map(|typed| column(typed.name(), typed.decl_type()))
             .collect()
-    };
-    quietly(typed).unwrap_or_else(|| statement.column_names().map(|name| column(name, None)).collect())
+    });
+    let columns: Option<Vec<Column>> =
+        typed.unwrap_or_else(|| statement.column_names().map(|name| column(name, None)).collect());
+    columns.ok_or_else(too_large)
 }
 
 /// The row's values; `None` if they exceed the budget.

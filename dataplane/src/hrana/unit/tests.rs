@@ -399,14 +399,12 @@ fn of_more_results_than_there_is_room_for_none_is_made() {
     let memory = Memory::new();
     let create = execute("CREATE TABLE t(a)");
     let many = |count: usize| own(&[create.clone(), vec![execute("SELECT 1"); count].join(",")].join(","));
-    let mut unit = many(200);
-    assert_eq!(unit.resume(&mut narrow(&memory)), Progress::Done);
-    assert_eq!(unit.outcomes().len(), 201);
-    assert!(
-        unit.outcomes()
-            .iter()
-            .all(|outcome| code(outcome) == "RESPONSE_TOO_LARGE")
-    );
+    let empty_batches = own(&[r#"{"type":"batch","batch":{"steps":[]}}"#; 200].join(","));
+    for mut unit in [many(200), empty_batches] {
+        assert_eq!(unit.resume(&mut narrow(&memory)), Progress::Done);
+        assert_eq!(unit.refusal().expect("one error").code, Code::ResponseTooLarge);
+        assert!(unit.outcomes().is_empty());
+    }
     let mut unit = many(50);
     assert_eq!(unit.resume(&mut narrow(&memory)), Progress::Done);
     assert!(
@@ -425,4 +423,17 @@ fn all_texts_are_shown() {
     let mut texts = Vec::new();
     unit.statements(&mut |sql| texts.push(sql.to_owned()));
     assert_eq!(texts, ["a", "b", "c"]);
+}
+
+#[test]
+fn control_characters_of_errors_and_names_count_as_in_a_reply() {
+    let memory = Memory::new();
+    let name = format!("SELECT 1 AS [{}]", "\u{1}".repeat(3000));
+    for sql in ["SELECT json_extract('{}', printf('%.*c', 3000, char(1)))", &name] {
+        let mut unit = own(&serde_json::json!({"type": "execute", "stmt": {"sql": sql}}).to_string());
+        assert_eq!(unit.resume(&mut narrow(&memory)), Progress::Done);
+        let is_too_large =
+            matches!(unit.outcomes(), [Outcome::Error(error)] if error.code == "RESPONSE_TOO_LARGE");
+        assert!(is_too_large, "{sql:.30}");
+    }
 }

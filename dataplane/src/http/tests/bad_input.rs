@@ -52,6 +52,16 @@ async fn malformed_bodies_say_where() {
 }
 
 #[tokio::test]
+async fn an_error_quotes_little() {
+    let server = plain().await;
+    let body = format!(r#"{{"requests":"{}"}}"#, "é\u{7f}".repeat(100_000));
+    let reply = server.send("POST", "/app/v2/pipeline", &[], body).await;
+    assert_eq!(reply.code(), "HRANA_PROTO_ERROR");
+    assert!(reply.body.len() < 20_000, "{} bytes", reply.body.len());
+    assert!(reply.body.contains("at line 1 column"), "{}", reply.body);
+}
+
+#[tokio::test]
 async fn deep_conditions_are_refused() {
     let server = plain().await;
     let depth = 100_000;

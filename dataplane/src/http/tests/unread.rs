@@ -102,3 +102,12 @@ async fn a_dump_takes_of_the_same_room() {
     let reply = server.send("GET", "/app/dump", &[], "").await;
     assert_eq!((reply.status, reply.code().as_str()), (503, "ORION_OVERLOADED"));
 }
+
+#[tokio::test]
+async fn what_has_too_many_requests_for_the_room_is_refused_as_a_whole() {
+    let server = serve_impatiently(HttpSettings::default(), Duration::from_millis(20)).await;
+    let _clients = unread(&server, 2).await;
+    let many = serde_json::json!({"requests": vec![serde_json::json!({"type": "get_autocommit"}); 5000]});
+    let reply = server.pipeline(&many).await;
+    assert_eq!((reply.status, reply.code().as_str()), (503, "ORION_OVERLOADED"));
+}

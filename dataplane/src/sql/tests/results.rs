@@ -584,3 +584,14 @@ fn a_full_text_index_that_others_wrote_is_not_called_corrupt() {
         checker.rollback();
     }
 }
+
+#[test]
+fn a_connection_keeps_few_long_texts() {
+    let (_, mut connection) = writer();
+    let comment = "x".repeat(16_000);
+    for number in 0..100 {
+        rows(&mut connection, &format!("SELECT /*{comment}*/ {number}"));
+        let kept: usize = connection.facts.borrow().keys().map(|text| text.len()).sum();
+        assert!(kept < 300_000, "{kept} bytes");
+    }
+}
