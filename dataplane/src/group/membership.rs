@@ -81,7 +81,9 @@ impl Group {
         }
         // INVARIANT: not with the turn to change members, which a hand-over needs: on a full disk this takes all of its time. Tested by
         // `a_newcomer_that_waits_for_a_snapshot_holds_up_no_hand_over`.
-        if self.admit(&join, &self.metrics())?.is_none() {
+        let before = self.metrics();
+        if self.admit(&join, &before)?.is_none() {
+            self.check_address(&join, &before).await?;
             self.receive_newcomer().await;
         }
         let (_one, metrics) = self.begin_change().await?;
@@ -148,18 +150,30 @@ impl Group {
                 "the newcomer's object store has another group of this name, begun by node {founder}; give it the object_store.url of the members"
             )));
         }
-        // INVARIANT: nobody takes the place of a member that answers. Tested by `a_newcomer_with_the_address_of_a_running_member_is_not_taken_in`.
-        let is_there = |id: &NodeId| {
-            membership
-                .get_node(&id.0)
-                .is_some_and(|place| place.address == join.address)
+        Ok(None)
+    }
+
+    /// INVARIANT: a newcomer takes a member's place only if it is the one who answers there: its configuration may be a copy. Tested by
+    /// `a_newcomer_with_the_address_of_a_member_is_not_taken_in_unless_it_answers_there`.
+    async fn check_address(&self, join: &Join, metrics: &Metrics) -> Result<(), Error> {
+        let mut members = metrics.membership_config.membership().nodes();
+        let had = members.find(|(_, place)| place.address == join.address);
+        let (Some((member, _)), Some(peers)) = (had, &self.peers) else {
+            return Ok(());
         };
-        match self.reachable().into_iter().find(is_there) {
-            Some(member) => Err(Error::Membership(format!(
-                "node {member} has answered at {} a moment ago; unless the newcomer replaces it, give it a cluster.advertise of its own",
-                join.address
+        let there = peers
+            .links
+            .ask(&join.address)
+            .await
+            .ok()
+            .and_then(|known| known.own);
+        match there.is_some_and(|there| there.node == join.node) {
+            true => Ok(()),
+            false => Err(Error::Membership(format!(
+                "{} is the address of node {}, and the newcomer does not answer there; unless it replaces that one, give it a cluster.advertise of its own",
+                join.address,
+                NodeId(*member)
             ))),
-            None => Ok(None),
         }
     }
 
@@ -302,18 +316,16 @@ impl Group {
         self.change(ChangeMembers::ReplaceAllVoters(voters), true).await
     }
 
-    /// Takes the vote from those who have another role: that is an entry of its own, after which a leader may be lost. Who is to vote asks itself.
-    /// Tested by `a_voter_that_was_given_another_role_loses_its_vote`.
+    /// Takes the vote from those who have another role: that is an entry of its own, after which a leader may be lost.
+    ///
+    /// INVARIANT: not before all vote who are to, which they ask for themselves: an exchange would leave fewer voters than anybody
+    /// wished. Tested by `a_voter_that_was_given_another_role_loses_its_vote_when_all_others_have_theirs`.
     async fn end_demotions(&self) -> Result<(), Error> {
         let metrics = self.metrics();
-        let (membership, now) = (metrics.membership_config.membership(), voters(&metrics));
-        let mut wanted = now.clone();
-        wanted.retain(|id| {
-            membership
-                .get_node(id)
-                .is_some_and(|place| place.role == Role::Voter)
-        });
-        if wanted == now {
+        let members = metrics.membership_config.membership().nodes();
+        let wanted = members.filter(|(_, place)| place.role == Role::Voter);
+        let (wanted, now): (BTreeSet<u64>, _) = (wanted.map(|(id, _)| *id).collect(), voters(&metrics));
+        if wanted == now || !wanted.is_subset(&now) {
             return Ok(());
         }
         self.check_can_decide(wanted.clone()).await?;

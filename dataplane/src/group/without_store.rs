@@ -30,17 +30,23 @@ impl Group {
     pub(crate) async fn make_way_without_store(self: Arc<Group>) {
         let mut looks = interval(LOOK);
         looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let mut in_a_row = 0;
+        let store = self.pages.bases.store().metrics();
+        let (mut in_a_row, mut failed) = (0, 0);
         loop {
             looks.tick().await;
             // A read that works ends a trouble, also where writes are refused.
-            let is_in_doubt = in_a_row > 0 || self.pages.bases.store().metrics().trouble().is_some();
+            let has_failed = std::mem::replace(&mut failed, store.failed_puts()) < failed;
+            let is_in_doubt = in_a_row > 0 || has_failed || store.trouble().is_some();
             let able = match is_in_doubt && self.serves() {
                 true => self.better_off().await,
                 false => Vec::new(),
             };
             in_a_row = if able.is_empty() { 0 } else { in_a_row + 1 };
-            if in_a_row >= LOOKS && self.hand_over_to(move |node| able.contains(&node)).await {
+            if in_a_row < LOOKS {
+                continue;
+            }
+            in_a_row = 0;
+            if self.hand_over_to(move |node| able.contains(&node)).await {
                 tracing::warn!(group = %self.name, "the object store takes no writes from here: another node leads now");
             }
         }

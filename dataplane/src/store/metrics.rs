@@ -189,6 +189,12 @@ impl Metrics {
         cells.map(|cell| cell.requests.load(Relaxed)).sum()
     }
 
+    /// Puts that failed, in all areas.
+    pub(crate) fn failed_puts(&self) -> u64 {
+        let cells = self.cells[Operation::Put as usize].iter();
+        cells.map(|cell| cell.errors.load(Relaxed)).sum()
+    }
+
     pub(super) fn begin(&self, operation: Operation, area: Area) {
         self.cell(operation, area).requests.fetch_add(1, Relaxed);
     }

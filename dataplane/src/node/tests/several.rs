@@ -954,18 +954,20 @@ fn replica(node: u64, address: SocketAddr) -> Join {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_newcomer_with_the_address_of_a_running_member_is_not_taken_in() {
+async fn a_newcomer_with_the_address_of_a_member_is_not_taken_in_unless_it_answers_there() {
     let dir = tempfile::tempdir().expect("a folder");
     let addresses = [free_address(), free_address()];
-    let nodes = group(dir.path(), &addresses).await;
-    let leads = leader(&nodes).await;
-    leads.home.group.barrier().await.expect("the other one answers");
+    let nodes = group(dir.path(), &addresses[..1]).await;
+    let group = &leader(&nodes).await.home.group;
+    group.take_in(replica(7, addresses[1])).await.expect("taken in");
+    // One member runs, the other one is away.
     for address in addresses {
-        let refused = leads.home.group.take_in(replica(7, address)).await;
+        let refused = group.take_in(replica(8, address)).await;
         let refused = refused.expect_err("its configuration is a copy").to_string();
         assert!(refused.contains("cluster.advertise"), "{refused}");
     }
-    assert_eq!(members_of(leads).len(), 2);
+    assert_eq!(members_of(&nodes[0]).len(), 2);
+    assert!(members_of(&nodes[0]).contains_key(&7));
     stop(nodes).await;
 }
 
@@ -986,14 +988,26 @@ async fn a_newcomer_that_waits_for_a_snapshot_holds_up_no_hand_over() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_voter_that_was_given_another_role_loses_its_vote() {
+async fn a_voter_that_was_given_another_role_loses_its_vote_when_all_others_have_theirs() {
     let dir = tempfile::tempdir().expect("a folder");
     let addresses = [free_address(), free_address(), free_address()];
     let nodes = group(dir.path(), &addresses).await;
     let leads = leader(&nodes).await;
     let other = nodes.iter().find(|node| node.id() != leads.id());
     let other = other.expect("a follower");
-    leads.home.group.demote_half_way(other.id()).await;
+    let group = &leads.home.group;
+    let successor = Join {
+        votes: true,
+        ..replica(7, free_address())
+    };
+    group.take_in(successor).await.expect("it learns");
+    group.demote_half_way(other.id()).await;
+    group.end_change().await.expect("nothing is to be done yet");
+    assert_eq!(
+        group.metrics().membership_config.membership().voter_ids().count(),
+        3
+    );
+    group.remove_member(orion_api::NodeId(7)).await.expect("removed");
     wait(other, "it only learns", || {
         let metrics = other.home.group.metrics();
         let mut voters = metrics.membership_config.membership().voter_ids();
@@ -1008,16 +1022,15 @@ async fn a_voter_that_was_given_another_role_loses_its_vote() {
 async fn a_replica_that_lost_its_disk_takes_the_place_of_its_old_id() {
     let dir = tempfile::tempdir().expect("a folder");
     let addresses = [free_address(), free_address()];
-    let nodes = group(dir.path(), &addresses[..1]).await;
+    let mut nodes = group(dir.path(), &addresses[..1]).await;
     let group = &leader(&nodes).await.home.group;
-    for node in [7, 8] {
-        group
-            .take_in(replica(node, addresses[1]))
-            .await
-            .expect("taken in");
-        let members = members_of(&nodes[0]);
-        assert!(members.len() == 2 && members.contains_key(&node), "{members:?}");
-    }
+    group.take_in(replica(7, addresses[1])).await.expect("taken in");
+    let mut options = options_of(dir.path(), &addresses, 1);
+    options.cluster.as_mut().expect("one of several").votes = false;
+    nodes.push(Node::start(options).await.expect("starts"));
+    let is_in = || members_of(&nodes[0]).contains_key(&nodes[1].id().0);
+    wait(&nodes[0], "it is taken in", is_in).await;
+    assert_eq!(members_of(&nodes[0]).len(), 2);
     stop(nodes).await;
 }
 
