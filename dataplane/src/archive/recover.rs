@@ -266,8 +266,10 @@ impl Recovery {
     }
 
     /// Whether a database without a chain of owners was purged: a drop releases the name long before that.
+    ///
+    /// INVARIANT: not where the store never had it. Tested by `a_database_whose_chains_are_missing_is_not_taken_for_purged`.
     async fn is_purged(&self, database: &Database) -> Result<bool, Error> {
-        Ok(self.chains.resolve(&database.name).await? != Some(database.id))
+        Ok(self.chains.was_released(&database.name, database.id).await?)
     }
 
     async fn look_for_base(&self, database: &Database) -> Result<Choice, Error> {

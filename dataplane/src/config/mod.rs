@@ -207,6 +207,7 @@ impl Config {
         options.more_groups = self.more_groups.clone();
         options.page_cache_bytes = self.page_cache_bytes;
         options.drop_retention = self.materialize.dropped_retention;
+        options.default_database = self.default_database.clone();
         options.databases_max = self.limits.databases;
         options.database = self.database_options();
         // A transaction reads one checkpoint to its end.

@@ -22,11 +22,19 @@ const AT_ONCE: usize = 16;
 
 impl Hosted {
     /// Lets go of the tombstones whose time is over at `now_ms`.
+    ///
+    /// INVARIANT: not the last word of the default database: no member is ready before it was made. Tested by
+    /// `a_default_database_that_was_dropped_is_remembered`.
     pub(super) async fn forget_purged(&self, now_ms: u64) -> Result<(), LifecycleError> {
         let catalog = &self.group.catalog;
         let is_over = |at_ms| Duration::from_millis(now_ms.saturating_sub(at_ms)) >= KEPT_FOR;
         let mut due = catalog.all();
         due.retain(|database| database.purged_at_ms().is_some_and(is_over));
+        if let Some(default) = &self.default_database
+            && catalog.find(default.as_str()).is_none()
+        {
+            due.retain(|database| database.name != *default);
+        }
         for some in due.chunks(AT_ONCE) {
             // What a group that has ended writes, nobody deletes.
             if catalog.format_level() < FORGET_FORMAT || catalog.has_ended() {
@@ -86,8 +94,7 @@ mod tests {
     /// Of the databases and tombstones that are left at this time.
     async fn names_at(node: &Node, now_ms: u64) -> Vec<String> {
         node.home.forget_purged(now_ms).await.expect("forgotten");
-        let names = node.list(true).into_iter().map(|info| info.name.to_string());
-        names.filter(|name| name != "default").collect()
+        node.list(true).iter().map(|info| info.name.to_string()).collect()
     }
 
     #[tokio::test(flavor = "multi_thread")]
@@ -133,8 +140,30 @@ mod tests {
                 assert_eq!(holder.expect("asked"), None, "{name} is free");
             }
         }
-        let second = create(&node, "app", Some(Uuid::new_v4())).await;
-        second.expect("another operation makes another database");
+        // As an earlier release has left it.
+        let spent = DatabaseId::from_bytes(*first.expect("one").as_bytes());
+        let name = "app".parse().expect("a name");
+        let claimed = node.home.chains.claim_name(&name, spent, Uuid::new_v4()).await;
+        claimed.expect("claimed");
+        assert_ne!(create(&node, "app", None).await.expect("created"), spent);
+        node.stop().await;
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_default_database_that_was_dropped_is_remembered() {
+        let dir = tempfile::tempdir().expect("a folder");
+        let mut options = options(dir.path());
+        options.default_database = Some("app".parse().expect("a name"));
+        let node = started(options).await;
+        create(&node, "app", None).await.expect("created");
+        drop_and_purge(&node, "app").await;
+        assert_eq!(names_at(&node, now_ms() + WEEK_MS).await, ["app"]);
+        create(&node, "app", None).await.expect("created");
+        assert_eq!(
+            names_at(&node, now_ms() + WEEK_MS).await,
+            ["app"],
+            "the new one alone"
+        );
         node.stop().await;
     }
 

@@ -15,7 +15,7 @@ use crate::overlay::Pages;
 use crate::owner::{Chains, Founded, Founding, Incarnation};
 use crate::peer::Peers;
 use crate::store::Store;
-use orion_api::{GroupName, NodeId};
+use orion_api::{DatabaseName, GroupName, NodeId};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize};
 use std::time::Duration;
@@ -34,6 +34,7 @@ pub(crate) struct Hosted {
     pub(super) unsettled: Arc<Unsettled>,
     /// How long a dropped database's objects stay.
     pub(super) drop_retention: Duration,
+    pub(super) default_database: Option<DatabaseName>,
     /// LIMIT: databases that are served.
     pub(crate) databases_max: AtomicUsize,
     /// Held while a database's limits or policies are read and changed.
@@ -96,7 +97,11 @@ impl Shared {
             }
             _ => group.wait_until_serving().await?,
         }
-        if let Err(error) = witness.must_know(&group) {
+        let is_right = async {
+            witness.must_know(&group)?;
+            witness.must_have_all(&group, &self.chains).await
+        };
+        if let Err(error) = is_right.await {
             group.stop().await;
             return Err(error);
         }
@@ -141,6 +146,7 @@ impl Shared {
             chains: self.chains.clone(),
             unsettled,
             drop_retention: options.drop_retention,
+            default_database: options.default_database.clone(),
             databases_max: options.databases_max.into(),
             changing_limits: tokio::sync::Mutex::default(),
             changing_objects: tokio::sync::Mutex::default(),
@@ -182,7 +188,7 @@ impl Shared {
             node: self.node,
             format_level: self.options.format_level,
             log,
-            committed_below: witness.committed_below,
+            committed_below: witness.committed_below(),
             clock: Clock::default(),
             dir: self.options.group_dir(name),
             pages: Arc::clone(&self.pages),

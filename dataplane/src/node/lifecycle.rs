@@ -305,6 +305,11 @@ impl Hosted {
         if self.group.catalog.get(holder).is_some() {
             return Ok(false);
         }
+        if self.has_dropped(holder).await? {
+            // An earlier release claimed the name again for a create that was repeated.
+            self.chains.release_name(name, holder, first.operation).await?;
+            return Ok(true);
+        }
         let Some(owner) = self.chains.current(holder).await? else {
             return Ok(false);
         };
@@ -354,9 +359,15 @@ impl Hosted {
             return Err(exists());
         }
         if let Some(owner) = self.chains.current(holder).await? {
-            let is_ours =
-                owner.group == self.group.name && owner.cause == Cause::Created && owner.epoch == Epoch(1);
-            return if is_ours { Ok(holder) } else { Err(exists()) };
+            // INVARIANT: not what a later incarnation made, which a forgotten member would write into. Tested by
+            // `a_forgotten_member_takes_no_database_of_the_recovered_group`.
+            let is_ours = (&owner.group, owner.incarnation) == (&self.group.name, self.group.incarnation);
+            let is_new = owner.cause == Cause::Created && owner.epoch == Epoch(1);
+            return if is_ours && is_new {
+                Ok(holder)
+            } else {
+                Err(exists())
+            };
         }
         // Of the two objects of a create only the name arrived.
         let its = Owner {

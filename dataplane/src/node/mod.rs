@@ -108,9 +108,14 @@ pub enum Error {
     Store(#[from] crate::store::ConfigError),
     /// The data directory was used with another object store.
     #[error(
-        "this data directory has databases of a group {0} that was not begun in this object store; go back to the object_store.url of before, or copy all its objects to this one first"
+        "this data directory is of a group {0} that was not begun in this object store; go back to the object_store.url of before, or copy all its objects to this one first"
     )]
     OtherStore(GroupName),
+    /// The object store is an older copy of the one that was used.
+    #[error(
+        "this object store lacks what the database {0} has stored, and the end of the log archive: it is an older copy; go back to the object_store.url that was used last, or copy all its objects to this one first; if that one is lost, see `orion recover`"
+    )]
+    OlderStore(DatabaseName),
     /// The data directory was used under another name.
     #[error(
         "this data directory is of the group {found}, and `group` says {group}; correct that, or start with an empty data directory"

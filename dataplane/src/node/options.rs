@@ -2,7 +2,7 @@
 
 use crate::peer::wire::KnownMember;
 use crate::{archive, base, database, group, log, materialize, peer, store};
-use orion_api::GroupName;
+use orion_api::{DatabaseName, GroupName};
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -33,6 +33,8 @@ pub struct Options {
     pub(crate) cores: usize,
     /// How long a dropped database's objects stay where it has no policy of its own.
     pub drop_retention: Duration,
+    /// The database of requests that name none.
+    pub default_database: Option<DatabaseName>,
     /// Databases that a group serves, at most.
     pub databases_max: usize,
     /// How databases are run.
@@ -108,6 +110,7 @@ impl Options {
             sql_threads: 16,
             cores: crate::cores::count(),
             drop_retention: Duration::from_secs(7 * 24 * 3600),
+            default_database: None,
             databases_max: 10_000,
             overlay_node_bytes: materialize.node_bytes,
             flush_bytes: materialize.flush_bytes,

@@ -5,18 +5,24 @@
 //!
 //! An outage must not keep nodes from starting: a store that does not answer is asked again, and gets no page and no entry until it has.
 //!
-//! LIMIT: a restored disk is known by the log archive only, and only where the store answers at the start.
+//! LIMIT: a restored disk, or an older copy of the store, is known by the log archive only, and only where the store answers at the start.
 
 use super::Error;
 use super::incarnation::{LOOK, Start};
 use crate::archive;
-use crate::group::Group;
+use crate::group::{Database, Group};
 use crate::owner::{Chains, Incarnation};
 use crate::store::Kind;
+use futures::{StreamExt, stream};
 use orion_api::{GroupName, NodeId};
+use std::future::ready;
+use std::pin::pin;
 use std::sync::Arc;
 use tokio::sync::SetOnce;
 use tokio::time::timeout;
+
+/// Databases that are looked for at a time.
+const AT_ONCE: usize = 16;
 
 #[derive(Debug, Default)]
 enum Founder {
@@ -42,8 +48,8 @@ impl Founder {
 #[derive(Debug, Default)]
 pub(super) struct Witness {
     founder: Founder,
-    /// Entries before this index were committed: the archive has them.
-    pub(super) committed_below: u64,
+    /// The index behind the archive's end.
+    reach: Option<u64>,
 }
 
 impl Witness {
@@ -54,8 +60,13 @@ impl Witness {
         );
         Witness {
             founder: founder.unwrap_or(Founder::Unanswered),
-            committed_below: reach.ok().and_then(Result::ok).unwrap_or(0),
+            reach: reach.ok().and_then(Result::ok),
         }
+    }
+
+    /// Entries before this index were committed: the archive has them.
+    pub(super) fn committed_below(&self) -> u64 {
+        self.reach.unwrap_or(0)
     }
 
     pub(super) fn has_answered(&self) -> bool {
@@ -74,18 +85,55 @@ impl Witness {
         }
     }
 
-    /// INVARIANT: a member with databases starts only on the store in which its group was begun, or on a copy. Tested by
+    /// INVARIANT: a member with databases starts only on the store in which its group was begun, or on a copy, and none on that of another
+    /// group of its name, whose archive it would go on with. Tested by `an_empty_group_does_not_start_on_the_store_of_another_one`,
     /// `a_node_does_not_start_on_another_object_store` and `a_store_that_answers_late_is_written_to_only_if_it_is_the_right_one`.
     pub(super) fn must_know(&self, group: &Group) -> Result<(), Error> {
+        // A group that has ended has no databases, and has left nothing in its store, where another one may have begun since.
         let is_foreign = match self.founder {
             Founder::Unknown | Founder::Unanswered => false,
-            Founder::Nobody => true,
-            Founder::Node(node) => group.never_had(node),
+            Founder::Nobody => group.catalog.served() > 0,
+            Founder::Node(node) => group.never_had(node) && !group.catalog.has_ended(),
         };
-        // A group that has ended has no databases, and has left nothing in its store.
-        match is_foreign && group.catalog.served() > 0 {
+        match is_foreign {
             true => Err(Error::OtherStore(group.name.clone())),
             false => Ok(()),
         }
     }
+
+    /// A copy whose archive is behind may only lack the last entries, which are archived again.
+    ///
+    /// INVARIANT: not one that lacks pages or a database: what is written from then on would be in one store, and that in the other. Tested by
+    /// `a_node_does_not_start_on_a_copy_of_its_store_that_lacks_pages`.
+    pub(super) async fn must_have_all(&self, group: &Group, chains: &Chains) -> Result<(), Error> {
+        if self.reach.is_none_or(|reach| reach >= group.archived_below()) {
+            return Ok(());
+        }
+        let mut served = group.catalog.all();
+        served.retain(|database| database.is_active());
+        let looks = served.into_iter().map(|database| async move {
+            lacks(group, chains, &database)
+                .await
+                .then(|| database.name.clone())
+        });
+        let lacking = stream::iter(looks).buffer_unordered(AT_ONCE);
+        match pin!(lacking.filter_map(ready)).next().await {
+            Some(database) => Err(Error::OlderStore(database)),
+            None => Ok(()),
+        }
+    }
+}
+
+/// Whether the store certainly has less of a database than the catalog says. It may have more, or have purged it: the member may lag.
+async fn lacks(group: &Group, chains: &Chains, database: &Database) -> bool {
+    match chains.current(database.id).await {
+        Ok(None) => return matches!(chains.was_released(&database.name, database.id).await, Ok(false)),
+        Ok(Some(owner)) if !owner.is_dropped() => {}
+        Ok(Some(_)) | Err(_) => return false,
+    }
+    let Some(named) = database.published.load().checkpoint.as_deref().copied() else {
+        return false;
+    };
+    let there = group.pages.bases.checkpoints(database.id, database.epoch).await;
+    there.is_ok_and(|there| there.iter().all(|checkpoint| checkpoint.version < named.version))
 }

@@ -85,6 +85,22 @@ impl Chains {
         Ok(highest.and_then(|(_, entry)| entry.database))
     }
 
+    /// Whether `name` has meant `database`, and does no more. A request for each entry since.
+    pub async fn was_released(&self, name: &DatabaseName, database: DatabaseId) -> Result<bool, Error> {
+        let chain = self.names(name);
+        let highest = chain.highest().await?.map_or(0, |(number, _)| number);
+        for number in (1..=highest).rev() {
+            if chain
+                .get(number)
+                .await?
+                .is_some_and(|entry| entry.database == Some(database))
+            {
+                return Ok(number < highest);
+            }
+        }
+        Ok(false)
+    }
+
     /// Makes `name` free, if it means `database`.
     pub async fn release_name(
         &self,

@@ -336,7 +336,7 @@ fn front(
                 return Err(why.to_owned());
             }
             if !ready.is_ready() {
-                return Err("this node is not in its group, is cut off from it or out of disk space, or the group has no leader now".to_owned());
+                return Err("this node is not in its group, is cut off from it, behind its log archive or out of disk space, or the group has no leader now".to_owned());
             }
             // One that was dropped is not waited for.
             let was_made = |name: &str| {

@@ -562,6 +562,80 @@ async fn a_leader_whose_snapshot_holds_more_than_its_chain_finds_the_seal() {
     node.stop().await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_does_not_start_on_a_copy_of_its_store_that_lacks_pages() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let node = node(dir.path()).await;
+    let mut writer = Writer::new(&node, Options::default());
+    let mut on_copy = Vec::new();
+    create_with(&node, "app", &["CREATE TABLE t (v)"]).await;
+    for copy in ["old", "new"] {
+        run(&node, "app", &["INSERT INTO t VALUES (1)"]).await;
+        super::materialize(&node, "app").await;
+        let mut cp = std::process::Command::new("cp");
+        cp.arg("-a")
+            .arg(dir.path().join("objects"))
+            .arg(dir.path().join(copy));
+        assert!(cp.status().expect("cp").success());
+        let url = format!("file://{}", dir.path().join(copy).display());
+        let mut options = node.options().clone();
+        options.store = crate::store::Config::new(url.parse().expect("a url"));
+        on_copy.push(options);
+    }
+    writer.tick().await;
+    let below = node.home.group.archived_below();
+    let noted = node.home.group.write(Kind::Archived(Archived { below })).await;
+    noted.expect("the log says what is archived");
+    node.stop().await;
+    drop((node, writer));
+    let refused = Node::start(on_copy[0].clone()).await.map(drop);
+    assert!(matches!(refused, Err(Error::OlderStore(_))), "{refused:?}");
+    let node = Node::start(on_copy[1].clone()).await;
+    node.expect("only the archive is behind").stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_database_whose_chains_are_missing_is_not_taken_for_purged() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let node = node(dir.path()).await;
+    for name in ["app", "purged"] {
+        create_with(&node, name, &["CREATE TABLE t (v)"]).await;
+    }
+    Writer::new(&node, Options::default()).tick().await;
+    let (_, purged) = node.groups.find("purged").expect("there");
+    node.drop_database("purged").await.expect("dropped");
+    node.home.purge(&purged).await.expect("purged");
+    let (store, id) = (node.store().clone(), node.get("app").expect("there").id);
+    node.stop().await;
+    for chain in [format!("db/{id}/owner"), "names/app".to_owned()] {
+        let all = store.list(&chain.into()).await.expect("listed");
+        store.delete_all(all).await.expect("deleted");
+    }
+    let refused = recovery(&store, dir.path()).run().await.map(drop);
+    let is_lost = matches!(&refused, Err(crate::archive::Error::BasesLost(lost)) if lost.iter().map(|it| it.database).eq([id]));
+    assert!(is_lost, "{refused:?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_forgotten_member_takes_no_database_of_the_recovered_group() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let forgotten = node(dir.path()).await;
+    Writer::new(&forgotten, Options::default()).tick().await;
+    let recovered = recovery(forgotten.store(), dir.path()).run().await;
+    recovered.expect("recovered");
+    let mut options = options(dir.path());
+    options.data_dir = dir.path().join("new");
+    let new = Node::start(options).await.expect("starts");
+    create_with(&new, "shop", &["CREATE TABLE t (v)"]).await;
+    let refused = forgotten.create(None, "shop", Limits::default(), None).await;
+    assert_eq!(
+        refused.expect_err("it is the other's").code(),
+        Code::DatabaseExists
+    );
+    forgotten.stop().await;
+    new.stop().await;
+}
+
 /// Options of a node on a copy of the data directory, in which all is archived.
 async fn copied(dir: &Path) -> crate::node::Options {
     let first = node(dir).await;

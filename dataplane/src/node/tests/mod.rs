@@ -333,6 +333,21 @@ async fn an_empty_group_takes_no_database_on_another_object_store() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn an_empty_group_does_not_start_on_the_store_of_another_one() {
+    let [ours, theirs] = [(); 2].map(|()| tempfile::tempdir().expect("a folder"));
+    let mut others = options(theirs.path());
+    // Else its archive may be the longer one, which is a reason too.
+    others.archive = None;
+    for options in [options(ours.path()), others.clone()] {
+        started(options).await.stop().await;
+    }
+    let mut mistaken = options(ours.path());
+    mistaken.store = others.store;
+    let refused = Node::start(mistaken).await.map(drop);
+    assert!(matches!(refused, Err(super::Error::OtherStore(_))), "{refused:?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_database_whose_pages_are_lost_holds_up_no_other() {
     const ROOM: u64 = 1 << 20;
     let dir = tempfile::tempdir().expect("a folder");
