@@ -126,7 +126,8 @@ mod tests {
     async fn a_create_that_is_repeated_never_brings_its_id_back() {
         let dir = tempfile::tempdir().expect("a folder");
         let node = started(options(dir.path())).await;
-        let first = Some(Uuid::new_v4());
+        let spent = DatabaseId::random();
+        let first = Some(Uuid::from_bytes(*spent.as_bytes()));
         // After the second one the name's chain does not end with the first one's release.
         for operation in [None, first, None] {
             create(&node, "app", operation).await.expect("created");
@@ -141,7 +142,6 @@ mod tests {
             }
         }
         // As an earlier release has left it.
-        let spent = DatabaseId::from_bytes(*first.expect("one").as_bytes());
         let name = "app".parse().expect("a name");
         let claimed = node.home.chains.claim_name(&name, spent, Uuid::new_v4()).await;
         claimed.expect("claimed");
