@@ -268,8 +268,7 @@ impl Hosted {
         match &created.owner {
             Claim::Won => {}
             // The same operation may have made it in another group.
-            Claim::AlreadyOurs(owner)
-                if (&owner.group, owner.incarnation) == (&self.group.name, self.group.incarnation) => {}
+            Claim::AlreadyOurs(owner) if self.is_own(owner) => {}
             // Or another one completed it as its own, when only the name was there.
             Claim::AlreadyOurs(_) | Claim::Lost(_) => return Err(LifecycleError::Exists(name)),
         }
@@ -283,6 +282,11 @@ impl Hosted {
         }
         created?;
         self.get(name.as_str())
+    }
+
+    /// Whether an owner is this group in this incarnation.
+    fn is_own(&self, owner: &Owner) -> bool {
+        (&owner.group, owner.incarnation) == (&self.group.name, self.group.incarnation)
     }
 
     /// Whether the object store knows a group of this name and incarnation, and one of this group's members began it.
@@ -361,13 +365,8 @@ impl Hosted {
         if let Some(owner) = self.chains.current(holder).await? {
             // INVARIANT: not what a later incarnation made, which a forgotten member would write into. Tested by
             // `a_forgotten_member_takes_no_database_of_the_recovered_group`.
-            let is_ours = (&owner.group, owner.incarnation) == (&self.group.name, self.group.incarnation);
-            let is_new = owner.cause == Cause::Created && owner.epoch == Epoch(1);
-            return if is_ours && is_new {
-                Ok(holder)
-            } else {
-                Err(exists())
-            };
+            let is_ours = self.is_own(&owner) && owner.cause == Cause::Created && owner.epoch == Epoch(1);
+            return if is_ours { Ok(holder) } else { Err(exists()) };
         }
         // Of the two objects of a create only the name arrived.
         let its = Owner {
@@ -588,7 +587,7 @@ impl Hosted {
         }
     }
 
-    /// One turn. Answers the drops that are `finished` by now, and wait for their purge.
+    /// One turn. Answers what is `finished` for the next one: the drops that left nothing to be tried again.
     async fn tidy_dropped(&self, finished: &HashSet<DatabaseId>) -> HashSet<DatabaseId> {
         let mut waiting = HashSet::new();
         for database in self.group.catalog.all() {

@@ -103,15 +103,11 @@ impl NodeAdmin {
         error(&self.node.of(name.as_str()).group.name, why)
     }
 
-    fn find(&self, name: &DatabaseName) -> Option<DatabaseInfo> {
-        let mut named: Vec<DatabaseInfo> = self
-            .node
-            .list(true)
-            .into_iter()
-            .filter(|info| info.name == *name)
-            .collect();
-        named.sort_by_key(|info| info.dropped_at_ms.unwrap_or(u64::MAX));
-        named.pop()
+    /// Of the databases of this name that are `meant`: the one that is served, else the one that was dropped last.
+    fn find(&self, name: &DatabaseName, meant: impl Fn(&DatabaseInfo) -> bool) -> Option<DatabaseInfo> {
+        let all = self.node.list(true).into_iter();
+        all.filter(|info| info.name == *name && meant(info))
+            .max_by_key(|info| info.dropped_at_ms.unwrap_or(u64::MAX))
     }
 
     /// The tombstone for a drop that is asked for again. Its name is freed, if that was interrupted.
@@ -120,11 +116,8 @@ impl NodeAdmin {
         name: &DatabaseName,
         id: Option<DatabaseId>,
     ) -> Result<Option<DatabaseInfo>, LifecycleError> {
-        let mut meant = self.node.list(true);
-        meant.retain(|info| {
-            info.name == *name && info.dropped_at_ms.is_some() && id.is_none_or(|id| id == info.id)
-        });
-        let Some(tombstone) = meant.into_iter().max_by_key(|info| info.dropped_at_ms) else {
+        let meant = |info: &DatabaseInfo| info.dropped_at_ms.is_some() && id.is_none_or(|id| id == info.id);
+        let Some(tombstone) = self.find(name, meant) else {
             return Ok(None);
         };
         match self.node.holder(name).await? {
@@ -257,7 +250,7 @@ impl Admin for NodeAdmin {
 
     async fn get_database(&self, name: DatabaseName) -> Result<Database, Error> {
         let info = self
-            .find(&name)
+            .find(&name, |_| true)
             .ok_or_else(|| self.error(&name, LifecycleError::NotFound(name.to_string())))?;
         Ok(self.database(info))
     }

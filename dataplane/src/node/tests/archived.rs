@@ -572,11 +572,7 @@ async fn a_node_does_not_start_on_a_copy_of_its_store_that_lacks_pages() {
     for copy in ["old", "new"] {
         run(&node, "app", &["INSERT INTO t VALUES (1)"]).await;
         super::materialize(&node, "app").await;
-        let mut cp = std::process::Command::new("cp");
-        cp.arg("-a")
-            .arg(dir.path().join("objects"))
-            .arg(dir.path().join(copy));
-        assert!(cp.status().expect("cp").success());
+        copy_folder(&dir.path().join("objects"), &dir.path().join(copy));
         let url = format!("file://{}", dir.path().join(copy).display());
         let mut options = node.options().clone();
         options.store = crate::store::Config::new(url.parse().expect("a url"));
@@ -636,6 +632,15 @@ async fn a_forgotten_member_takes_no_database_of_the_recovered_group() {
     new.stop().await;
 }
 
+fn copy_folder(from: &Path, to: &Path) {
+    let copied = std::process::Command::new("cp")
+        .arg("-a")
+        .arg(from)
+        .arg(to)
+        .status();
+    assert!(copied.expect("cp").success());
+}
+
 /// Options of a node on a copy of the data directory, in which all is archived.
 async fn copied(dir: &Path) -> crate::node::Options {
     let first = node(dir).await;
@@ -645,9 +650,7 @@ async fn copied(dir: &Path) -> crate::node::Options {
     Writer::new(&first, Options::default()).tick().await;
     first.stop().await;
     let mut of_copy = options(dir);
-    let mut copy = std::process::Command::new("cp");
-    copy.arg("-a").arg(&of_copy.data_dir).arg(dir.join("copy"));
-    assert!(copy.status().expect("cp").success());
+    copy_folder(&of_copy.data_dir, &dir.join("copy"));
     (of_copy.data_dir, of_copy.archive) = (dir.join("copy"), None);
     of_copy
 }

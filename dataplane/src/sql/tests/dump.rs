@@ -135,12 +135,12 @@ fn a_table_that_is_named_like_a_shadow_is_not_left_out_silently() {
         (
             "f_content",
             "id INTEGER PRIMARY KEY, x",
-            "fts5(x, content=f_content)",
+            "fts5(x, content=f_content, content_rowid=id)",
         ),
         (
             "f_content",
             "k INTEGER PRIMARY KEY, c0",
-            "fts5(c0, content=f_content)",
+            "fts5(c0, content=f_content, content_rowid=k)",
         ),
         (
             "F_Content",
