@@ -33,6 +33,7 @@ pub use service::{Answer, Outcomes, Service, idempotency_key};
 pub use streams::StreamLimits;
 pub use target::{Databases, StreamTarget, Target};
 pub use texts::Texts;
+pub(crate) use unit::ERROR_TEXT_BYTES;
 pub use unit::{Placement, Unit};
 
 use orion_api::Code;

@@ -32,7 +32,7 @@ pub(super) const RESULT_BYTES: u64 = 256;
 /// So many cost nothing: the number of requests bounds them, and the smallest limit of results must not forbid transactions.
 const RESULTS_FREE: u64 = 64;
 /// Longer texts of errors have names or values of the statement in them.
-const ERROR_TEXT_BYTES: u64 = 100;
+pub(crate) const ERROR_TEXT_BYTES: u64 = 100;
 
 /// Whose connection a unit runs on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

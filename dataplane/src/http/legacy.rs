@@ -11,7 +11,8 @@ use super::path::InPath;
 use super::pipeline::write_reply;
 use super::state::{Http, json, parse};
 use super::status::HttpError;
-use crate::hrana::{Databases, Outcomes};
+use crate::hrana::{Databases, ERROR_TEXT_BYTES, Outcomes};
+use crate::sql::reply_bytes;
 use axum::extract::{Request, State};
 use axum::response::Response;
 use base64::Engine;
@@ -33,9 +34,6 @@ const BODY: &str = "a batch of statements";
 
 /// Body, statements, a statement, its parameters, a blob.
 const DEPTH_MAX: usize = 5;
-
-/// LIMIT: of an error's text that each statement gets. It was taken from the room for replies once, and may have names of any length in it.
-const REPEATED_BYTES_MAX: usize = 100;
 
 #[derive(Deserialize)]
 #[serde(expecting = "an object with a list of statements")]
@@ -270,8 +268,10 @@ fn replies(mut batch: BatchResult, count: usize) -> Vec<LegacyReply> {
 }
 
 /// None of them was done, and why.
+///
+/// LIMIT: a long text is said once, as it was taken from the room for replies once.
 fn failed(error: &hrana::Error, count: usize) -> Vec<LegacyReply> {
-    let others = match error.message.len() <= REPEATED_BYTES_MAX {
+    let others = match reply_bytes(&error.message) <= ERROR_TEXT_BYTES {
         true => &error.message,
         false => "not done: the first statement's error says why",
     };
@@ -341,11 +341,14 @@ mod tests {
 
     #[test]
     fn a_long_error_is_said_once() {
-        let long = "n".repeat(100_000);
-        let replies = failed(&hrana::Error::new(Code::Corrupt, &long), 1000);
-        let text = serde_json::to_string(&replies).expect("JSON");
-        assert_eq!(text.matches(&long).count(), 1);
-        assert_eq!(text.matches(r#"{"error":"#).count(), 1000);
+        // The second is long only as JSON.
+        for long in ["n".repeat(100_000), "\u{1}".repeat(90)] {
+            let replies = failed(&hrana::Error::new(Code::Corrupt, &long), 1000);
+            let text = serde_json::to_string(&replies).expect("JSON");
+            let long = serde_json::to_string(&long).expect("JSON");
+            assert_eq!(text.matches(&long).count(), 1);
+            assert_eq!(text.matches(r#"{"error":"#).count(), 1000);
+        }
     }
 
     #[test]
