@@ -168,6 +168,26 @@ impl LifecycleError {
     }
 }
 
+/// A database by its name. Who knows its id too means no other one that has the name by now.
+#[derive(Clone, Copy, Debug)]
+pub struct Meant<'a> {
+    pub(super) name: &'a str,
+    id: Option<DatabaseId>,
+}
+
+impl<'a> Meant<'a> {
+    /// Without an id, whichever has the name.
+    pub fn new(name: &'a str, id: Option<DatabaseId>) -> Meant<'a> {
+        Meant { name, id }
+    }
+}
+
+impl<'a, Name: AsRef<str> + ?Sized> From<&'a Name> for Meant<'a> {
+    fn from(name: &'a Name) -> Meant<'a> {
+        Meant::new(name.as_ref(), None)
+    }
+}
+
 impl Hosted {
     /// All databases, tombstones included where asked for, in no order.
     pub(crate) fn list(&self, with_dropped: bool) -> Vec<DatabaseInfo> {
@@ -186,6 +206,14 @@ impl Hosted {
     fn find(&self, name: &str) -> Result<Arc<group::Database>, LifecycleError> {
         let found = self.group.catalog.find(name);
         found.ok_or_else(|| LifecycleError::NotFound(name.to_owned()))
+    }
+
+    fn find_meant(&self, Meant { name, id }: Meant<'_>) -> Result<Arc<group::Database>, LifecycleError> {
+        let database = self.find(name)?;
+        match id.is_none_or(|id| id == database.id) {
+            true => Ok(database),
+            false => Err(LifecycleError::NotFound(format!("{name} of that id"))),
+        }
     }
 
     /// Creates a database. With the same `operation` it may be repeated until its outcome is known.
@@ -431,13 +459,13 @@ impl Hosted {
     /// the bytes of a transaction once it is opened anew.
     pub(super) async fn change_limits(
         &self,
-        name: &str,
+        meant: Meant<'_>,
         change: impl FnOnce(&Limits) -> Limits,
     ) -> Result<DatabaseInfo, LifecycleError> {
         self.group.check_leads()?;
         // One after the other: each entry holds all limits.
         let _one = self.changing_limits.lock().await;
-        let database = self.find(name)?;
+        let database = self.find_meant(meant)?;
         let limits = change(&database.limits.load());
         if limits != **database.limits.load() {
             let set = entry::SetLimits {
@@ -452,11 +480,11 @@ impl Hosted {
     /// Says whose signature counts under a database's tokens: on each member from when it has applied that.
     pub(super) async fn set_token_keys(
         &self,
-        name: &str,
+        meant: Meant<'_>,
         keys: TokenKeys,
     ) -> Result<DatabaseInfo, LifecycleError> {
         self.group.check_leads()?;
-        let database = self.find(name)?;
+        let database = self.find_meant(meant)?;
         let before = database.token_keys.load_full();
         if before.as_deref() != Some(&keys).filter(|keys| !keys.own.is_empty()) {
             self.check_format("a database's own key", TOKEN_KEYS_FORMAT)?;
@@ -472,13 +500,13 @@ impl Hosted {
     /// Changes a database's policies.
     pub(super) async fn change_policy(
         &self,
-        name: &str,
+        meant: Meant<'_>,
         change: impl FnOnce(Policy) -> Policy,
     ) -> Result<DatabaseInfo, LifecycleError> {
         self.group.check_leads()?;
         // One after the other: each entry holds all policies.
         let _one = self.changing_limits.lock().await;
-        let database = self.find(name)?;
+        let database = self.find_meant(meant)?;
         let policy = change(database.policy());
         if policy != database.policy() {
             self.check_format("a database's own policy", POLICY_FORMAT)?;
@@ -499,17 +527,10 @@ impl Hosted {
         }
     }
 
-    /// See [`Node::drop_database_if`](super::Node::drop_database_if).
-    pub(super) async fn drop_database(
-        &self,
-        name: &str,
-        id: Option<DatabaseId>,
-    ) -> Result<DatabaseInfo, LifecycleError> {
+    /// See [`Node::drop_database`](super::Node::drop_database).
+    pub(super) async fn drop_database(&self, meant: Meant<'_>) -> Result<DatabaseInfo, LifecycleError> {
         self.group.check_leads()?;
-        let database = self.find(name)?;
-        if id.is_some_and(|id| id != database.id) {
-            return Err(LifecycleError::NotFound(format!("{name} of that id")));
-        }
+        let database = self.find_meant(meant)?;
         self.check_owns(&database).await?;
         // As long as its versions are there to be named.
         let tombstone = self.tombstone(&database);

@@ -47,7 +47,7 @@ use tokio_util::task::TaskTracker;
 use uuid::Uuid;
 
 pub(crate) use hosted::Hosted;
-pub use lifecycle::{DatabaseInfo, LifecycleError};
+pub use lifecycle::{DatabaseInfo, LifecycleError, Meant};
 pub use options::{Cluster, Options};
 
 /// A running node.
@@ -450,38 +450,40 @@ impl Node {
     /// the bytes of a transaction once it is opened anew.
     pub async fn change_limits(
         &self,
-        name: &str,
+        database: impl Into<Meant<'_>>,
         change: impl FnOnce(&Limits) -> Limits,
     ) -> Result<DatabaseInfo, LifecycleError> {
-        self.of(name).change_limits(name, change).await
+        let meant = database.into();
+        self.of(meant.name).change_limits(meant, change).await
     }
 
     /// Says whose signature counts under a database's tokens.
-    pub async fn set_token_keys(&self, name: &str, keys: TokenKeys) -> Result<DatabaseInfo, LifecycleError> {
-        self.of(name).set_token_keys(name, keys).await
+    pub async fn set_token_keys(
+        &self,
+        database: impl Into<Meant<'_>>,
+        keys: TokenKeys,
+    ) -> Result<DatabaseInfo, LifecycleError> {
+        let meant = database.into();
+        self.of(meant.name).set_token_keys(meant, keys).await
     }
 
     /// Changes a database's policies. A database that is dropped keeps those that it had.
     pub async fn change_policy(
         &self,
-        name: &str,
+        database: impl Into<Meant<'_>>,
         change: impl FnOnce(Policy) -> Policy,
     ) -> Result<DatabaseInfo, LifecycleError> {
-        self.of(name).change_policy(name, change).await
+        let meant = database.into();
+        self.of(meant.name).change_policy(meant, change).await
     }
 
     /// Drops a database: it is not served any more, and its objects go when retention is over.
-    pub async fn drop_database(&self, name: &str) -> Result<DatabaseInfo, LifecycleError> {
-        self.drop_database_if(name, None).await
-    }
-
-    /// The same, if it has this `id` or none is given.
-    pub(crate) async fn drop_database_if(
+    pub async fn drop_database(
         &self,
-        name: &str,
-        id: Option<DatabaseId>,
+        database: impl Into<Meant<'_>>,
     ) -> Result<DatabaseInfo, LifecycleError> {
-        self.of(name).drop_database(name, id).await
+        let meant = database.into();
+        self.of(meant.name).drop_database(meant).await
     }
 
     /// Frees the name of a dropped database whose drop was interrupted.

@@ -7,7 +7,7 @@ use crate::causes;
 use crate::clock::now_ms;
 use crate::entry::Policy;
 use crate::http::admin::{Admin, Copy, Created, Error};
-use crate::node::{DatabaseInfo, Hosted, LifecycleError, Node};
+use crate::node::{DatabaseInfo, Hosted, LifecycleError, Meant, Node};
 use crate::peer::Elsewhere;
 use crate::store::{Area, Operation};
 use crate::{entry, group};
@@ -292,10 +292,16 @@ impl Admin for NodeAdmin {
         })
     }
 
-    async fn change_database(&self, name: DatabaseName, change: ChangeDatabase) -> Result<Database, Error> {
+    async fn change_database(
+        &self,
+        name: DatabaseName,
+        id: Option<DatabaseId>,
+        change: ChangeDatabase,
+    ) -> Result<Database, Error> {
         // Nothing is changed by a wish that is wrong in one part.
         let keys = change.token_keys.map(wished_keys).transpose()?;
         limits::check(&change.limits.of(&Limits::default()))?;
+        let meant = Meant::new(name.as_str(), id);
         // First what needs the newest format.
         let policy = |policy: Policy| {
             let policy = match change.dropped_retention_ms {
@@ -306,19 +312,19 @@ impl Admin for NodeAdmin {
                 .read_policy
                 .map_or(policy, |reads| policy.with_reads(reads))
         };
-        let changed = self.node.change_policy(name.as_str(), policy).await;
+        let changed = self.node.change_policy(meant, policy).await;
         changed.map_err(|why| self.error(&name, why))?;
         if let Some(keys) = keys {
-            let set = self.node.set_token_keys(name.as_str(), keys).await;
+            let set = self.node.set_token_keys(meant, keys).await;
             set.map_err(|why| self.error(&name, why))?;
         }
         let change = |before: &entry::Limits| limits::wished(&change.limits.of(&limits::own(before)));
-        let info = self.node.change_limits(name.as_str(), change).await;
+        let info = self.node.change_limits(meant, change).await;
         Ok(self.database(info.map_err(|why| self.error(&name, why))?))
     }
 
     async fn drop_database(&self, name: DatabaseName, id: Option<DatabaseId>) -> Result<Database, Error> {
-        let dropped = match self.node.drop_database_if(name.as_str(), id).await {
+        let dropped = match self.node.drop_database(Meant::new(name.as_str(), id)).await {
             Err(unknown @ LifecycleError::NotFound(_)) => {
                 let before = self.dropped_before(&name, id).await;
                 before.and_then(|tombstone| tombstone.ok_or(unknown))

@@ -291,11 +291,11 @@ pub struct ListDatabases {
     pub limit: Option<u32>,
 }
 
-/// Query of `DELETE /databases/{name}`.
+/// Query of `PATCH` and `DELETE /databases/{name}`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
-pub struct DropDatabase {
+pub struct Precondition {
     /// Only the database of this id, and not another one that has its name by now. With it the request may be repeated.
     #[serde(default)]
     #[param(value_type = Option<String>, format = "uuid")]

@@ -9,8 +9,8 @@ mod token_keys;
 mod topology;
 
 pub use database::{
-    ChangeDatabase, CreateDatabase, Database, DatabaseChecksum, DatabaseList, DatabaseState, DropDatabase,
-    IDEMPOTENCY_KEY_BYTES_MAX, Limits, LimitsChange, ListDatabases, POLICY_FORMAT,
+    ChangeDatabase, CreateDatabase, Database, DatabaseChecksum, DatabaseList, DatabaseState,
+    IDEMPOTENCY_KEY_BYTES_MAX, Limits, LimitsChange, ListDatabases, POLICY_FORMAT, Precondition,
 };
 pub use metrics::{BlobMetrics, IdempotencyMetrics, Metrics, PlacementMetrics, RaftMetrics, StorageMetrics};
 pub use object::{AppliedObject, ObjectList, Outcome};

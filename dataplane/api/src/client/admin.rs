@@ -81,6 +81,18 @@ impl Client {
             .await
     }
 
+    /// The same of the one with this id only.
+    pub async fn change_database_by_id(
+        &self,
+        name: &DatabaseName,
+        id: DatabaseId,
+        change: &ChangeDatabase,
+    ) -> Result<Database, Error> {
+        let url = self.admin_url(&format!("/databases/{name}?id={id}"));
+        self.json(Method::PATCH, url, HeaderMap::new(), Some(change))
+            .await
+    }
+
     /// Drops the database that has this name, and answers with its tombstone. Repeated, it may drop the next one of that name.
     pub async fn drop_database(&self, name: &DatabaseName) -> Result<Database, Error> {
         let url = self.admin_url(&format!("/databases/{name}"));

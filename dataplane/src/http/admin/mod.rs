@@ -20,8 +20,8 @@ use futures::stream::BoxStream;
 use http::{HeaderMap, Method, StatusCode, Uri, header};
 use orion_api::admin::{
     AppliedObject, ChangeDatabase, ChangeFormatLevel, ChangeLeader, ChangeMembers, CreateDatabase, Database,
-    DatabaseChecksum, DatabaseList, DropDatabase, Group, GroupList, IDEMPOTENCY_KEY_BYTES_MAX, ListDatabases,
-    Metrics, NodeList, ObjectList, Outcome, ROOT,
+    DatabaseChecksum, DatabaseList, Group, GroupList, IDEMPOTENCY_KEY_BYTES_MAX, ListDatabases, Metrics,
+    NodeList, ObjectList, Outcome, Precondition, ROOT,
 };
 use orion_api::error::ErrorBody;
 use orion_api::{Code, DatabaseId, DatabaseName, GroupName, NodeId};
@@ -51,8 +51,13 @@ pub trait Admin: Send + Sync + 'static {
     async fn checksum(&self, name: DatabaseName) -> Result<DatabaseChecksum, Error>;
     /// All of it at one version, as a file of SQLite's. From the group's leader.
     async fn copy_database(&self, name: DatabaseName) -> Result<Copy, Error>;
-    /// Changes its limits, as far as said; answers with it.
-    async fn change_database(&self, name: DatabaseName, change: ChangeDatabase) -> Result<Database, Error>;
+    /// Changes it as far as said, if it has this `id` or none is given; answers with it.
+    async fn change_database(
+        &self,
+        name: DatabaseName,
+        id: Option<DatabaseId>,
+        change: ChangeDatabase,
+    ) -> Result<Database, Error>;
     /// Drops it, if it has this `id` or none is given; answers with the tombstone, also if it was dropped before.
     async fn drop_database(&self, name: DatabaseName, id: Option<DatabaseId>) -> Result<Database, Error>;
     /// Groups with a member here.
@@ -204,7 +209,7 @@ async fn copy_database(State(admin): Server, NamePath(name): NamePath) -> Result
 }
 
 /// Change a database's limits (those that are named, `null` for the node's default), or whose signature counts under its tokens.
-#[utoipa::path(patch, path = "/_orion/v1/databases/{name}", tag = "databases", params(("name" = String, Path)), request_body = ChangeDatabase, responses(
+#[utoipa::path(patch, path = "/_orion/v1/databases/{name}", tag = "databases", params(("name" = String, Path), Precondition), request_body = ChangeDatabase, responses(
     (status = 200, body = Database, description = "the database as it is now"),
     (status = 400, body = ErrorBody, description = "the change is wrong"),
     (status = 404, body = ErrorBody, description = "no such database"),
@@ -213,15 +218,17 @@ async fn copy_database(State(admin): Server, NamePath(name): NamePath) -> Result
 async fn change_database(
     State(admin): Server,
     NamePath(name): NamePath,
+    uri: Uri,
     headers: HeaderMap,
     sent: Body,
 ) -> Result<Json<Database>, Error> {
+    let Precondition { id } = query(&uri)?;
     let change: ChangeDatabase = body(&headers, sent).await?;
-    Ok(Json(admin.change_database(parse_name(&name)?, change).await?))
+    Ok(Json(admin.change_database(parse_name(&name)?, id, change).await?))
 }
 
 /// Drop a database. Its data is kept until the retention is over; its name is free at once.
-#[utoipa::path(delete, path = "/_orion/v1/databases/{name}", tag = "databases", params(("name" = String, Path), DropDatabase), responses(
+#[utoipa::path(delete, path = "/_orion/v1/databases/{name}", tag = "databases", params(("name" = String, Path), Precondition), responses(
     (status = 200, body = Database, description = "the tombstone, also if it was dropped before"),
     (status = 404, body = ErrorBody, description = "no such database")
 ))]
@@ -230,7 +237,7 @@ async fn drop_database(
     NamePath(name): NamePath,
     uri: Uri,
 ) -> Result<Json<Database>, Error> {
-    let DropDatabase { id } = query(&uri)?;
+    let Precondition { id } = query(&uri)?;
     Ok(Json(admin.drop_database(parse_name(&name)?, id).await?))
 }
 
@@ -239,7 +246,7 @@ pub(super) fn deletes_by_name(method: &Method, uri: &Uri) -> bool {
     let Some(path) = uri.path().strip_prefix(ROOT).filter(|_| method == Method::DELETE) else {
         return false;
     };
-    let has_id = || query(uri).is_ok_and(|DropDatabase { id }| id.is_some());
+    let has_id = || query(uri).is_ok_and(|Precondition { id }| id.is_some());
     path.starts_with("/objects/") || (path.starts_with("/databases/") && !has_id())
 }
 

@@ -87,7 +87,12 @@ impl Admin for Map {
         })
     }
 
-    async fn change_database(&self, name: DatabaseName, change: ChangeDatabase) -> Result<Database, Error> {
+    async fn change_database(
+        &self,
+        name: DatabaseName,
+        _: Option<DatabaseId>,
+        change: ChangeDatabase,
+    ) -> Result<Database, Error> {
         let mut database = self.get_database(name.clone()).await?;
         database.limits = change.limits.of(&database.limits);
         database.token_keys = change.token_keys.unwrap_or(database.token_keys);

@@ -47,7 +47,7 @@ async fn of_creates_of_one_name_at_once_one_is_new() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_drop_by_id_leaves_the_next_database_of_the_name_alone() {
+async fn a_drop_or_change_by_id_leaves_the_next_database_of_the_name_alone() {
     let dir = tempfile::tempdir().expect("a folder");
     let (node, admin) = start(dir.path()).await;
     let drop = async |id| {
@@ -69,7 +69,15 @@ async fn a_drop_by_id_leaves_the_next_database_of_the_name_alone() {
         2,
         "the first, and the second as it was made"
     );
-    assert_ne!(node.get("app").expect("there").id, first);
+    let second = node.get("app").expect("there").id;
+    assert_ne!(second, first);
+    for (id, streams) in [(first, None), (second, Some(3))] {
+        let mut change = ChangeDatabase::default();
+        change.limits.streams = Some(Some(3));
+        let name = "app".parse().expect("a name");
+        let changed = admin.change_database(name, Some(id), change).await;
+        assert_eq!(changed.ok().and_then(|changed| changed.limits.streams), streams);
+    }
     node.stop().await;
 }
 
@@ -131,11 +139,11 @@ async fn limits_in_force_are_shown_and_none_can_be_0() {
     assert_eq!(made.limits.size_bytes, Some(defaults.database_bytes));
     let mut change = ChangeDatabase::default();
     change.limits.streams = Some(Some(0));
-    let refused = admin.change_database(made.name.clone(), change).await;
+    let refused = admin.change_database(made.name.clone(), None, change).await;
     assert_eq!(refused.expect_err("no stream").code, Code::InvalidRequest);
     let mut change = ChangeDatabase::default();
     change.limits.result_bytes = Some(Some(5_000));
-    let changed = admin.change_database(made.name.clone(), change).await;
+    let changed = admin.change_database(made.name.clone(), None, change).await;
     assert_eq!(changed.expect("changed").limits.result_bytes, Some(5_000));
     // What is only shown has not become the database's own.
     assert_eq!(node.get("app").expect("there").limits.database_bytes, 0);

@@ -279,7 +279,9 @@ impl Reconciler {
                 created.map(|(Created::New(made) | Created::Existing(made))| made)
             }
             DatabaseAction::Change(name, change) => {
-                let changed = self.admin.change_database(name, change.clone()).await;
+                let made = observed.made.known().and_then(Option::as_ref);
+                let id = made.map(|made| made.id);
+                let changed = self.admin.change_database(name, id, change.clone()).await;
                 if changed.is_ok() {
                     note_limits(&mut observed.database, &change);
                 }
