@@ -8,8 +8,9 @@ use orion_crds::Database;
 use orion_crds::database::EXISTING;
 use std::borrow::Borrow;
 
-/// Whether another object stands for the same database, or is to: where this one goes, or has none yet. Of those that would take it, who names its id
-/// is to, and among equals the oldest. `others` are the objects of the same group, this one may be among them.
+/// Whether another object stands for the same database, or is to: where this one goes, has none yet, or has adopted it at the same time as that.
+/// Of those that would take it, who created it is to, then who names its id, and among equals the oldest. `others` are the objects of the same
+/// group, this one may be among them.
 pub fn is_adopted<All, One>(
     database: &Database,
     made: &Seen<Option<Made>>,
@@ -19,44 +20,48 @@ where
     All: IntoIterator<Item = One>,
     One: Borrow<Database>,
 {
-    let id = |database: &Database| {
-        database
-            .status
-            .as_ref()?
-            .database_id
-            .as_ref()?
-            .parse::<DatabaseId>()
-            .ok()
-    };
     let is_going = database.metadata.deletion_timestamp.is_some();
-    let own = match (id(database), made) {
-        (None, Seen::Known(Some(made))) => Some(made.id),
-        (own, _) => own.filter(|_| is_going),
+    let made = made.known().and_then(Option::as_ref);
+    let recorded = recorded_id(database);
+    let own = match recorded {
+        None => made.map(|made| made.id),
+        own => own.filter(|_| is_going || database.spec.adopt.is_some()),
     };
     let Some(own) = own else {
         return false;
     };
+    let has_created = |of: &Database| made.is_some_and(|made| made.id == own && is_made_for(made, of));
+    let names_id = |of: &Database| {
+        let wished = of.spec.adopt.as_ref();
+        wished.is_some_and(|wished| wished.parse() == Ok(own))
+    };
+    let rank = |of: &Database| {
+        let age = (of.metadata.creation_timestamp.clone(), of.metadata.uid.clone());
+        (!has_created(of), !names_id(of), age)
+    };
+    let is_first = |other: &Database| is_going || rank(other) < rank(database);
+    // An object whose adoption will be refused has no claim: it would keep data that is to be deleted.
+    let would_take = |other: &Database| {
+        let asks = names_id(other) || other.spec.adopt.as_deref() == Some(EXISTING);
+        name_in_group(other) == name_in_group(database)
+            && (has_created(other) || (asks && other.spec.source.is_none() && may_adopt(other, own)))
+    };
     others().into_iter().any(|other| {
         let other = other.borrow();
         let stays = other.metadata.deletion_timestamp.is_none();
-        // An object whose adoption will be refused has no claim: it would keep data that is to be deleted.
-        let can_take = id(other).is_none()
-            && other.spec.source.is_none()
-            && name_in_group(other) == name_in_group(database)
-            && may_adopt(other, own);
-        let age = |of: &Database| (of.metadata.creation_timestamp.clone(), of.metadata.uid.clone());
-        let names_id = |of: &Database| {
-            of.spec
-                .adopt
-                .as_ref()
-                .is_some_and(|wished| wished.parse() == Ok(own))
+        let stands = match (recorded_id(other), recorded) {
+            (Some(others), None) => others == own,
+            (Some(others), Some(_)) => others == own && is_first(other),
+            (None, Some(_)) if !is_going => false,
+            (None, _) => would_take(other) && is_first(other),
         };
-        let rank = |of: &Database| (!names_id(of), age(of));
-        let is_first = is_going || rank(other) < rank(database);
-        let asks = is_first && (names_id(other) || other.spec.adopt.as_deref() == Some(EXISTING));
-        let stands = id(other) == Some(own) || (can_take && asks);
         stays && other.metadata.uid != database.metadata.uid && stands
     })
+}
+
+/// The id in the object's status.
+pub(crate) fn recorded_id(database: &Database) -> Option<DatabaseId> {
+    database.status.as_ref()?.database_id.as_ref()?.parse().ok()
 }
 
 /// Whether the object may adopt the database that has its name and this id.
@@ -133,13 +138,38 @@ mod tests {
         assert!(adopted(&leaves, &[&object("5", json!({}), Some(ID))]));
     }
 
-    #[test]
-    fn of_those_that_would_take_a_database_one_is_to() {
+    fn made(id: &str) -> Seen<Option<Made>> {
         let made = json!({
-            "id": ID, "name": "app", "state": "active", "group": "main", "epoch": 1, "version": 0,
+            "id": id, "name": "app", "state": "active", "group": "main", "epoch": 1, "version": 0,
             "size_bytes": 0, "created_at_ms": 0, "limits": {}
         });
-        let made = Seen::Known(Some(from_value(made).expect("a database")));
+        Seen::Known(Some(from_value(made).expect("a database")))
+    }
+
+    #[test]
+    fn who_has_created_a_database_has_it_before_that_is_recorded() {
+        let id = DatabaseId::of_key(&"app".parse().expect("a name"), "2").to_string();
+        for creator in [json!({}), json!({"adopt": EXISTING})] {
+            let all = [
+                object("1", json!({"adopt": EXISTING}), None),
+                object("2", creator, None),
+            ];
+            let wait = [0, 1].map(|one| is_adopted(&all[one], &made(&id), || &all));
+            assert_eq!(wait, [true, false]);
+        }
+    }
+
+    #[test]
+    fn of_two_that_have_adopted_a_database_at_once_one_keeps_it() {
+        let heir = |uid, has| object(uid, json!({"adopt": EXISTING}), has);
+        let all = [heir("1", None), heir("2", Some(ID)), heir("3", Some(ID))];
+        let wait = [0, 1, 2].map(|one| is_adopted(&all[one], &made(ID), || &all));
+        assert_eq!(wait, [true, false, true]);
+    }
+
+    #[test]
+    fn of_those_that_would_take_a_database_one_is_to() {
+        let made = made(ID);
         let heir = |uid, adopt| object(uid, json!({"adopt": adopt}), None);
         let mut all = vec![heir("1", EXISTING), heir("2", ID), heir("3", ID)];
         let wait = |all: &[Database]| [0, 1, 2].map(|one| is_adopted(&all[one], &made, || all));

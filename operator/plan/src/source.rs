@@ -72,8 +72,13 @@ impl Planner<'_> {
         if is_loaded(self.observed) {
             return true;
         }
-        let (phase, message) = match &self.observed.source {
-            SourceSeen::Refused(why) => (Phase::Failed, why.as_str()),
+        // One that failed and waits for its turn goes on saying so: each other status brings another look.
+        let status = self.observed.database.status.as_ref();
+        let has_failed = status.is_some_and(|status| status.phase == Some(Phase::Failed));
+        let failure = self.said(condition::SOURCE_LOADED, reason::SOURCE_NOT_LOADED);
+        let (phase, message) = match (&self.observed.source, failure) {
+            (SourceSeen::Refused(why), _) => (Phase::Failed, why.as_str()),
+            (_, Some(why)) if has_failed => (Phase::Failed, why),
             _ => (Phase::Importing, "the script is to run"),
         };
         self.stop(

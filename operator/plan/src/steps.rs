@@ -1,6 +1,6 @@
 //! What is to be done for a database: one step, from what was seen.
 
-use crate::adoption::{creation_key, is_made_for, may_adopt};
+use crate::adoption::{creation_key, is_made_for, may_adopt, recorded_id};
 use crate::finding::Finding;
 use crate::limits::{limits_change, wished_limits};
 use crate::place::name_in_group;
@@ -10,7 +10,7 @@ use crate::seen::Seen;
 use crate::{ABANDON, DatabaseAction, DatabaseObserved, FINALIZER, GroupSeen};
 use orion_api::admin::{ChangeDatabase, CreateDatabase, Database as Made, DatabaseState};
 use orion_api::{DatabaseId, DatabaseName};
-use orion_crds::condition::Status;
+use orion_crds::condition::{Status, find};
 use orion_crds::database::{EXISTING, Phase, condition, reason};
 use orion_crds::group::DeletionPolicy;
 
@@ -38,8 +38,13 @@ impl<'a> Planner<'a> {
     }
 
     pub(super) fn known_id(&self) -> Option<DatabaseId> {
-        let status = self.observed.database.status.as_ref()?;
-        status.database_id.as_ref()?.parse().ok()
+        recorded_id(&self.observed.database)
+    }
+
+    /// The message of a condition in the last status, if it had this reason.
+    pub(super) fn said(&self, type_: &str, reason: &str) -> Option<&'a str> {
+        let said = find(&self.observed.database.status.as_ref()?.conditions, type_)?;
+        (said.reason == reason).then_some(&said.message)
     }
 
     pub(super) fn say(
@@ -109,7 +114,7 @@ impl<'a> Planner<'a> {
     /// By id: a database of the same name that somebody made after ours was dropped is not ours.
     pub(super) fn is_ours(&self, made: &Made) -> bool {
         match self.known_id() {
-            Some(id) => made.id == id,
+            Some(id) => made.id == id && !self.observed.is_adopted,
             // INVARIANT: whoever adopts takes nothing away from an object that has it. Tested by
             // `whatever_is_there_is_adopted_but_for_what_another_object_has`.
             None => {
@@ -187,6 +192,9 @@ impl<'a> Planner<'a> {
             self.stop(Phase::Degraded, at_fault, reason::REFUSED, message);
             return;
         }
+        if !objects.are_right && objects.must_wait && self.is_still_hindered() {
+            return;
+        }
         let status = self.observed.database.status.as_ref();
         let had_tokens = status.is_some_and(|status| status.token_key_id.is_some());
         // INVARIANT: a database is not Ready before its Secret is there: whoever waits for the one reads the other next. Tested by
@@ -221,12 +229,33 @@ impl<'a> Planner<'a> {
         );
     }
 
+    /// Says again what was in the way of its objects, if anything was.
+    ///
+    /// INVARIANT: only another attempt finds that it is gone. A database that were Ready while it waits for that would keep the group's old key
+    /// good. Tested by `what_was_in_the_way_is_so_until_it_is_tried_again`.
+    fn is_still_hindered(&mut self) -> bool {
+        for type_ in [condition::SECRET_READY, condition::SERVICE_READY] {
+            for reason in [reason::NAME_TAKEN, reason::REFUSED] {
+                if let Some(message) = self.said(type_, reason) {
+                    self.stop(Phase::Degraded, type_, reason, message);
+                    return true;
+                }
+            }
+        }
+        false
+    }
+
     /// There is a database of this name, which is not ours. One that this object's own creation made, before it could be written down,
     /// is known by its idempotency key: creating it again answers with it.
     fn claim_or_refuse(&mut self, made: &Made) {
         let (name, id) = (&made.name, made.id);
         let adopt = self.observed.database.spec.adopt.as_deref();
+        let anothers = (
+            reason::NAME_TAKEN,
+            format!("another object has the database {name}"),
+        );
         let (reason, message) = match (self.known_id(), adopt) {
+            (Some(own), _) if own == id => anothers,
             (Some(_), _) => (
                 reason::NAME_TAKEN,
                 format!("the name {name} is another database's now, with the id {id}"),
@@ -238,10 +267,7 @@ impl<'a> Planner<'a> {
                     "the database {name} was not created for this namespace and can only be adopted from the group's; choose another name"
                 ),
             ),
-            (None, _) if self.observed.is_adopted && (adopt.is_none() || self.asks_for(made)) => (
-                reason::NAME_TAKEN,
-                format!("another object has the database {name}"),
-            ),
+            (None, _) if self.observed.is_adopted && (adopt.is_none() || self.asks_for(made)) => anothers,
             (None, Some(wished)) => (
                 reason::ADOPTION_REFUSED,
                 format!("the database {name} has the id {id}, not {wished}"),

@@ -54,8 +54,23 @@ pub struct Settings {
 }
 
 /// The admin API of a pod, by its address.
+///
+/// INVARIANT: not of one that has ended. Its status still has an address, and whoever has that now would be sent the group's admin token.
+/// Tested by `a_pod_that_has_ended_is_not_asked`.
 pub fn endpoint_by_address(pod: &Pod) -> Option<String> {
-    let address = pod.status.as_ref()?.pod_ip.as_ref()?;
+    let status = pod.status.as_ref()?;
+    let mut containers = status.container_statuses.iter().flatten();
+    let runs = containers.any(|container| {
+        container
+            .state
+            .as_ref()
+            .is_some_and(|state| state.running.is_some())
+    });
+    let is_over = matches!(status.phase.as_deref(), Some("Failed" | "Succeeded"));
+    if is_over || (pod.metadata.deletion_timestamp.is_some() && !runs) {
+        return None;
+    }
+    let address = status.pod_ip.as_ref()?;
     let host = if address.contains(':') {
         format!("[{address}]")
     } else {
@@ -284,5 +299,31 @@ impl Worker<'_> {
             }
         };
         self.queue.done(&key, outcome);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn a_pod_that_has_ended_is_not_asked() {
+        for (phase, state, goes, is_asked) in [
+            ("Running", "running", false, true),
+            ("Running", "running", true, true),
+            ("Running", "terminated", true, false),
+            ("Failed", "terminated", false, false),
+        ] {
+            let container = json!({
+                "name": "orion", "image": "", "imageID": "", "ready": false, "restartCount": 0, "state": {state: {"exitCode": 0}}
+            });
+            let pod = serde_json::from_value(json!({
+                "metadata": {"deletionTimestamp": goes.then_some("2026-01-01T00:00:00Z")},
+                "status": {"phase": phase, "podIP": "10.0.0.1", "containerStatuses": [container]}
+            }));
+            let endpoint = endpoint_by_address(&pod.expect("a pod"));
+            assert_eq!(endpoint.is_some(), is_asked, "{phase} {state} {goes}");
+        }
     }
 }

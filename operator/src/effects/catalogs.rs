@@ -47,6 +47,12 @@ impl Catalog {
         let mut databases = self.databases.lock().unwrap_or_else(PoisonError::into_inner);
         databases.insert(made.name.to_string(), Arc::new(made.clone()));
     }
+
+    /// One that is not what the list says any more.
+    pub(super) fn forget(&self, name: &str) {
+        let mut databases = self.databases.lock().unwrap_or_else(PoisonError::into_inner);
+        databases.remove(name);
+    }
 }
 
 type Slot = Arc<tokio::sync::Mutex<Option<Arc<Catalog>>>>;

@@ -18,9 +18,9 @@ use crate::render::{DatabaseObjects, Home, TokenSecret, database_objects, endpoi
 use kube::{Api, Resource, ResourceExt};
 use orion_api::admin::Database as Made;
 use orion_api::client::Client;
-use orion_api::{DatabaseName, Kind};
+use orion_api::{Code, DatabaseName, Kind};
 use orion_crds::condition::Status;
-use orion_crds::database::{Access, DatabaseStatus};
+use orion_crds::database::{Access, DatabaseStatus, Phase};
 use orion_crds::group::TlsPolicy;
 use orion_crds::{Database, ReplicationGroup};
 use std::sync::Arc;
@@ -80,7 +80,7 @@ pub async fn reconcile_database(shared: &Shared, database: &Database) -> Result<
         .is_some_and(|ready| ready.status == Status::True);
     let was_unanswered = look.node.is_some() && look.observed.made == Seen::Unknown;
     // A person has to mend it first.
-    let is_not_loaded = matches!(look.observed.source, SourceSeen::Refused(_));
+    let is_not_loaded = status.phase == Some(Phase::Failed) && !is_loaded(&look.observed);
     let is_in_the_way = |objects: &ObjectsSeen| !objects.foreign.is_empty() || objects.refused.is_some();
     let was_refused = look.observed.refused.is_some()
         || is_not_loaded
@@ -209,7 +209,7 @@ impl<'a> Look<'a> {
         Ok(look)
     }
 
-    /// From the group's list; what is not in it, or is to be dropped, is asked for itself.
+    /// From the group's list, which may be old; what is not in it, or is to be adopted or dropped, is asked for itself.
     async fn find(&self) -> Seen<Option<Made>> {
         let is_going = self.database.metadata.deletion_timestamp.is_some();
         let status = self.database.status.as_ref();
@@ -223,7 +223,7 @@ impl<'a> Look<'a> {
         };
         let name = name_in_group(self.database);
         let listed = self.catalog.as_ref().and_then(|catalog| catalog.get(&name));
-        match listed.filter(|_| !is_going) {
+        match listed.filter(|_| !is_going && !is_new) {
             Some(made) => Seen::Known(Some(Made::clone(&made))),
             None => found(node, &name).await,
         }
@@ -301,17 +301,19 @@ impl<'a> Look<'a> {
                 let answer = node.create_database(&wish).await;
                 self.take(answer).await
             }
-            (DatabaseAction::Change(name, change), Some(node)) => {
+            // INVARIANT: by id. An object would take the database that answers for its own, and may drop that. Tested by
+            // `a_database_that_took_the_name_of_another_is_not_changed_for_it`.
+            (DatabaseAction::Change(name, change), Some(node)) if let Some(made) = self.made() => {
                 writes.next()?;
-                let answer = node.change_database(&name, &change).await;
+                let answer = node.change_database_by_id(&name, made.id, &change).await;
                 if answer.is_ok() {
                     note_limits(&mut self.observed.database, &change);
                 }
                 self.take(answer).await
             }
-            (DatabaseAction::Load(name), Some(node)) => {
+            (DatabaseAction::Load(_), Some(node)) if let Some(made) = self.made() => {
                 // That it ran is written down before anything else is tried.
-                self.observed.source = source::load(self.shared, self.database, node, &name).await?;
+                self.observed.source = source::load(self.shared, self.database, node, made).await?;
                 Ok(())
             }
             (DatabaseAction::Drop(name, id), Some(node)) => {
@@ -339,6 +341,13 @@ impl<'a> Look<'a> {
                     true => self.apply_objects().await,
                     false => Ok(()),
                 }
+            }
+            // The list was old, and so is the rest of the plan.
+            Err(error) if error.code() == Some(Code::DatabaseNotFound) => {
+                if let Some(catalog) = &self.catalog {
+                    catalog.forget(&name_in_group(self.database));
+                }
+                Err(error.into())
             }
             Err(error)
                 if matches!(

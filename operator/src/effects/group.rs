@@ -9,8 +9,8 @@ use super::{Error, Shared, home, machines, now, observe, rotation, secrets, stat
 use crate::cache::{NamespaceSeen, ObjectKey, Target};
 use crate::names::{self, MemberName};
 use crate::plan::{
-    Credentials, DatabasesSeen, MemberSeen, Notice, Observed, Plan, Seen, configured, group_notices, lint,
-    plan_group, shown_size, voters_now,
+    Credentials, DatabasesSeen, GroupSeen, MemberSeen, Notice, Observed, Plan, Seen, configured,
+    group_notices, lint, plan_group, shown_size, voters_now,
 };
 use crate::render::{Context, TEMPLATE_REVISION, group_objects};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
@@ -18,10 +18,10 @@ use kube::api::DeleteParams;
 use kube::{Api, Resource, ResourceExt};
 use orion_api::admin::Database as Made;
 use orion_api::client::Client;
-use orion_crds::condition::{Condition, Status};
+use orion_crds::ReplicationGroup;
+use orion_crds::condition::Status;
 use orion_crds::database::Phase;
 use orion_crds::group::{AuthMode, ReplicationGroupStatus, TlsPolicy, condition, reason};
-use orion_crds::{Database, ReplicationGroup};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -193,7 +193,10 @@ impl<'a> Look<'a> {
             certificates: secrets::certificates(shared, group).await,
             recovery: found.recovery,
             databases,
-            referring: referring(shared, group),
+            referring: match is_deleting {
+                true => referring(shared, group).await?,
+                false => Vec::new(),
+            },
             foreign: found.foreign,
             refused,
             refusals: shared.kept.refusals.of(&ObjectKey::of(&group.metadata)),
@@ -351,21 +354,23 @@ fn is_calm(members: &BTreeMap<MemberName, MemberSeen>) -> bool {
 }
 
 /// Database objects that refer to the group, or that it still serves.
-fn referring(shared: &Shared, group: &ReplicationGroup) -> Vec<String> {
-    let databases = shared.caches.databases_of(&ObjectKey::of(&group.metadata));
-    let counted = databases.iter().filter(|(_, database)| !is_strangers(database));
-    let mut names: Vec<String> = counted.map(|(key, _)| key.to_string()).collect();
+///
+/// INVARIANT: not those of namespaces that it never let in, whatever their status says. Its owner could not delete them, and so not the group.
+/// Tested by `a_database_that_was_never_let_in_does_not_keep_the_group`.
+async fn referring(shared: &Shared, group: &ReplicationGroup) -> Result<Vec<String>, Error> {
+    let mut names = Vec::new();
+    for (key, database) in shared.caches.databases_of(&ObjectKey::of(&group.metadata)) {
+        let status = database.status.as_ref();
+        if status.is_none_or(|status| status.database_id.is_none()) {
+            let namespace = home::namespace_of(shared, &database, Some(group)).await?;
+            if home::see_group(group, &database, namespace.as_ref()) == GroupSeen::Refuses {
+                continue;
+            }
+        }
+        names.push(key.to_string());
+    }
     names.sort();
-    names
-}
-
-/// Of a namespace that the group never let in. Its owner could not delete that object, and so not the group. Tested by
-/// `a_database_that_was_never_let_in_does_not_keep_the_group`.
-fn is_strangers(database: &Database) -> bool {
-    database.status.as_ref().is_some_and(|status| {
-        let is_refused = |said: &Condition| said.reason == orion_crds::database::reason::NAMESPACE_REFUSED;
-        status.database_id.is_none() && status.conditions.iter().any(is_refused)
-    })
+    Ok(names)
 }
 
 /// Lists the databases of the group, and wakes those that changed.

@@ -51,25 +51,28 @@ pub(super) fn see_group(
 }
 
 /// The Database's namespace. Where only some are looked at they are not watched, and asked for only when it matters.
+///
+/// INVARIANT: for an object that goes it is asked for itself. Its data stays if the namespace goes, and a watch may not have said that yet.
 pub(super) async fn namespace_of(
     shared: &Shared,
     database: &Database,
     group: Option<&ReplicationGroup>,
 ) -> Result<Option<NamespaceSeen>, Error> {
+    let name = database.namespace().unwrap_or_default();
     let selects = group.is_some_and(|group| group.spec.allowed_namespaces.from == From::Selector);
-    let matters = selects || database.metadata.deletion_timestamp.is_some();
-    if shared.caches.scope != Scope::Cluster && !matters {
+    let is_watched = shared.caches.scope == Scope::Cluster;
+    if database.metadata.deletion_timestamp.is_some() || (selects && !is_watched) {
+        return namespace(shared, &name).await;
+    }
+    if !is_watched {
         return Ok(Some(NamespaceSeen::default()));
     }
-    namespace(shared, &database.namespace().unwrap_or_default()).await
+    let seen = shared.caches.namespaces.get(&ObjectKey::new("", &name));
+    Ok(seen.map(|seen| NamespaceSeen::clone(&seen)))
 }
 
-/// A namespace, if there is one.
+/// A namespace as it is now, if there is one.
 pub(super) async fn namespace(shared: &Shared, name: &str) -> Result<Option<NamespaceSeen>, Error> {
-    if shared.caches.scope == Scope::Cluster {
-        let seen = shared.caches.namespaces.get(&ObjectKey::new("", name));
-        return Ok(seen.map(|seen| NamespaceSeen::clone(&seen)));
-    }
     let found = Api::<Namespace>::all(shared.client.clone()).get_opt(name).await?;
     Ok(found.map(|namespace| NamespaceSeen {
         is_terminating: namespace.metadata.deletion_timestamp.is_some(),

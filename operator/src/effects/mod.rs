@@ -113,6 +113,7 @@ pub(crate) struct Kept {
     authorities: clients::Authorities,
     pulses: pulse::Pulses,
     signing: signing::Turns,
+    scripts: source::Running,
     refusals: refusals::Refusals,
 }
 

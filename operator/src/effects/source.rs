@@ -5,25 +5,67 @@ use super::{Error, Shared};
 use crate::plan::SourceSeen;
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use kube::{Api, ResourceExt};
-use orion_api::DatabaseName;
+use orion_api::admin::Database as Made;
 use orion_api::client::{Client, DownloadError, SqlOptions};
 use orion_crds::Database;
 use orion_crds::database::SqlDump;
 use orion_crds::reference::KeyRef;
 use orion_plan::{Load, script_of};
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 /// A script of the size that a ConfigMap may have takes seconds.
 const RUN: Duration = Duration::from_secs(60);
 
-/// Runs the script of `database` in the group's database `name`.
+/// LIMIT: scripts that run at a time, of one namespace and of all. Each keeps one of the 16 looks, and may never end.
+const OF_NAMESPACE_MAX: usize = 4;
+const OF_ALL_MAX: usize = 8;
+
+/// The namespace of each script that runs.
+#[derive(Debug, Default)]
+pub(super) struct Running(Mutex<Vec<String>>);
+
+/// A script's place among those that run.
+struct Place<'a> {
+    running: &'a Running,
+    namespace: String,
+}
+
+impl Running {
+    fn enter(&self, namespace: String) -> Option<Place<'_>> {
+        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let own = all.iter().filter(|other| **other == namespace).count();
+        (own < OF_NAMESPACE_MAX && all.len() < OF_ALL_MAX).then(|| {
+            all.push(namespace.clone());
+            Place {
+                running: self,
+                namespace,
+            }
+        })
+    }
+}
+
+impl Drop for Place<'_> {
+    fn drop(&mut self) {
+        let mut all = self.running.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(own) = all.iter().position(|other| *other == self.namespace) {
+            all.swap_remove(own);
+        }
+    }
+}
+
+/// Runs the script of `database` in what was `made` for it, unless it must wait for others.
 pub(super) async fn load(
     shared: &Shared,
     database: &Database,
     node: &Client,
-    name: &DatabaseName,
+    made: &Made,
 ) -> Result<SourceSeen, Error> {
-    let Some(script) = script_of(database) else {
+    let place = shared
+        .kept
+        .scripts
+        .enter(database.namespace().unwrap_or_default());
+    let (Some(script), Some(_place)) = (script_of(database), place) else {
         return Ok(SourceSeen::Untried);
     };
     let turn = script.url.is_some().then(|| shared.downloads.turn());
@@ -36,13 +78,17 @@ pub(super) async fn load(
         Err(why) => return Ok(SourceSeen::Refused(why)),
     };
     shared.writes.next()?;
-    let before = node.get_database(name).await?.version;
+    let named = node.get_database(&made.name).await?;
+    if named.id != made.id {
+        return Ok(SourceSeen::Refused("another database has its name".into()));
+    }
+    let before = named.version;
     let options = SqlOptions {
         idempotency_key: Some(load.idempotency_key.clone()),
         ..SqlOptions::default()
     };
     let client = node
-        .with_database(name.as_str())
+        .with_database(made.name.as_str())
         .within(RUN)
         .taking(LIST_BYTES_MAX);
     match client.pipeline(&load.request, &options).await {
@@ -132,6 +178,19 @@ fn not_read(why: DownloadError) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn scripts_leave_looks_to_others() {
+        let running = Running::default();
+        let enter = |namespace: &str| -> Vec<_> {
+            let tries = (0..100).map(|_| running.enter(namespace.to_owned()));
+            tries.flatten().collect()
+        };
+        let (first, second) = (enter("a"), enter("b"));
+        assert_eq!([first.len(), second.len(), enter("c").len()], [4, 4, 0]);
+        drop(first);
+        assert_eq!([enter("b").len(), enter("c").len()], [0, 4]);
+    }
 
     #[test]
     fn only_names_of_objects_are_asked_for() {

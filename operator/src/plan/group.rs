@@ -401,7 +401,9 @@ impl Planner<'_> {
         // So it is with a group that did not get as far as having any.
         let has_no_data = self.must_recover() || store::is_refused(&self.observed.group);
         let keeps = keeps || self.observed.namespace_goes || has_no_data;
-        match self.observed.referring.is_empty() && (keeps || is_empty) {
+        // Nor could anybody drop the databases of other namespaces' objects, which would wait for that as the group does for them.
+        let is_free = self.observed.referring.is_empty() || self.observed.namespace_goes;
+        match is_free && (keeps || is_empty) {
             true if keeps && awaits_store(self.observed) => End::Blocked,
             true if keeps => End::Now,
             true if !is_paused => self.end_data(),

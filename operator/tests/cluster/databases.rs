@@ -5,6 +5,7 @@ use crate::stage::Stage;
 use k8s_openapi::api::core::v1::{Namespace, Service};
 use kube::Api;
 use kube::api::{Patch, PatchParams, PostParams};
+use orion_api::DatabaseId;
 use orion_crds::condition::Status;
 use orion_crds::database::{condition, reason};
 use orion_operator::effects::Writes;
@@ -39,6 +40,32 @@ async fn a_database_that_cannot_be_made_or_dropped_says_so_and_goes_on_later() {
     stage.delete_database("app").await;
     waits().await;
     stage.is_gone("Database", "app").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_database_that_took_the_name_of_another_is_not_changed_for_it() {
+    let stage = Stage::new().await;
+    let _operator = stage.operator(Writes::limited(0));
+    stage.make_group(1).await;
+    stage.make_database("app", json!({})).await;
+    is_ready(&stage).await;
+    // As many as before: the operator's list of them stays as it is for a while.
+    let other = {
+        let mut cluster = stage.cluster.lock().expect("no panic");
+        let named = cluster.databases.get_mut("app").expect("it was made");
+        named.id = DatabaseId::random();
+        named.clone()
+    };
+    let change = Patch::Merge(json!({"spec": {"limits": {"connections": 3}}}));
+    let patched = stage
+        .databases()
+        .patch("app", &PatchParams::default(), &change)
+        .await;
+    patched.expect("it is taken");
+    stage
+        .database_has("app", condition::READY, Status::False, reason::NAME_TAKEN)
+        .await;
+    assert_eq!(stage.cluster.lock().expect("no panic").databases["app"], other);
 }
 
 #[tokio::test(flavor = "multi_thread")]

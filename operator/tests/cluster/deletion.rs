@@ -79,7 +79,8 @@ async fn a_database_that_was_never_let_in_does_not_keep_the_group() {
     let strangers: Api<Database> = Api::namespaced(stage.client.clone(), &elsewhere);
     let wish = json!({
         "apiVersion": "orion-db.dev/v1alpha1", "kind": "Database", "metadata": {"name": "app"},
-        "spec": {"groupRef": {"name": "main", "namespace": stage.namespace}}
+        // Its status is of the source then, and does not name the namespace.
+        "spec": {"groupRef": {"name": "main", "namespace": stage.namespace}, "source": {"branchOf": {"database": "other"}}}
     });
     let wish = serde_json::from_value(wish).expect("a database");
     strangers

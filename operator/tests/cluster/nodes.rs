@@ -1,12 +1,12 @@
 //! Nodes that speak the admin API and share one idea of Raft's membership and of the databases.
 
-use axum::extract::{Path, State};
+use axum::extract::{Path, Query, State};
 use axum::http::{HeaderMap, StatusCode};
 use axum::routing::{delete, get, post, put};
 use axum::{Json, Router};
 use orion_api::admin::{
     ChangeDatabase, ChangeLeader, ChangeMembers, CreateDatabase, Database, DatabaseList, DatabaseState,
-    Group, Member, RaftState, Role, TOKEN_KEYS_FORMAT, TokenKeys, Trouble,
+    Group, Member, Precondition, RaftState, Role, TOKEN_KEYS_FORMAT, TokenKeys, Trouble,
 };
 use orion_api::hrana::ReadPolicy;
 use orion_api::{Code, DatabaseId, Epoch, LogIndex, NodeId, Version};
@@ -339,9 +339,15 @@ async fn one(State(node): Own, Path(name): Path<String>) -> Answer {
     }
 }
 
-async fn change(State(node): Own, Path(name): Path<String>, Json(change): Json<ChangeDatabase>) -> Answer {
+async fn change(
+    State(node): Own,
+    Path(name): Path<String>,
+    Query(Precondition { id }): Query<Precondition>,
+    Json(change): Json<ChangeDatabase>,
+) -> Answer {
     let mut cluster = node.cluster.lock().expect("no panic");
-    match cluster.databases.get_mut(&name) {
+    let named = cluster.databases.get_mut(&name);
+    match named.filter(|there| id.is_none_or(|id| id == there.id)) {
         Some(there) => {
             there.limits = change.limits.of(&there.limits);
             there.token_keys = change.token_keys.unwrap_or(there.token_keys.clone());

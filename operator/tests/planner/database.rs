@@ -522,6 +522,45 @@ fn the_key_in_the_status_is_the_one_that_signed_the_secrets() {
 }
 
 #[test]
+fn what_was_in_the_way_is_so_until_it_is_tried_again() {
+    let foreign = ObjectsSeen {
+        foreign: vec!["Service app".into()],
+        is_service_at_fault: true,
+        ..ObjectsSeen::default()
+    };
+    let refused = ObjectsSeen {
+        refused: Some("it is immutable".into()),
+        ..ObjectsSeen::default()
+    };
+    for tried in [foreign, refused] {
+        let mut seen = observed(with_id(database(json!({})), ID), Seen::Known(Some(made(ID))));
+        seen.database.status.get_or_insert_default().token_key_id = Some("old".into());
+        seen.objects = Some(tried);
+        let said = plan(&seen).status;
+        assert_eq!(said.phase, Some(Phase::Degraded));
+        seen.database.status = Some(said.clone());
+        seen.objects = Some(ObjectsSeen {
+            must_wait: true,
+            ..ObjectsSeen::default()
+        });
+        assert_eq!(plan(&seen).status, said);
+        seen.objects.get_or_insert_default().are_right = true;
+        assert_eq!(plan(&seen).status.phase, Some(Phase::Ready));
+    }
+}
+
+#[test]
+fn who_has_adopted_a_database_beside_another_object_leaves_it_to_that() {
+    let spec = json!({"adopt": "Existing", "limits": {"connections": 3}});
+    let mut seen = observed(with_id(database(spec), ID), Seen::Known(Some(made(ID))));
+    assert!(!plan(&seen).actions.is_empty());
+    seen.is_adopted = true;
+    let yields = plan(&seen);
+    assert!(yields.actions.is_empty(), "{:?}", yields.actions);
+    assert_eq!(ready_reason(&yields), reason::NAME_TAKEN);
+}
+
+#[test]
 fn a_secret_that_cannot_be_made_yet_is_not_said_to_be_there() {
     let mut seen = observed(with_id(database(json!({})), ID), Seen::Known(Some(made(ID))));
     seen.database.status.get_or_insert_default().token_key_id = Some("lost".into());
@@ -780,9 +819,12 @@ fn a_script_runs_once_and_before_the_secret_is_there() {
     assert_eq!(loads.status.phase, Some(Phase::Importing));
     seen.source = SourceSeen::Refused("near \"x\": syntax error".into());
     let failed = plan(&seen);
-    assert_eq!(failed.actions, [load], "it may be mended");
+    assert_eq!(failed.actions, std::slice::from_ref(&load), "it may be mended");
     assert_eq!(failed.status.phase, Some(Phase::Failed));
     assert_eq!(ready_reason(&failed), reason::SOURCE_NOT_LOADED);
+    let mut waits = seen.clone();
+    (waits.database.status, waits.source) = (Some(failed.status.clone()), SourceSeen::Untried);
+    assert_eq!(plan(&waits), failed, "until it has its turn again");
     assert!(
         failed
             .status

@@ -413,6 +413,8 @@ fn a_paused_group_keeps_its_data() {
 #[test]
 fn a_group_goes_at_once_with_its_namespace() {
     let mut world = ending();
+    world.referring.push("tenant/app".into());
+    assert!(!world.plan().may_go);
     world.namespace_goes = true;
     let plan = world.plan();
     assert!(plan.actions.is_empty() && plan.may_go, "{:?}", plan.actions);

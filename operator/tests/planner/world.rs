@@ -91,6 +91,7 @@ pub struct World {
     pub has_ended: bool,
     /// Its namespace is being deleted.
     pub namespace_goes: bool,
+    pub referring: Vec<String>,
     /// Whether nodes can be asked.
     pub is_blind: bool,
     /// What the API server refuses of the objects beside the members.
@@ -147,6 +148,7 @@ impl World {
             gone: BTreeSet::new(),
             has_ended: false,
             namespace_goes: false,
+            referring: Vec::new(),
             is_blind: false,
             refused: None,
             is_held: false,
@@ -292,7 +294,7 @@ impl World {
             databases: Seen::Known(DatabasesSeen::default()),
             keys: None,
             recovery: self.recovery.clone(),
-            referring: Vec::new(),
+            referring: self.referring.clone(),
             namespace_goes: self.namespace_goes,
             foreign: Vec::new(),
             refused: self.refused.clone(),
