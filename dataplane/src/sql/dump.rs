@@ -151,6 +151,16 @@ pub(super) fn write(source: impl Source, out: &mut impl Write, purpose: For) -> 
     dump.write()
 }
 
+/// Whether the statement that made a full-text index has the option `content=table`, however that is quoted.
+fn has_content(index: &str, table: &str) -> bool {
+    let bare = |text: &str| {
+        let is_filler = |c: char| c.is_whitespace() || "'\"`[]".contains(c);
+        text.replace(is_filler, "").to_ascii_lowercase()
+    };
+    let option = format!("content={}", bare(table));
+    bare(index).split(['(', ',', ')']).any(|given| given == option)
+}
+
 struct Dump<'a, S, W> {
     source: S,
     out: &'a mut W,
@@ -204,7 +214,8 @@ impl<S: Source, W: Write> Dump<'_, S, W> {
     }
 
     /// Shadow tables are left out, and SQLite knows them by their names alone. Those that a full-text index may lack, so that a
-    /// table of the user's can have the name, are told by their columns here. The parentheses fail where a table hides the pragma itself.
+    /// table of the user's can have the name, are told here by their columns, and by an index that names one as its external content.
+    /// The parentheses fail where a table hides the pragma itself.
     fn must_hide_no_table(&mut self) -> Result<(), Error> {
         // Without the columns of texts, locales and language, which are numbered and have no type.
         let hidden = "WITH own(ending, columns) AS (VALUES
@@ -214,9 +225,17 @@ impl<S: Source, W: Write> Dump<'_, S, W> {
                       SELECT s.name FROM pragma_table_list() s JOIN own ON s.name LIKE own.ending ESCAPE '!'
                       WHERE s.schema = 'main' AND s.type = 'shadow' GROUP BY s.name
                       HAVING NOT max(own.columns IS (SELECT group_concat(c.name || ' ' || c.type) FROM pragma_table_info(s.name) c
-                                                     WHERE c.type <> '' OR NOT (c.name GLOB '[cl][0-9]*' OR c.name = 'langid')))";
-        let hidden = self.rows(hidden, &Args::NONE)?;
-        let Some([Value::Text(table)]) = hidden.first().map(Vec::as_slice) else {
+                                                     WHERE c.cid = 0 OR c.type <> '' OR NOT (c.name GLOB 'c[0-9]*'
+                                                        OR c.cid > 1 AND (c.name GLOB 'l[0-9]*' OR c.name = 'langid'))))";
+        let mut hidden = self.rows(hidden, &Args::NONE)?;
+        let contents = "SELECT s.name, own.sql FROM pragma_table_list() s
+                        JOIN sqlite_schema own ON own.name || '_content' = s.name COLLATE NOCASE
+                        WHERE s.schema = 'main' AND s.type = 'shadow' AND own.type = 'table'";
+        let contents = self.rows(contents, &Args::NONE)?.into_iter();
+        hidden.extend(contents.filter(
+            |row| matches!(row.as_slice(), [Value::Text(table), Value::Text(index)] if has_content(index, table)),
+        ));
+        let Some([Value::Text(table), ..]) = hidden.first().map(Vec::as_slice) else {
             return Ok(());
         };
         let message = format!(

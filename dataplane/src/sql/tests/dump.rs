@@ -158,6 +158,18 @@ fn a_table_that_is_named_like_a_shadow_is_not_left_out_silently() {
             "id INTEGER PRIMARY KEY, c1 TEXT, title",
             "fts5(c1, content=f_content)",
         ),
+        (
+            "f_content",
+            "id INTEGER PRIMARY KEY, c0",
+            "fts5(c0, CONTENT = 'f_content', content_rowid=id)",
+        ),
+        ("f_content", "id INTEGER PRIMARY KEY, l10n", "fts5(x, content='')"),
+        (
+            "f_content",
+            "docid INTEGER PRIMARY KEY, langid",
+            "fts4(x, content='')",
+        ),
+        ("f_content", "c1, id INTEGER PRIMARY KEY", "fts5(x, content='')"),
         ("f_stat", "id INTEGER PRIMARY KEY, value", "fts3(x)"),
     ] {
         let (_, mut connection) = writer();
@@ -180,6 +192,7 @@ fn a_table_that_hides_the_list_of_tables_makes_no_empty_dump() {
 fn full_text_tables_of_every_form_are_dumped_so_that_they_can_be_made() {
     for using in [
         "fts3(a)",
+        "fts5(f_content)",
         "fts5(a, b, locale=1)",
         "fts4(a, languageid=l)",
         "fts5(a, content='', contentless_delete=1)",
