@@ -49,6 +49,9 @@ pub struct Options {
     pub garbage_age: Duration,
     /// How long a checkpoint stays after a newer one: longer than any read transaction may last. By the clocks of those who made
     /// them; a clock that jumps ahead by that much costs a transaction that reads its end.
+    ///
+    /// LIMIT: each manifest names all checkpoints, and a collection reads the manifest of each. Measured with two materializations a second
+    /// of one database (16 MB/s of changes): 1,800 checkpoints, 240 MB of manifests, and 180 MB of memory while it collects.
     pub outdated_for: Duration,
     /// SlateDB's own attempts on top of those of the object store's client.
     pub retries: u32,
@@ -85,6 +88,8 @@ pub(super) struct Inner {
     pub(super) cache: Arc<dyn DbCache>,
     readers: Mutex<HashMap<Checkpoint, Slot>>,
     pub(super) merging: Merging,
+    /// Milliseconds since 1970.
+    pub(super) wall: fn() -> u64,
 }
 
 /// An open checkpoint, or one that is being opened by the first who wanted it.
@@ -96,6 +101,10 @@ struct Slot {
 impl Bases {
     /// Opens nothing and sends nothing.
     pub fn new(store: Store, options: Options) -> Bases {
+        Bases::with_wall(store, options, crate::clock::now_ms)
+    }
+
+    pub(super) fn with_wall(store: Store, options: Options, wall: fn() -> u64) -> Bases {
         let cache = MokaCache::new_with_opts(MokaCacheOptions {
             max_capacity: options.block_cache_bytes,
             ..MokaCacheOptions::default()
@@ -107,6 +116,7 @@ impl Bases {
             cache: Arc::new(cache),
             readers: Mutex::default(),
             merging: Merging::default(),
+            wall,
         }))
     }
 

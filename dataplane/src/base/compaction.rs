@@ -8,6 +8,7 @@
 //! SlateDB tries a merge that failed again for ever, and tells only its log. That too is seen by the scheduler.
 
 use super::bases::{Bases, bounded};
+use super::clock::Clock;
 use super::writer::{BLOCK_SIZE, GivesWay};
 use super::{Error, Options};
 use orion_api::{DatabaseId, Epoch};
@@ -55,10 +56,13 @@ pub(super) async fn compact(
         wants_all: AtomicBool::new(tables == Tables::All),
         ..Progress::default()
     });
+    let clock = Clock::new(bases.0.wall);
+    clock.follow_merges(super::garbage::merges(bases, database, epoch).await?.as_ref());
     let compactor = CompactorBuilder::new(Bases::path(database, epoch), bases.0.objects.clone())
         .with_options(options(&bases.0.options))
         .with_sst_block_size(BLOCK_SIZE)
         .with_block_transformer(Arc::new(GivesWay))
+        .with_system_clock(clock)
         .with_scheduler_supplier(Arc::new(UntilIdle(Arc::clone(&progress))))
         .build();
     let run = async {

@@ -3,6 +3,7 @@
 use super::bases::{Bases, bounded};
 use super::{Checkpoint, Error, checkpoint};
 use orion_api::{DatabaseId, Epoch};
+use slatedb::VersionedCompactions;
 use slatedb::admin::{Admin, AdminBuilder};
 use slatedb::config::{GarbageCollectorDirectoryOptions, GarbageCollectorOptions};
 
@@ -80,6 +81,22 @@ pub(super) async fn manifest_exists(
     let read = admin.read_manifest(Some(number));
     let found = bounded(base, "reading a manifest", bases.0.options.read_timeout, read).await?;
     Ok(found.is_some())
+}
+
+/// The newest merges, if there ever was one.
+pub(super) async fn merges(
+    bases: &Bases,
+    database: DatabaseId,
+    epoch: Epoch,
+) -> Result<Option<VersionedCompactions>, Error> {
+    let (admin, timeout) = (admin(bases, database, epoch), bases.0.options.read_timeout);
+    bounded(
+        (database, epoch),
+        "reading the merges",
+        timeout,
+        admin.read_compactions(None),
+    )
+    .await
 }
 
 /// New tables that are not merged yet, as the object store has it.

@@ -29,6 +29,7 @@
 
 mod bases;
 mod checkpoint;
+mod clock;
 mod clone;
 mod compaction;
 mod error;

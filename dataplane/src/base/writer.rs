@@ -10,6 +10,7 @@
 
 use super::bases::{Bases, bounded};
 use super::checkpoint::{self, Checkpoint, Kept};
+use super::clock::Clock;
 use super::format::{self, Header};
 use super::no_wal::NoWal;
 use super::{Error, Tables, compaction};
@@ -65,16 +66,19 @@ pub struct Writer {
 impl Writer {
     pub(super) async fn open(bases: Bases, database: DatabaseId, epoch: Epoch) -> Result<Writer, Error> {
         let inner = &bases.0;
+        let clock = Clock::new(inner.wall);
         let open = Db::builder(Bases::path(database, epoch), inner.objects.clone())
             .with_settings(settings(&inner.options))
             .with_sst_block_size(BLOCK_SIZE)
             .with_block_transformer(Arc::new(GivesWay))
             .with_db_cache(inner.cache.clone(), Bases::cache_scope(database, epoch))
+            .with_system_clock(clock.clone())
             .with_wal_writer(Box::new(NoWal))
             .build();
         let timeout = inner.options.write_timeout;
         let slate = bounded((database, epoch), "opening a writer", timeout, open).await?;
         let manifest = slate.manifest();
+        clock.follow_tables(&manifest);
         let checkpoints = checkpoint::all_in(&manifest, database, epoch);
         let newest = checkpoints.last().map(|newest| newest.checkpoint.id);
         let anchor = manifest

@@ -114,3 +114,31 @@ async fn a_base_keeps_pages_records_and_header_in_memory_and_in_a_directory() {
         assert!(range.iter().all(|(no, page)| page.image == image(no.get(), 5)));
     }
 }
+
+#[tokio::test]
+async fn a_base_is_written_and_merged_after_a_clock_was_ahead() {
+    let (store, database) = (Store::memory(), DatabaseId::random());
+    let ahead = Bases::with_wall(store.clone(), options(), || crate::clock::now_ms() + 86_400_000);
+    let right = Bases::new(store, options());
+    let mut version = 0;
+    for (writes, merges) in [
+        (&right, &ahead),
+        (&ahead, &right),
+        (&right, &right),
+        (&right, &right),
+    ] {
+        let mut writer = writes.writer(database, EPOCH).await.expect("open");
+        let mut all = Vec::new();
+        for _ in 0..2 {
+            version += 1;
+            all.push((materialize(&mut writer, version, 1..=2).await, version));
+        }
+        merges.merge(database, EPOCH, Tables::All).await.expect("merged");
+        assert_eq!(super::tables(&right, database, EPOCH).await, 0);
+        right.collect_garbage(database, EPOCH).await.expect("collected");
+        for (at, version) in all {
+            assert_page(&right, &at, 2, version).await;
+        }
+        writer.close().await.expect("close");
+    }
+}
