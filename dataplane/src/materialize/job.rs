@@ -78,7 +78,7 @@ async fn attempt(
         // nobody deletes. Tested by `upkeep_that_comes_after_a_purge_leaves_no_object`.
         None if !database.is_active() => return Ok(Version(0)),
         None => {
-            let writer = group.pages.bases.writer(database.id, database.epoch).await?;
+            let writer = writer(group, database).await?;
             open.insert(OpenBase {
                 writer,
                 used: Instant::now(),
@@ -130,6 +130,19 @@ async fn attempt(
     Ok(snapshot.version)
 }
 
+/// INVARIANT: a base that is gone is not opened, which would make an empty one. Its manifests, two more with each attempt, would hide
+/// those that are brought back. Tested by `nothing_takes_the_place_of_a_base_that_is_gone`.
+async fn writer(group: &Group, database: &group::Database) -> Result<Writer, base::Error> {
+    let bases = &group.pages.bases;
+    let named = database.published.load().checkpoint.as_deref().copied();
+    if let Some(named) = named
+        && bases.checkpoints(named.database, named.epoch).await?.is_empty()
+    {
+        return Err(lost(&named));
+    }
+    bases.writer(database.id, database.epoch).await
+}
+
 /// INVARIANT: changes are written only on top of the checkpoint that the log names. Into a base that lost it (an
 /// empty bucket, a file system that is not mounted) they would be a base of their own, in which every page that
 /// did not change is missing, and would be read as zeros. Tested by `a_lost_base_is_not_begun_anew`.
@@ -137,15 +150,19 @@ fn must_have_checkpoint(snapshot: &Snapshot, writer: &Writer) -> Result<(), base
     let named = snapshot.checkpoint.as_deref();
     match named.filter(|named| !writer.checkpoints().contains(named)) {
         None => Ok(()),
-        Some(lost) => Err(base::Error::Corrupt {
-            database: lost.database,
-            epoch: lost.epoch,
-            what: format!(
-                "checkpoint {} of version {} is not in the object store",
-                lost.id, lost.version
-            ),
-            source: None,
-        }),
+        Some(named) => Err(lost(named)),
+    }
+}
+
+fn lost(named: &Checkpoint) -> base::Error {
+    base::Error::Corrupt {
+        database: named.database,
+        epoch: named.epoch,
+        what: format!(
+            "checkpoint {} of version {} is not in the object store",
+            named.id, named.version
+        ),
+        source: None,
     }
 }
 
@@ -230,7 +247,7 @@ pub(crate) async fn tidy(group: &Arc<Group>, database: &Arc<group::Database>) ->
     if !database.is_active() {
         return Ok(());
     }
-    let mut writer = group.pages.bases.writer(database.id, database.epoch).await?;
+    let mut writer = writer(group, database).await?;
     group.barrier().await?;
     let current = database.published.load().checkpoint.clone();
     if let Some(current) = current.filter(|_| database.is_active()) {
@@ -250,8 +267,9 @@ async fn give_up_outdated(
     writer: &mut Writer,
     current: &Checkpoint,
 ) -> Result<(), Error> {
-    for (before, checkpoint) in writer.outdated().into_iter().enumerate() {
-        if before >= GIVEN_UP_WHILE_WRITTEN && database.published.load().changed_since.is_some() {
+    let mut given_up = 0;
+    for checkpoint in writer.outdated() {
+        if given_up >= GIVEN_UP_WHILE_WRITTEN && database.published.load().changed_since.is_some() {
             break;
         }
         if checkpoint.id == current.id || group.pages.walked.has(&checkpoint) {
@@ -264,6 +282,7 @@ async fn give_up_outdated(
         };
         group.write(Kind::Unpin(unpin)).await?;
         writer.delete_checkpoint(&checkpoint).await?;
+        given_up += 1;
     }
     Ok(())
 }

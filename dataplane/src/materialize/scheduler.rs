@@ -200,7 +200,13 @@ impl Scheduler {
                     self.open.insert(id, open);
                 }
                 match &result {
-                    Ok(_) => drop(self.stuck.remove(&id)),
+                    Ok(_) => {
+                        // `count_stuck` may have said it again since the state machine took it back.
+                        let was_stuck = self.stuck.remove(&id).and_then(|_| self.group.catalog.get(id));
+                        if let Some(database) = was_stuck {
+                            database.is_stuck.store(false, Ordering::Relaxed);
+                        }
+                    }
                     Err(error) if error.is_of_damage() => {
                         let longer = |pause: &mut Duration| *pause = (*pause * 2).min(STUCK_RETRY_MAX);
                         pause = *self.stuck.entry(id).and_modify(longer).or_insert(RETRY_AFTER);

@@ -264,15 +264,16 @@ async fn a_lost_base_is_not_begun_anew() {
     let node = Running::start(config(dir.path(), SETTINGS))
         .await
         .expect("starts");
-    // Each was opened to be written.
+    // Each was looked for to be written, and once more.
+    let before = node.requests("list").await;
     let tried = async {
-        while node.puts().await < 2 * DATABASES.len() as u64 {
+        while node.requests("list").await < before + 2 * DATABASES.len() as u64 {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     };
     tokio::time::timeout(PATIENCE, tried).await.expect("it tries");
     node.stop().await;
-    std::fs::remove_dir_all(&objects).expect("the empty one goes");
+    assert!(!objects.exists(), "no empty one was made");
     std::fs::rename(&aside, &objects).expect("mounted again");
     let node = Running::start(config(dir.path(), SETTINGS))
         .await

@@ -73,8 +73,13 @@ impl Running {
 
     /// Puts into the object store so far.
     pub async fn puts(&self) -> u64 {
+        self.requests("put").await
+    }
+
+    /// The same of any operation.
+    pub async fn requests(&self, operation: &str) -> u64 {
         let metrics = self.client.metrics().await.expect("the node's numbers");
-        metrics.blob.requests_total.get("put").copied().unwrap_or(0)
+        metrics.blob.requests_total.get(operation).copied().unwrap_or(0)
     }
 
     /// Waits until everything is in the object store.

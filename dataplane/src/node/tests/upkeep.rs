@@ -53,6 +53,52 @@ async fn a_copy_that_takes_long_keeps_its_checkpoint() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn copies_that_take_long_keep_no_other_checkpoint_of_a_database_that_is_written_to() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let mut options = options(dir.path());
+    options.base.outdated_for = Duration::ZERO;
+    let node = Node::start(options).await.expect("starts");
+    with_table(&node, "app").await;
+    let group = &node.home.group;
+    let database = group.catalog.find("app").expect("there");
+    let mut walks = Vec::new();
+    for _ in 0..4 {
+        insert(&node, "app", 1).await;
+        stored(&node).await;
+        walks.push(Walk::new(&group.pages, &database.published.load_full()));
+    }
+    insert(&node, "app", 1).await;
+    stored(&node).await;
+    // It is held until that materialization has given up what it could.
+    drop(database.writing_base.lock().await);
+    walks.pop();
+    insert(&node, "app", 1).await;
+    tidy(group, &database).await.expect("tidied");
+    let left = group.pages.bases.checkpoints(database.id, database.epoch).await;
+    assert_eq!(left.expect("asked").len(), walks.len() + 1);
+    node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nothing_takes_the_place_of_a_base_that_is_gone() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let node = Node::start(options(dir.path())).await.expect("starts");
+    with_table(&node, "app").await;
+    stored(&node).await;
+    insert(&node, "app", 1).await;
+    let group = &node.home.group;
+    let database = group.catalog.find("app").expect("there");
+    drop(database.writing_base.lock().await);
+    let base = dir.path().join(format!("objects/db/{}/{:020}", database.id, 1));
+    std::fs::remove_dir_all(&base).expect("lost");
+    let failed = materialize(group, &database, &mut None).await;
+    assert!(failed.expect_err("there is nothing to build on").is_of_damage());
+    tidy(group, &database).await.expect_err("nor to tidy");
+    assert!(!base.exists());
+    node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_database_that_shrank_gives_its_room_back() {
     let dir = tempfile::tempdir().expect("a folder");
     let mut options = options(dir.path());
