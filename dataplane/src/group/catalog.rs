@@ -53,6 +53,8 @@ pub(crate) struct Database {
     pub(crate) published: ArcSwap<Snapshot>,
     /// What it has in the object store is damaged or gone: nothing can be added to that. As the leader found it.
     pub(crate) is_stuck: AtomicBool,
+    /// The index behind the newest entry that says what the object store has of it; 0 where a snapshot has that entry.
+    pub(crate) stored_below: AtomicU64,
     /// Parts of a transaction that has no commit yet.
     pub(super) parts: Mutex<Parts>,
     /// Held by who writes into its base, from before the look whether it is served.
@@ -171,6 +173,7 @@ impl Database {
             policy: ArcSwapOption::empty(),
             published: ArcSwap::from_pointee(Snapshot::empty(id, epoch)),
             is_stuck: AtomicBool::new(false),
+            stored_below: 0.into(),
             parts: Mutex::default(),
             writing_base: tokio::sync::Mutex::default(),
             origins: Vec::new(),

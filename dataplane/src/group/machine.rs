@@ -257,6 +257,7 @@ impl Machine {
         let id = database_id(&create.database)?;
         let name = create.name.parse().map_err(|_| Refused::Malformed)?;
         let database = Arc::new(Database::new(create, id, name));
+        self.note_stored(&database);
         self.catalog.insert(database).then_some(()).ok_or(Refused::Taken)
     }
 
@@ -320,6 +321,7 @@ impl Machine {
             id: uuid::Uuid::from_bytes(id),
             version,
         };
+        self.note_stored(&database);
         let is_large = before.is_large();
         let publish = move || {
             let next = before.materialized(
@@ -338,6 +340,11 @@ impl Machine {
             aside_if(true, || self.catalog.shed_notes(GROUP_NOTES_MAX / 4 * 3));
         }
         Ok(())
+    }
+
+    fn note_stored(&self, database: &Database) {
+        let below = self.last.map_or(0, |id| id.index + 1);
+        database.stored_below.store(below, Ordering::Relaxed);
     }
 
     fn active(&self, id: &[u8]) -> Result<Arc<Database>, Refused> {

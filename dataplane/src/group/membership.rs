@@ -82,8 +82,11 @@ impl Group {
         // INVARIANT: not with the turn to change members, which a hand-over needs: on a full disk this takes all of its time. Tested by
         // `a_newcomer_that_waits_for_a_snapshot_holds_up_no_hand_over`.
         let before = self.metrics();
-        if self.admit(&join, &before)?.is_none() {
+        let had = self.admit(&join, &before)?;
+        if had.is_none_or(|place| place.address != join.address) {
             self.check_address(&join, &before).await?;
+        }
+        if had.is_none() {
             self.receive_newcomer().await;
         }
         let (_one, metrics) = self.begin_change().await?;
@@ -153,8 +156,8 @@ impl Group {
         Ok(None)
     }
 
-    /// INVARIANT: a newcomer takes a member's place only if it is the one who answers there: its configuration may be a copy. Tested by
-    /// `a_newcomer_with_the_address_of_a_member_is_not_taken_in_unless_it_answers_there`.
+    /// INVARIANT: a newcomer, or another member, takes a member's address only if it is the one who answers there: its configuration may be
+    /// a copy. Tested by `a_newcomer_with_the_address_of_a_member_is_not_taken_in_unless_it_answers_there`.
     async fn check_address(&self, join: &Join, metrics: &Metrics) -> Result<(), Error> {
         let mut members = metrics.membership_config.membership().nodes();
         let had = members.find(|(_, place)| place.address == join.address);
@@ -170,7 +173,7 @@ impl Group {
         match there.is_some_and(|there| there.node == join.node) {
             true => Ok(()),
             false => Err(Error::Membership(format!(
-                "{} is the address of node {}, and the newcomer does not answer there; unless it replaces that one, give it a cluster.advertise of its own",
+                "{} is the address of node {}, and the one that wants it does not answer there; unless it replaces that one, give it a cluster.advertise of its own",
                 join.address,
                 NodeId(*member)
             ))),

@@ -31,12 +31,10 @@ impl Group {
         let mut looks = interval(LOOK);
         looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let store = self.pages.bases.store().metrics();
-        let (mut in_a_row, mut failed) = (0, 0);
+        let mut in_a_row = 0;
         loop {
             looks.tick().await;
-            // A read that works ends a trouble, also where writes are refused.
-            let has_failed = std::mem::replace(&mut failed, store.failed_puts()) < failed;
-            let is_in_doubt = in_a_row > 0 || has_failed || store.trouble().is_some();
+            let is_in_doubt = in_a_row > 0 || store.trouble().is_some();
             let able = match is_in_doubt && self.serves() {
                 true => self.better_off().await,
                 false => Vec::new(),
@@ -71,7 +69,7 @@ impl Group {
     }
 
     /// Writes an empty object, unless the group has ended: nobody would delete it.
-    pub(super) async fn can_store(&self) -> bool {
+    pub(crate) async fn can_store(&self) -> bool {
         let path = Path::from_iter(["groups", self.name.as_str(), "probe"]);
         let objects = self.pages.bases.store().objects();
         let write = timeout(WRITE, objects.put(&path, PutPayload::new()));

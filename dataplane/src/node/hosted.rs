@@ -73,7 +73,7 @@ impl Shared {
     /// Starts the node's member of a group. Where nobody else can be, it leads when this returns.
     pub(super) async fn host(&self, name: &GroupName) -> Result<Arc<Hosted>, Error> {
         let options = &self.options;
-        let (group, witness) = self.start_group(name).await?;
+        let (group, mut witness) = self.start_group(name).await?;
         let (stop, tasks) = (&self.stop, &self.tasks);
         self.groups.add(Arc::clone(&group));
         let unsettled = Arc::<Unsettled>::default();
@@ -97,11 +97,7 @@ impl Shared {
             }
             _ => group.wait_until_serving().await?,
         }
-        let is_right = async {
-            witness.must_know(&group)?;
-            witness.must_have_all(&group, &self.chains).await
-        };
-        if let Err(error) = is_right.await {
+        if let Err(error) = witness.hear(&group, &self.chains).await {
             group.stop().await;
             return Err(error);
         }

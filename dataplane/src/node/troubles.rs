@@ -1,9 +1,10 @@
 //! What keeps a node from doing its part, for those who run it: what it knows already, so that nobody waits for the answer.
 
 use super::{Hosted, Node};
-use crate::store::Kind;
+use crate::store::{Kind, Probe};
 use orion_api::admin::{Trouble, TroubleKind};
 use parking_lot::Mutex;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// What a start has to wait for anyway is no trouble yet.
@@ -36,21 +37,23 @@ impl Unsettled {
 }
 
 impl Node {
-    /// Reads a small object if the store was not asked for a while: whoever watches an idle group hears the next time of an outage, or
-    /// of its end. While all is well only the leader does. Tested by `an_idle_node_that_is_watched_says_an_outage_and_its_end`.
+    /// Reads a small object if the store was not asked for a while, or writes one where that failed: whoever watches an idle group hears
+    /// the next time of an outage, or of its end. While all is well only the leader does. Tested by
+    /// `an_idle_node_that_is_watched_says_an_outage_and_its_end` and `a_store_that_takes_no_writes_is_said_until_it_takes_one`.
     pub(crate) fn probe_store(&self, hosted: &Hosted) {
         let metrics = self.store().metrics();
         let is_of_interest = hosted.group.serves() || metrics.trouble().is_some();
-        if !is_of_interest || !metrics.take_probe() {
+        let Some(due) = is_of_interest.then(|| metrics.take_probe()).flatten() else {
             return;
-        }
-        let (chains, name, incarnation) = (
-            hosted.chains.clone(),
-            hosted.group.name.clone(),
-            hosted.group.incarnation,
-        );
+        };
+        let (chains, group) = (hosted.chains.clone(), Arc::clone(&hosted.group));
         // The store's health notes the answer.
-        let probe = async move { drop(chains.founder(&name, incarnation).await) };
+        let probe = async move {
+            match due {
+                Probe::Read => _ = chains.founder(&group.name, group.incarnation).await,
+                Probe::Write => _ = group.can_store().await,
+            }
+        };
         self.shared
             .tasks
             .spawn(self.shared.stop.clone().run_until_cancelled_owned(probe));

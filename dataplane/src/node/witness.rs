@@ -9,15 +9,15 @@
 
 use super::Error;
 use super::incarnation::{LOOK, Start};
-use crate::archive;
 use crate::group::{Database, Group};
 use crate::owner::{Chains, Incarnation};
 use crate::store::Kind;
+use crate::{archive, base};
 use futures::{StreamExt, stream};
-use orion_api::{GroupName, NodeId};
-use std::future::ready;
-use std::pin::pin;
+use orion_api::{DatabaseId, GroupName, NodeId};
+use std::collections::HashSet;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use tokio::sync::SetOnce;
 use tokio::time::timeout;
 
@@ -38,7 +38,7 @@ impl Founder {
     async fn of(chains: &Chains, group: &GroupName, incarnation: Incarnation) -> Founder {
         match chains.founder(group, incarnation).await {
             Ok(founder) => founder.map_or(Founder::Nobody, Founder::Node),
-            Err(error) if matches!(error.kind(), Kind::Unavailable | Kind::Denied) => Founder::Unanswered,
+            Err(error) if is_no_answer(error.kind()) => Founder::Unanswered,
             Err(_) => Founder::Unknown,
         }
     }
@@ -50,6 +50,8 @@ pub(super) struct Witness {
     founder: Founder,
     /// The index behind the archive's end.
     reach: Option<u64>,
+    /// Databases of which it may lack something, and has not said yet.
+    in_doubt: HashSet<DatabaseId>,
 }
 
 impl Witness {
@@ -61,6 +63,7 @@ impl Witness {
         Witness {
             founder: founder.unwrap_or(Founder::Unanswered),
             reach: reach.ok().and_then(Result::ok),
+            in_doubt: HashSet::new(),
         }
     }
 
@@ -69,17 +72,33 @@ impl Witness {
         self.reach.unwrap_or(0)
     }
 
+    /// Whether all is known that [`Witness::hear`] asks.
     pub(super) fn has_answered(&self) -> bool {
-        !matches!(self.founder, Founder::Unanswered)
+        !matches!(self.founder, Founder::Unanswered) && self.in_doubt.is_empty()
+    }
+
+    /// Holds the store against a member that has begun, as far as it answers in time.
+    pub(super) async fn hear(&mut self, group: &Group, chains: &Chains) -> Result<(), Error> {
+        self.must_know(group)?;
+        self.in_doubt = self.beyond_archive(group);
+        let heard = timeout(LOOK, self.must_have_all(group, chains)).await;
+        heard.unwrap_or(Ok(()))
     }
 
     /// Asks until the store answers. Then `trusted` is set, or the group stops.
     pub(super) async fn insist(mut self, group: Arc<Group>, chains: Chains, trusted: Arc<SetOnce<()>>) {
-        while !self.has_answered() {
-            tokio::time::sleep(LOOK).await;
-            self.founder = Founder::of(&chains, &group.name, group.incarnation).await;
-        }
-        match self.must_know(&group) {
+        let is_right = async {
+            while !self.has_answered() {
+                tokio::time::sleep(LOOK).await;
+                if matches!(self.founder, Founder::Unanswered) {
+                    self.founder = Founder::of(&chains, &group.name, group.incarnation).await;
+                    self.must_know(&group)?;
+                }
+                self.must_have_all(&group, &chains).await?;
+            }
+            Ok::<(), Error>(())
+        };
+        match is_right.await {
             Ok(()) => drop(trusted.set(())),
             Err(error) => group.fail(&error.to_string()),
         }
@@ -88,7 +107,7 @@ impl Witness {
     /// INVARIANT: a member with databases starts only on the store in which its group was begun, or on a copy, and none on that of another
     /// group of its name, whose archive it would go on with. Tested by `an_empty_group_does_not_start_on_the_store_of_another_one`,
     /// `a_node_does_not_start_on_another_object_store` and `a_store_that_answers_late_is_written_to_only_if_it_is_the_right_one`.
-    pub(super) fn must_know(&self, group: &Group) -> Result<(), Error> {
+    fn must_know(&self, group: &Group) -> Result<(), Error> {
         // A group that has ended has no databases, and has left nothing in its store, where another one may have begun since.
         let is_foreign = match self.founder {
             Founder::Unknown | Founder::Unanswered => false,
@@ -101,39 +120,64 @@ impl Witness {
         }
     }
 
+    /// All databases where the archive is shorter than it was. Else those that were stored after its end: a member that was killed
+    /// does not know how far its archive got.
+    fn beyond_archive(&self, group: &Group) -> HashSet<DatabaseId> {
+        let Some(reach) = self.reach else {
+            return HashSet::new();
+        };
+        let is_older = reach < group.archived_below();
+        let all = group.catalog.all().into_iter();
+        all.filter(|database| is_older || reach < database.stored_below.load(Ordering::Relaxed))
+            .map(|database| database.id)
+            .collect()
+    }
+
     /// A copy whose archive is behind may only lack the last entries, which are archived again.
     ///
     /// INVARIANT: not one that lacks pages or a database: what is written from then on would be in one store, and that in the other. Tested by
-    /// `a_node_does_not_start_on_a_copy_of_its_store_that_lacks_pages`.
-    pub(super) async fn must_have_all(&self, group: &Group, chains: &Chains) -> Result<(), Error> {
-        if self.reach.is_none_or(|reach| reach >= group.archived_below()) {
-            return Ok(());
+    /// `a_node_does_not_start_on_a_copy_of_its_store_that_lacks_pages` and `an_older_store_that_answers_late_is_not_written_to`.
+    async fn must_have_all(&mut self, group: &Group, chains: &Chains) -> Result<(), Error> {
+        let look = |id| async move {
+            let served = group.catalog.get(id).filter(|database| database.is_active());
+            let Some(database) = served else {
+                return (id, Ok(None));
+            };
+            let lacks = lacks(group, chains, &database).await;
+            (id, lacks.map(|lacks| lacks.then(|| database.name.clone())))
+        };
+        let mut looks = stream::iter(self.in_doubt.clone())
+            .map(look)
+            .buffer_unordered(AT_ONCE);
+        while let Some((id, lacking)) = looks.next().await {
+            match lacking {
+                Ok(Some(name)) => return Err(Error::OlderStore(name)),
+                Err(kind) if is_no_answer(kind) => {}
+                Ok(None) | Err(_) => _ = self.in_doubt.remove(&id),
+            }
         }
-        let mut served = group.catalog.all();
-        served.retain(|database| database.is_active());
-        let looks = served.into_iter().map(|database| async move {
-            lacks(group, chains, &database)
-                .await
-                .then(|| database.name.clone())
-        });
-        let lacking = stream::iter(looks).buffer_unordered(AT_ONCE);
-        match pin!(lacking.filter_map(ready)).next().await {
-            Some(database) => Err(Error::OlderStore(database)),
-            None => Ok(()),
-        }
+        Ok(())
     }
 }
 
+fn is_no_answer(kind: Kind) -> bool {
+    matches!(kind, Kind::Unavailable | Kind::Denied)
+}
+
 /// Whether the store certainly has less of a database than the catalog says. It may have more, or have purged it: the member may lag.
-async fn lacks(group: &Group, chains: &Chains, database: &Database) -> bool {
-    match chains.current(database.id).await {
-        Ok(None) => return matches!(chains.was_released(&database.name, database.id).await, Ok(false)),
-        Ok(Some(owner)) if !owner.is_dropped() => {}
-        Ok(Some(_)) | Err(_) => return false,
-    }
-    let Some(named) = database.published.load().checkpoint.as_deref().copied() else {
-        return false;
+async fn lacks(group: &Group, chains: &Chains, database: &Database) -> Result<bool, Kind> {
+    let Some(owner) = chains.current(database.id).await.map_err(|error| error.kind())? else {
+        let was_released = chains.was_released(&database.name, database.id).await;
+        return Ok(!was_released.map_err(|error| error.kind())?);
+    };
+    let named = database.published.load().checkpoint.as_deref().copied();
+    let Some(named) = named.filter(|_| !owner.is_dropped()) else {
+        return Ok(false);
     };
     let there = group.pages.bases.checkpoints(database.id, database.epoch).await;
-    there.is_ok_and(|there| there.iter().all(|checkpoint| checkpoint.version < named.version))
+    match there.map_err(|error| error.kind()) {
+        Ok(there) => Ok(there.iter().all(|checkpoint| checkpoint.version < named.version)),
+        Err(base::Kind::Unavailable | base::Kind::Denied) => Err(Kind::Unavailable),
+        Err(_) => Ok(false),
+    }
 }

@@ -71,7 +71,7 @@ async fn count<T>(
     let known = failure
         .filter(|_| operation == Operation::List)
         .and_then(|_| metrics.trouble());
-    metrics.health.answered(known.or(failure));
+    metrics.health.answered(operation, known.or(failure));
     drop(waiting);
     outcome
 }

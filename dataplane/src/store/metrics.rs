@@ -1,7 +1,7 @@
 //! Counts of what was asked of an object store, as plain atomics that a collector reads when it likes.
 
 use super::Kind;
-use super::health::Health;
+use super::health::{Health, Probe};
 use object_store::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, Instant};
@@ -178,8 +178,8 @@ impl Metrics {
         self.health.trouble(Instant::now())
     }
 
-    /// True for one caller when [`Metrics::trouble`] is stale: that one is to make a request.
-    pub(crate) fn take_probe(&self) -> bool {
+    /// For one caller when [`Metrics::trouble`] is stale: that one is to make the request.
+    pub(crate) fn take_probe(&self) -> Option<Probe> {
         self.health.take_probe(Instant::now())
     }
 
@@ -187,12 +187,6 @@ impl Metrics {
     pub fn requests(&self) -> u64 {
         let cells = self.cells.iter().flatten();
         cells.map(|cell| cell.requests.load(Relaxed)).sum()
-    }
-
-    /// Puts that failed, in all areas.
-    pub(crate) fn failed_puts(&self) -> u64 {
-        let cells = self.cells[Operation::Put as usize].iter();
-        cells.map(|cell| cell.errors.load(Relaxed)).sum()
     }
 
     pub(super) fn begin(&self, operation: Operation, area: Area) {

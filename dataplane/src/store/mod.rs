@@ -31,7 +31,7 @@ pub use credentials::CredentialsError;
 pub use error::{Corruption, Error, Kind};
 #[cfg(test)]
 pub(crate) use garbled::Garbled;
-pub(crate) use health::SILENCE;
+pub(crate) use health::{Probe, SILENCE};
 pub use metrics::{Area, Count, Metrics, Operation};
 pub(crate) use pieces::{InPieces, read_in_pieces};
 pub use put_if_absent::PutOutcome;

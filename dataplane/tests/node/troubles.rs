@@ -163,6 +163,64 @@ async fn a_store_that_answers_late_is_written_to_only_if_it_is_the_right_one() {
     node.stop().await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn an_older_store_that_answers_late_is_not_written_to() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let serve = async |folder: &str| {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await;
+        S3Server::serve(0, listener.expect("a port"), &dir.path().join(folder)).expect("served")
+    };
+    let start = async |server| {
+        let config = crate::outage::on_s3(dir.path(), server, "materialize:\n  age_seconds: 1\n");
+        Running::start(config).await.expect("starts")
+    };
+    let right = serve("right").await;
+    start(&right).await.stop().await;
+    let mut copy = std::process::Command::new("cp");
+    let copied = copy.current_dir(&dir).args(["-a", "right", "older"]).status();
+    assert!(copied.expect("cp").success());
+    let node = start(&right).await;
+    node.create("appdb").await;
+    let made = node.client.get_database(&"appdb".parse().expect("a name")).await;
+    node.stop().await;
+
+    let older = serve("older").await;
+    older.fail_those_with(Some(&made.expect("it is there").id.to_string()));
+    let node = start(&older).await;
+    says(&node, &[TroubleKind::ObjectStoreUnavailable]).await;
+    node.run("appdb", "CREATE TABLE t (x)").await.expect("written");
+    older.fail_those_with(None);
+    let stops = async { while node.client.text("/readyz").await.is_ok() {} };
+    tokio::time::timeout(PATIENCE, stops).await.expect("it finds out");
+    assert_eq!(node.puts().await, 0);
+    node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_store_that_takes_no_writes_is_said_until_it_takes_one() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let server = S3Server::start(6).await.expect("a store");
+    let config = crate::outage::on_s3(dir.path(), &server, "archive:\n  enabled: false\n");
+    let node = Running::start(config).await.expect("starts");
+    server.fail_those_with(Some("PUT "));
+    let name = "appdb".parse().expect("a name");
+    let create = orion_api::admin::CreateDatabase::named(name);
+    node.client
+        .create_database(&create)
+        .await
+        .expect_err("its name cannot be claimed");
+    let (group, end) = ("default".parse().expect("a name"), Instant::now() + PATIENCE);
+    server.take_requests();
+    // Nothing else asks the store now.
+    while !server.take_requests().iter().any(|line| line.contains("/probe")) {
+        let said = node.client.get_group(&group).await.expect("it answers");
+        assert!(!said.troubles.is_empty() && Instant::now() < end, "{said:?}");
+    }
+    server.fail_those_with(None);
+    says(&node, &[]).await;
+    node.stop().await;
+}
+
 /// Kinds of what a node says, until they are these.
 async fn says(node: &Running, wanted: &[TroubleKind]) {
     let name = "default".parse().expect("a name");

@@ -65,6 +65,7 @@ enum Fate {
 pub struct S3Server {
     pub address: SocketAddr,
     trouble: Arc<Mutex<(Trouble, StdRng)>>,
+    failing: Arc<Mutex<Option<String>>>,
     requests: Arc<Mutex<Vec<String>>>,
     accepting: JoinHandle<()>,
     _temporary: Option<TempDir>,
@@ -89,10 +90,11 @@ impl S3Server {
         builder.set_auth(SimpleAuth::from_single(KEY_ID, SECRET));
         let address = listener.local_addr()?;
         let trouble = Arc::new(Mutex::new((Trouble::default(), StdRng::seed_from_u64(seed))));
-        let requests = Arc::default();
+        let (failing, requests) = (Arc::default(), Arc::default());
         let front = Front {
             service: builder.build(),
             trouble: trouble.clone(),
+            failing: Arc::clone(&failing),
             requests: Arc::clone(&requests),
             conditional: Arc::default(),
         };
@@ -100,6 +102,7 @@ impl S3Server {
         Ok(S3Server {
             address,
             trouble,
+            failing,
             requests,
             accepting,
             _temporary: None,
@@ -109,6 +112,11 @@ impl S3Server {
     /// From the next request on.
     pub fn make(&self, trouble: Trouble) {
         self.trouble.lock().expect("nobody panics with it").0 = trouble;
+    }
+
+    /// From now on requests fail that have this text in their method, path and query.
+    pub fn fail_those_with(&self, text: Option<&str>) {
+        *self.failing.lock().expect("nobody panics with it") = text.map(str::to_owned);
     }
 
     /// Method, path and query of all requests since the last call, as they came.
@@ -166,18 +174,17 @@ async fn accept(listener: TcpListener, front: Front) {
 struct Front {
     service: S3Service,
     trouble: Arc<Mutex<(Trouble, StdRng)>>,
+    failing: Arc<Mutex<Option<String>>>,
     requests: Arc<Mutex<Vec<String>>>,
     conditional: Arc<tokio::sync::Mutex<()>>,
 }
 
 impl Front {
     async fn answer(self, request: http::Request<Incoming>) -> io::Result<Response<Bytes>> {
-        self.requests.lock().expect("nobody panics with it").push(format!(
-            "{} {}",
-            request.method(),
-            request.uri()
-        ));
-        match self.fate() {
+        let line = format!("{} {}", request.method(), request.uri());
+        let fate = self.fate(&line);
+        self.requests.lock().expect("nobody panics with it").push(line);
+        match fate {
             Fate::Throttled => Ok(refusal(StatusCode::SERVICE_UNAVAILABLE, "SlowDown")),
             Fate::Failed => Ok(refusal(StatusCode::INTERNAL_SERVER_ERROR, "InternalError")),
             Fate::LostRequest => Err(io::ErrorKind::ConnectionReset.into()),
@@ -214,7 +221,11 @@ impl Front {
         Ok(Response::from_parts(parts, body))
     }
 
-    fn fate(&self) -> Fate {
+    fn fate(&self, line: &str) -> Fate {
+        let failing = self.failing.lock().expect("nobody panics with it").clone();
+        if failing.is_some_and(|text| line.contains(&text)) {
+            return Fate::Failed;
+        }
         let mut guard = self.trouble.lock().expect("nobody panics with it");
         let (trouble, random) = &mut *guard;
         let mut dice = random.random_range(0..1000u32);

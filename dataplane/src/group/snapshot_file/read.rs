@@ -264,6 +264,7 @@ fn restore(message: DatabaseMessage) -> Option<Database> {
         state: RwLock::new(state),
         published: ArcSwap::from_pointee(snapshot),
         is_stuck: AtomicBool::new(false),
+        stored_below: 0.into(),
         parts: Mutex::new(parts),
         origins,
         ..database

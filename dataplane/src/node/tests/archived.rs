@@ -564,6 +564,13 @@ async fn a_leader_whose_snapshot_holds_more_than_its_chain_finds_the_seal() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_does_not_start_on_a_copy_of_its_store_that_lacks_pages() {
+    for stops in [true, false] {
+        starts_on_whole_copy_only(stops).await;
+    }
+}
+
+/// The log of a node that was killed does not say what is archived.
+async fn starts_on_whole_copy_only(stops: bool) {
     let dir = tempfile::tempdir().expect("a folder");
     let node = node(dir.path()).await;
     let mut writer = Writer::new(&node, Options::default());
@@ -576,12 +583,19 @@ async fn a_node_does_not_start_on_a_copy_of_its_store_that_lacks_pages() {
         let url = format!("file://{}", dir.path().join(copy).display());
         let mut options = node.options().clone();
         options.store = crate::store::Config::new(url.parse().expect("a url"));
+        if !stops {
+            options.data_dir = dir.path().join("killed");
+        }
         on_copy.push(options);
     }
-    writer.tick().await;
-    let below = node.home.group.archived_below();
-    let noted = node.home.group.write(Kind::Archived(Archived { below })).await;
-    noted.expect("the log says what is archived");
+    if stops {
+        writer.tick().await;
+        let below = node.home.group.archived_below();
+        let noted = node.home.group.write(Kind::Archived(Archived { below })).await;
+        noted.expect("the log says what is archived");
+    } else {
+        copy_folder(&node.options().data_dir, &dir.path().join("killed"));
+    }
     node.stop().await;
     drop((node, writer));
     let refused = Node::start(on_copy[0].clone()).await.map(drop);

@@ -966,6 +966,8 @@ async fn a_newcomer_with_the_address_of_a_member_is_not_taken_in_unless_it_answe
         let refused = refused.expect_err("its configuration is a copy").to_string();
         assert!(refused.contains("cluster.advertise"), "{refused}");
     }
+    let moves = group.take_in(replica(7, addresses[0])).await;
+    moves.expect_err("nor may a member move there");
     assert_eq!(members_of(&nodes[0]).len(), 2);
     assert!(members_of(&nodes[0]).contains_key(&7));
     stop(nodes).await;
