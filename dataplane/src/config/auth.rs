@@ -66,6 +66,16 @@ impl RawAuth {
         self.metrics_public.unwrap_or(true)
     }
 
+    /// Takes the files of keys that are not there from the list, and answers them.
+    ///
+    /// INVARIANT: in a server that runs, a key that is deleted is revoked, and keeps no other change from being taken. Tested by
+    /// `a_key_whose_file_is_gone_is_none`.
+    pub(super) fn take_missing_files(&mut self) -> Vec<PathBuf> {
+        let is_missing = |path: &mut PathBuf| matches!(path.try_exists(), Ok(false));
+        let files = self.public_key_files.iter_mut();
+        files.flat_map(|files| files.extract_if(.., is_missing)).collect()
+    }
+
     /// INVARIANT: who writes down whom to believe never lets everybody in, also where the list has come to be empty: somebody took the
     /// last key away to revoke it. Tested by `an_empty_list_of_keys_lets_nobody_in`.
     pub(super) fn check(self) -> Result<Auth, Error> {

@@ -131,9 +131,10 @@ impl Config {
         }
     }
 
-    pub(super) fn check_live(self) -> Result<super::Live, Error> {
+    pub(super) fn check_live(mut self) -> Result<super::Live, Error> {
         Ok(super::Live {
             databases: self.limits.databases()?,
+            missing_key_files: self.auth.take_missing_files(),
             auth: self.auth.check()?,
         })
     }

@@ -200,6 +200,17 @@ fn an_empty_list_of_keys_lets_nobody_in() {
 }
 
 #[test]
+fn a_key_whose_file_is_gone_is_none() {
+    let text = "auth: {public_key_files: [/no/such.pub]}";
+    Config::parse(text).expect_err("at the start it is a mistake");
+    let live = raw::Config::parse(text)
+        .and_then(raw::Config::check_live)
+        .expect("read");
+    assert_eq!(live.missing_key_files, [Path::new("/no/such.pub")]);
+    assert!(matches!(live.auth, Auth::Enabled(verifier) if verifier.keys.is_empty()));
+}
+
+#[test]
 fn an_error_shows_no_token() {
     for token in [
         "{token: hunter2-hunter2-hunter2, access: rW}",

@@ -19,10 +19,24 @@ pub(super) async fn keep<L>(
     L: Fn() -> Result<Live, config::Error> + Clone + Send + 'static,
 {
     // Said once, as long as it stays the same.
-    let mut said = String::new();
+    let (mut said, mut missing) = (String::new(), Vec::new());
     let mut looks = tokio::time::interval(LOOK);
     while stop.run_until_cancelled(looks.tick()).await.is_some() {
-        let trouble = match tokio::task::spawn_blocking(load.clone()).await {
+        let read = tokio::task::spawn_blocking(load.clone()).await;
+        if let Ok(Ok(read)) = &read {
+            for file in read
+                .missing_key_files
+                .iter()
+                .filter(|file| !missing.contains(*file))
+            {
+                tracing::warn!(
+                    ?file,
+                    "a key is gone, and its tokens are refused: take it from auth.public_key_files before the next start"
+                );
+            }
+            missing.clone_from(&read.missing_key_files);
+        }
+        let trouble = match read {
             Ok(Ok(read)) => match take(read) {
                 Ok(true) => {
                     tracing::info!("the keys of tokens have changed");
