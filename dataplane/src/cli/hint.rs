@@ -2,6 +2,8 @@
 
 use orion_api::Kind;
 use orion_api::client::Error;
+use rustls::CertificateError::{BadSignature, UnknownIssuer};
+use rustls::Error::{InvalidCertificate, InvalidMessage};
 
 /// The hint for an error that a client call ended with, on a line of its own; empty if there is none.
 pub(super) fn of(error: &anyhow::Error) -> String {
@@ -13,10 +15,11 @@ pub(super) fn of(error: &anyhow::Error) -> String {
 
 /// The hint for a client's error.
 pub(super) fn for_client(error: &Error) -> Option<&'static str> {
-    if error.is_of_tls() {
-        return Some(
-            "The server's certificate is not believed here: --ca-cert (ORION_CA_CERT) names the authority that signed it.",
-        );
+    if let Some(error) = error.of_tls() {
+        return for_tls(error);
+    }
+    if error.is_no_http() {
+        return Some("The answer is no HTTP: if the server has a certificate, its URL begins with https://.");
     }
     if let Error::Connect { .. } = error {
         return Some(
@@ -36,6 +39,16 @@ pub(super) fn for_client(error: &Error) -> Option<&'static str> {
             Some("Nothing was done; try again.")
         }
         Kind::Corrupt => Some("Data failed its checksum and was not served; look at the server's log."),
+        _ => None,
+    }
+}
+
+fn for_tls(error: &rustls::Error) -> Option<&'static str> {
+    match error {
+        InvalidCertificate(UnknownIssuer | BadSignature) => Some(
+            "The server's certificate is not believed here: --ca-cert (ORION_CA_CERT) names the authority that signed it.",
+        ),
+        InvalidMessage(_) => Some("The server speaks no TLS at this port: its URL begins with http://."),
         _ => None,
     }
 }

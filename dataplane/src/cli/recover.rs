@@ -229,11 +229,7 @@ async fn must_be_gone(
     addresses.dedup();
     // Nobody in particular, who only asks.
     let own = peer::own(NodeId(rand::random::<u64>() | 1), String::new(), FORMAT_LEVEL);
-    let here = tokio::runtime::Handle::current();
-    let threads = peer::Threads {
-        raft: here.clone(),
-        requests: here,
-    };
+    let threads = peer::Threads::current();
     let tls = cluster.and_then(|cluster| cluster.tls.clone());
     let peers = Peers::new(own, None, PathBuf::new(), threads, tls)?;
     for address in addresses {

@@ -269,7 +269,13 @@ impl<T: Target> Service<T> {
         let (closes, requests) = (plan.closes, plan.tasks.len());
         let unit = Box::new(Unit::new(plan, options.access, self.share(database)));
         let placed = self.place(database, &mut stream, unit, options).await;
-        let finished = match placed.and_then(|ran| ran.work.refusal().map_or(Ok(ran), Err)) {
+        let with_stream = |mut refusal: Error| {
+            if stream.rest() == Rest::Transaction {
+                refusal.message += "; the stream has ended, and its transaction was rolled back";
+            }
+            Err(refusal)
+        };
+        let finished = match placed.and_then(|ran| ran.work.refusal().map_or(Ok(ran), with_stream)) {
             Ok(finished) => finished,
             Err(error) => {
                 let is_undone = stream.connection.is_none() && error.kind() != Kind::CommitUnknown;

@@ -184,9 +184,17 @@ async fn find(
             if let Some(database) = parts.extensions.get() {
                 replay.charge(*database);
             }
-            let passed = pass_on(&link, again(parts, recorded)).await;
+            let passed = pass_on(&link, again(parts, replay.while_kept(recorded))).await;
             match passed.inspect_err(|error| tracing::debug!(%error, "a request was not passed on")) {
+                Ok(reply) if reply.status() == StatusCode::BAD_REQUEST && replay.is_forgotten() => {
+                    return no_room();
+                }
                 Ok(reply) if reply.extensions().get::<NotDone>().is_none() => {
+                    // INVARIANT: a stranger does not see that it was passed on, which is for databases that are there. Tested by
+                    // `a_stranger_hears_the_same_whoever_refuses`.
+                    if [&response, &reply].map(|it| it.status()) == [StatusCode::UNAUTHORIZED; 2] {
+                        return response;
+                    }
                     // Who leads another group may know the database.
                     asked.push(link);
                     if wants(&reply, &**leaders, &asked).is_none() {
@@ -395,6 +403,20 @@ impl Replay {
         recording.share = Share::for_database(&recording.room, Some(database));
     }
 
+    /// The recorded body, which breaks off where there is no room to keep it.
+    ///
+    /// INVARIANT: what another node has of a body before it has room for it is counted here. Tested by
+    /// `what_is_not_counted_is_not_passed_on`.
+    fn while_kept(&self, recorded: Body) -> Body {
+        let replay = self.clone();
+        let pieces = recorded.into_data_stream();
+        Body::from_stream(pieces.take_while(move |_| std::future::ready(!replay.is_forgotten())))
+    }
+
+    fn is_forgotten(&self) -> bool {
+        self.0.lock().is_forgotten
+    }
+
     fn database(&self) -> Option<DatabaseId> {
         self.0.lock().share.database()
     }
@@ -427,6 +449,16 @@ mod tests {
             .expect("it is read all the same");
         assert_eq!(whole.len(), 100 * SMALL_BYTES);
         assert!(replay.body().is_none());
+    }
+
+    #[tokio::test]
+    async fn what_is_not_counted_is_not_passed_on() {
+        let room = Room::new(1 << 20, 0, Duration::ZERO);
+        for (sent, passed) in [(1 << 10, 1 << 10), (2 << 20, 0)] {
+            let (recorded, replay) = record(&room, Body::from(vec![7; sent]));
+            let body = axum::body::to_bytes(replay.while_kept(recorded), usize::MAX).await;
+            assert_eq!(body.expect("it ends").len(), passed);
+        }
     }
 
     #[tokio::test]

@@ -3,8 +3,8 @@
 //! The handshake belongs to the connection's first read, on its event loop. Until a request has come the connection is one that never sent
 //! anything: it ends after the idle time, and first of all when another one needs its place.
 //!
-//! INVARIANT: what does not serve does not take the place of what does: a file that is written in part, or a key of another
-//! certificate. Tested by `files_that_do_not_serve_change_nothing`.
+//! INVARIANT: what does not serve does not take the place of what does: a file that is written in part, a key of another
+//! certificate, or one that is over. Tested by `files_that_do_not_serve_change_nothing`.
 
 use super::connections::Accept;
 use crate::certificates::{self, FileError};
@@ -33,6 +33,9 @@ pub enum CertificateError {
     /// The certificate and the key do not serve.
     #[error("the certificate or the key is not usable")]
     Unusable(#[from] rustls::Error),
+    /// No client would believe it.
+    #[error("the new certificate is over")]
+    Over,
 }
 
 /// The server's certificate, as its files have it now.
@@ -83,6 +86,11 @@ impl Certificate {
         let pems = [certificates::read(certificate)?, certificates::read(key)?];
         if pems == current.load().pems {
             return Ok(false);
+        }
+        if certificates::ends_in(&certificates::chain(certificate, &pems[0])?)
+            .is_some_and(|left| left.is_zero())
+        {
+            return Err(CertificateError::Over);
         }
         current.store(Arc::new(Current::new(certificate, key, pems)?));
         Ok(true)
@@ -221,6 +229,13 @@ mod tests {
         let served = Certificate::read(&file("certificate"), &file("key")).expect("usable");
         assert!(!served.look().expect("the same"));
         let before = Arc::clone(&served.0.current.load().config);
+        write(
+            dir.path(),
+            "web",
+            None,
+            Some(&ours.certify("db.example.com", 2001)),
+        );
+        served.look().expect_err("it is over");
         let another_key = (certify().0, certify().1);
         write(dir.path(), "web", None, Some(&another_key));
         served.look().expect_err("a key of another certificate");

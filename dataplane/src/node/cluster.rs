@@ -139,7 +139,15 @@ impl Companion {
         if self.is_settled() {
             return Ok(());
         }
-        let known = self.greet().await;
+        let (known, refused) = self.greet().await;
+        match (self.settle_among(known).await, refused) {
+            // That one may be the founder: nobody is to begin anew because of a certificate.
+            (Err(Error::Elsewhere(_)), Some(refused)) => Err(refused.into()),
+            (settled, _) => settled,
+        }
+    }
+
+    async fn settle_among(&self, known: Vec<Known>) -> Result<(), Error> {
         if !self.group.is_initialized().await? && self.group.incarnation != Incarnation(1) {
             // Its first member began with what was recovered, before its own log.
             let (name, incarnation) = (&self.group.name, self.group.incarnation);
@@ -195,20 +203,19 @@ impl Companion {
             && self.group.is_in_touch()
     }
 
-    /// Says to all whose address is known where this node is; answers what they know.
-    async fn greet(&self) -> Vec<Known> {
+    /// Says to all whose address is known where this node is; answers what they know, and why there was no TLS with one.
+    async fn greet(&self) -> (Vec<Known>, Option<peer::Error>) {
         let addresses = self.cluster.peers_of(&self.group.known().members);
         let greetings = addresses.iter().map(|address| self.peers.links.greet(address));
-        let answers = join_all(greetings).await.into_iter();
-        answers
-            .filter_map(|answer| match answer {
-                Ok(known) => Some(known),
-                Err(error) => {
-                    tracing::debug!(%error, "a peer was not reached");
-                    None
-                }
-            })
-            .collect()
+        let (mut known, mut refused) = (Vec::new(), None);
+        for answer in join_all(greetings).await {
+            match answer {
+                Ok(answer) => known.push(answer),
+                Err(error @ peer::Error::Handshake { .. }) => refused = Some(error),
+                Err(error) => tracing::debug!(%error, "a peer was not reached"),
+            }
+        }
+        (known, refused)
     }
 
     /// Asks the leader to take this node in, or to note that it has moved.

@@ -208,10 +208,20 @@ impl Node {
         let upkeep = of_upkeep.handle();
         let of_raft = Threads::of_raft().map_err(io("start Raft's threads for", dir))?;
         let raft = of_raft.handle();
-        let own_threads = vec![of_upkeep, of_raft];
+        let mut own_threads = vec![of_upkeep, of_raft];
         let peers = match &options.cluster {
             None => None,
-            Some(cluster) => Some(listen(&options, cluster, id, &raft, &stop_peers).await?),
+            Some(cluster) => {
+                let of_handshakes =
+                    Threads::of_handshakes().map_err(io("start the thread of handshakes for", dir))?;
+                let threads = peer::Threads {
+                    raft: raft.clone(),
+                    requests: Handle::current(),
+                    handshakes: of_handshakes.handle(),
+                };
+                own_threads.push(of_handshakes);
+                Some(listen(&options, cluster, id, threads, &stop_peers).await?)
+            }
         };
         let threads = SqlThreads::start(options.sql_threads, options.cores)
             .map_err(io("start SQL threads for", dir))?;
@@ -543,10 +553,10 @@ async fn listen(
     options: &Options,
     cluster: &Cluster,
     id: NodeId,
-    runtime: &Handle,
+    threads: peer::Threads,
     stop: &CancellationToken,
 ) -> Result<Arc<Peers>, Error> {
-    let address = cluster.listen;
+    let (address, runtime) = (cluster.listen, threads.raft.clone());
     let listening = runtime.spawn(TcpListener::bind(address)).await;
     let listener = listening
         .unwrap_or_else(|_| Err(std::io::ErrorKind::Interrupted.into()))
@@ -557,10 +567,6 @@ async fn listen(
     // Calls come from the address that is listened on, where that is one: firewalls may know this node by it.
     let source = Some(address.ip()).filter(|ip| !ip.is_unspecified());
     let own = peer::own(id, cluster.advertise.clone(), options.format_level);
-    let threads = peer::Threads {
-        raft: runtime.clone(),
-        requests: Handle::current(),
-    };
     let peers = Peers::new(own, source, incoming, threads, cluster.tls.clone())?;
     runtime.spawn(Arc::clone(&peers).serve(listener, stop.clone()));
     Ok(peers)

@@ -24,6 +24,13 @@ impl Threads {
         Ok(Threads(Some(builder.build()?)))
     }
 
+    /// For the TLS handshakes of whoever calls the port of peers: each costs a signature, and needs no certificate until then.
+    pub(super) fn of_handshakes() -> io::Result<Threads> {
+        Ok(Threads(Some(
+            cores::runtime("orion-handshake", 1, || ()).build()?,
+        )))
+    }
+
     /// Those that bring pages and the log into the object store, with what SlateDB does there.
     pub(super) fn of_upkeep() -> io::Result<Threads> {
         let mut builder = cores::runtime("orion-upkeep", cores::count().clamp(1, 4), || {

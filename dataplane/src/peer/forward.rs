@@ -77,7 +77,7 @@ fn chunk(bytes: Bytes) -> Part {
     }
 }
 
-/// LIMIT: of a reply in one message, which the other node holds as a whole.
+/// LIMIT: of a body in one message, which the other node holds as a whole.
 const CHUNK_BYTES: usize = 64 << 10;
 
 /// INVARIANT: a reply that its client does not read stays here, where it is counted. Tested by `a_reply_that_is_passed_on_stays_with_the_leader_until_it_is_read`.
@@ -115,7 +115,8 @@ pub(crate) async fn pass_on(link: &Link, request: Request<Body>) -> Result<Respo
     // A body that breaks off ends the stream; over there it is a body that is too short, which no reader takes.
     let body = body
         .into_data_stream()
-        .scan((), |(), bytes| future::ready(bytes.ok().map(chunk)));
+        .scan((), |(), bytes| future::ready(bytes.ok()))
+        .flat_map(|bytes| stream::iter(slices(bytes).map(chunk)));
     let outgoing = stream::iter([head]).chain(body);
     let mut bulk = link.bulk.clone();
     let answer = bulk.forward(link.request(None, outgoing)).await;

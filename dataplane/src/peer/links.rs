@@ -132,7 +132,15 @@ impl Links {
         let answer = tokio::time::timeout(CONNECT, link.control.clone().hello(greeting))
             .await
             .map_err(|_| call("no answer in time".into()))?
-            .map_err(|status| call(status.message().to_owned()))?;
+            .map_err(
+                |status| match orion_api::client::cause::<rustls::Error>(&status) {
+                    Some(why) => Error::Handshake {
+                        address: address.to_owned(),
+                        why: why.clone(),
+                    },
+                    None => call(status.message().to_owned()),
+                },
+            )?;
         let known = answer.into_inner();
         let own = known
             .own

@@ -60,6 +60,20 @@ pub(crate) struct Threads {
     pub(crate) raft: Handle,
     /// Requests of clients, which must not keep heartbeats waiting.
     pub(crate) requests: Handle,
+    /// Of connections that come in. On Raft's thread a stranger's 120 a second, with a key of RSA, cost the leader its term.
+    pub(crate) handshakes: Handle,
+}
+
+impl Threads {
+    /// The caller's runtime for all.
+    pub(crate) fn current() -> Threads {
+        let here = Handle::current();
+        Threads {
+            raft: here.clone(),
+            requests: here.clone(),
+            handshakes: here,
+        }
+    }
 }
 
 /// This node among its peers: what it answers, and its connections.
@@ -103,6 +117,16 @@ pub enum Error {
     /// The certificates do not serve.
     #[error("the certificates for peers")]
     Tls(#[from] TlsError),
+    /// Somebody is there, and the two do not believe each other.
+    #[error(
+        "no TLS with {address}: {why}; all members have certificates of one authority in cluster.tls, or none has"
+    )]
+    Handshake {
+        /// Who was called.
+        address: String,
+        /// What rustls says.
+        why: rustls::Error,
+    },
     /// A call did not come through.
     #[error("{address}: {detail}")]
     Call {

@@ -27,8 +27,11 @@ use tonic::{Request, Response, Status, Streaming};
 /// What may arrive on a stream before it is taken.
 const STREAM_WINDOW: u32 = 4 << 20;
 
-/// The same for a connection.
-const CONNECTION_WINDOW: u32 = 16 << 20;
+/// The same for a connection: as much as HTTP/2 allows.
+///
+/// INVARIANT: requests whose bodies wait for room hold up no others. Who passes them on counts them meanwhile (`http/elsewhere.rs`). Tested by
+/// `bodies_that_are_not_read_hold_up_no_other_request`.
+const CONNECTION_WINDOW: u32 = (1 << 31) - 1;
 
 /// Connections of peers that are gone are looked for so often. Seldom: each look wakes both sides, also where all is idle.
 const PROBE: Duration = Duration::from_secs(5);
@@ -45,9 +48,11 @@ pub(super) async fn serve(
         .initial_stream_window_size(STREAM_WINDOW)
         .initial_connection_window_size(CONNECTION_WINDOW)
         .max_concurrent_streams(CALLS_MAX)
+        // Clients that hang up take their calls along: by default twenty at once end the connection, with the writes of all others.
+        .http2_max_pending_accept_reset_streams(Some(CALLS_MAX as usize))
         .http2_keepalive_interval(Some(PROBE))
         .http2_keepalive_timeout(Some(PROBE));
-    let tls = peers.tls.clone();
+    let (tls, handshakes) = (peers.tls.clone(), peers.threads.handshakes.clone());
     let service = answers(peers);
     // Small messages must not wait for more to send.
     let incoming = TcpIncoming::from(listener).with_nodelay(Some(true));
@@ -55,7 +60,7 @@ pub(super) async fn serve(
     let serving = match tls {
         None => router.serve_with_incoming(incoming).left_future(),
         Some(tls) => router
-            .serve_with_incoming(tls::accepted(tls, incoming))
+            .serve_with_incoming(tls::accepted(tls, incoming, handshakes))
             .right_future(),
     };
     // Streams of entries never end by themselves: connections are cut.

@@ -4,7 +4,6 @@ use super::wire::Hello;
 use super::{Peers, Threads, service};
 use std::path::PathBuf;
 use std::sync::Arc;
-use tokio::runtime::Handle;
 
 pub(crate) use super::service::Answers;
 pub(crate) use super::way::{CallError, Dial, Simulated, Traffic, Way};
@@ -12,11 +11,7 @@ pub(crate) use super::way::{CallError, Dial, Simulated, Traffic, Way};
 impl Peers {
     /// Calls others by `dial`; their calls come to [`Peers::service`].
     pub(crate) fn simulated(own: Hello, dial: Box<dyn Dial>, incoming: PathBuf) -> Arc<Peers> {
-        let here = Handle::current();
-        let threads = Threads {
-            raft: here.clone(),
-            requests: here,
-        };
+        let threads = Threads::current();
         Peers::over(own, dial, incoming, threads, None)
     }
 

@@ -7,6 +7,7 @@ use crate::clock::Clock;
 use crate::owner::Incarnation;
 use crate::raft::{Lease, Place, SnapshotFile, Types, Vote};
 use async_trait::async_trait;
+use axum::body::{Body, Bytes};
 use futures::StreamExt;
 use futures::stream::BoxStream;
 use openraft::network::v2::RaftNetworkV2;
@@ -44,11 +45,7 @@ async fn peer_of(
     let address = listener.local_addr().expect("its address").to_string();
     let mut own = own(NodeId(node), address.clone(), crate::entry::FORMAT_LEVEL);
     (own.oldest_protocol, own.protocol) = protocols.into_inner();
-    let here = tokio::runtime::Handle::current();
-    let threads = Threads {
-        raft: here.clone(),
-        requests: here,
-    };
+    let threads = Threads::current();
     let peers = Peers::new(own, None, dir.join("incoming"), threads, tls).expect("peers");
     let stop = CancellationToken::new();
     tokio::spawn(Arc::clone(&peers).serve(listener, stop.clone()));
@@ -138,6 +135,30 @@ async fn a_call_for_another_node_is_refused() {
     assert_eq!(unknown.code(), tonic::Code::NotFound, "{unknown}");
 }
 
+#[tokio::test]
+async fn bodies_that_are_not_read_hold_up_no_other_request() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let (one, _, _stop) = peer(1, dir.path(), None).await;
+    let (two, at_two, _stop) = peer(2, dir.path(), None).await;
+    let (arrives, mut arrived) = tokio::sync::mpsc::unbounded_channel();
+    let reads_one_piece = async move |body: Body| {
+        let mut pieces = body.into_data_stream();
+        let first = pieces.next().await.expect("a piece").expect("it arrives");
+        arrives.send(first.len()).expect("the test waits");
+        std::future::pending::<()>().await;
+    };
+    two.set_router(axum::Router::new().fallback(reads_one_piece));
+    one.links.learn_from_itself(NodeId(2), &at_two);
+    let (large, mut passed) = (Bytes::from(vec![b' '; 5 << 20]), tokio::task::JoinSet::new());
+    for _ in 0..12 {
+        let link = one.links.to(NodeId(2)).expect("known");
+        let request = http::Request::new(Body::from(large.clone()));
+        passed.spawn(async move { super::pass_on(&link, request).await.map(drop) });
+        let piece = tokio::time::timeout(Duration::from_secs(30), arrived.recv()).await;
+        assert_eq!(piece.expect("it gets through"), Some(64 << 10));
+    }
+}
+
 /// An authority and a node's certificate of it.
 fn certificates(dir: &Path, name: &str) -> Tls {
     let authority = Authority::new();
@@ -161,12 +182,13 @@ async fn only_nodes_of_the_same_authority_speak_with_each_other() {
     let (one, _, _stop) = peer(1, dir.path(), Some(ours.clone())).await;
     let (_two, at_two, _stop) = peer(2, dir.path(), Some(ours)).await;
     let (other, at_other, _stop) = peer(3, dir.path(), Some(theirs)).await;
-    let (plain, _, _stop) = peer(4, dir.path(), None).await;
+    let (plain, at_plain, _stop) = peer(4, dir.path(), None).await;
     one.links.greet(&at_two).await.expect("the same authority");
-    let refused = |answer: Result<super::wire::Known, Error>| assert!(answer.is_err(), "{answer:?}");
-    refused(one.links.greet(&at_other).await);
-    refused(other.links.greet(&at_two).await);
-    refused(plain.links.greet(&at_two).await);
+    for (from, to) in [(&one, &at_other), (&other, &at_two), (&one, &at_plain)] {
+        let answer = from.links.greet(to).await;
+        assert!(matches!(answer, Err(Error::Handshake { .. })), "{answer:?}");
+    }
+    plain.links.greet(&at_two).await.expect_err("in the clear");
 }
 
 #[tokio::test]

@@ -73,14 +73,14 @@ async fn tools_speak_https_to_whom_they_believe() {
     let stranger = Client::new(&url, None).expect("a URL");
     let refused = stranger.all_databases(false).await.expect_err("not believed");
     assert!(
-        matches!(refused, Error::Connect { .. }) && refused.is_of_tls(),
+        matches!(refused, Error::Connect { .. }) && refused.of_tls().is_some(),
         "{refused:?}"
     );
     // Nor is a certificate good for another name.
     let elsewhere = proxy(&authority, "elsewhere.example", running.client.root()).await;
     let client = Client::trusting(&elsewhere, None, &trust).expect("a URL");
     let refused = client.all_databases(false).await.expect_err("another name");
-    assert!(refused.is_of_tls(), "{refused:?}");
+    assert!(refused.of_tls().is_some(), "{refused:?}");
     let ca = written(dir.path(), &authority);
     let listed = orion(&url, &["--ca-cert", &ca]).await;
     assert!(listed.status.success(), "{listed:?}");
@@ -89,6 +89,11 @@ async fn tools_speak_https_to_whom_they_believe() {
     assert_eq!(refused.status.code(), Some(1));
     assert!(
         String::from_utf8_lossy(&refused.stderr).contains("--ca-cert"),
+        "{refused:?}"
+    );
+    let refused = orion(&running.client.root().replace("http://", "https://"), &[]).await;
+    assert!(
+        String::from_utf8_lossy(&refused.stderr).contains("speaks no TLS"),
         "{refused:?}"
     );
     let missing = orion(&url, &["--ca-cert", "/no/such"]).await;
@@ -146,5 +151,10 @@ async fn a_server_with_a_certificate_speaks_https_and_nothing_else() {
         .all_databases(false)
         .await
         .expect_err("not in the clear");
+    let refused = orion(&plain, &[]).await;
+    assert!(
+        String::from_utf8_lossy(&refused.stderr).contains("https://"),
+        "{refused:?}"
+    );
     running.stop().await;
 }

@@ -66,6 +66,22 @@ fn shown(code: &Option<String>, status: &StatusCode) -> String {
     }
 }
 
+/// The first cause of this type, also within errors of I/O, which skip what they hold.
+pub fn cause<'e, E: std::error::Error + 'static>(
+    error: &'e (dyn std::error::Error + 'static),
+) -> Option<&'e E> {
+    let mut causes = std::iter::successors(Some(error), |error| {
+        match error
+            .downcast_ref::<std::io::Error>()
+            .and_then(std::io::Error::get_ref)
+        {
+            Some(inner) => Some(inner),
+            None => error.source(),
+        }
+    });
+    causes.find_map(|error| error.downcast_ref())
+}
+
 impl Error {
     pub(super) fn connect(server: &str, source: impl Into<Source>) -> Error {
         Error::Connect {
@@ -109,25 +125,14 @@ impl Error {
         }
     }
 
-    /// The server's certificate was not believed, or TLS failed in another way.
-    pub fn is_of_tls(&self) -> bool {
-        let mut cause: Option<&(dyn std::error::Error + 'static)> = match self {
-            Error::Connect { source, .. } | Error::Lost { source, .. } => Some(source.as_ref()),
-            _ => None,
-        };
-        while let Some(error) = cause {
-            if error.is::<rustls::Error>() {
-                return true;
-            }
-            let inner = error
-                .downcast_ref::<std::io::Error>()
-                .and_then(std::io::Error::get_ref);
-            cause = match inner {
-                Some(inner) => Some(inner),
-                None => error.source(),
-            };
-        }
-        false
+    /// Why the server's certificate was not believed, or TLS failed in another way.
+    pub fn of_tls(&self) -> Option<&rustls::Error> {
+        cause(self)
+    }
+
+    /// What came back was no HTTP: the port may be one of TLS.
+    pub fn is_no_http(&self) -> bool {
+        cause(self).is_some_and(hyper::Error::is_parse)
     }
 
     /// What the caller can do.

@@ -23,7 +23,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 pub use download::{DownloadError, Downloads};
-pub use error::Error;
+pub use error::{Error, cause};
 pub use sql::SqlOptions;
 pub use stream::Stream;
 pub use trust::Trust;

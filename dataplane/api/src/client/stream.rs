@@ -107,11 +107,16 @@ impl Stream {
             }
         };
         self.baton = reply.baton;
-        self.base = reply.base_url;
+        self.base = reply.base_url.filter(|base| is_as_safe(base, self.client.root()));
         Ok(reply.results)
     }
 
     async fn request(&mut self, request: Request) -> Result<Response, Error> {
         first(self.requests(vec![request]).await?)
     }
+}
+
+/// The token goes in the clear to no URL that a server of HTTPS names. Any node takes a baton to where its stream is.
+fn is_as_safe(base: &str, root: &str) -> bool {
+    base.starts_with("https://") || !root.starts_with("https://")
 }

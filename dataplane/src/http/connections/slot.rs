@@ -47,6 +47,8 @@ pub(super) struct Slot {
     stay: AtomicU64,
     /// Bytes that the socket took in this phase.
     written: AtomicU64,
+    /// The socket took nothing of the last write.
+    is_full: AtomicBool,
     /// All of the reply was handed to hyper.
     reply_is_over: AtomicBool,
     /// The last request has a body that was not read to its end.
@@ -65,6 +67,7 @@ impl Slot {
         Slot {
             stay: AtomicU64::new(Phase::Idle as u64),
             written: AtomicU64::new(0),
+            is_full: AtomicBool::new(false),
             reply_is_over: AtomicBool::new(false),
             has_body_left: AtomicBool::new(false),
             ends: AtomicU64::new(NONE),
@@ -104,6 +107,16 @@ impl Slot {
     /// The task's: the socket took bytes.
     pub(super) fn wrote(&self, bytes: usize) {
         self.written.store(self.written() + bytes as u64, Relaxed);
+        self.is_full.store(false, Relaxed);
+    }
+
+    /// The task's: it took none, until the client reads.
+    pub(super) fn found_full(&self) {
+        self.is_full.store(true, Relaxed);
+    }
+
+    pub(super) fn is_full(&self) -> bool {
+        self.is_full.load(Relaxed)
     }
 
     /// The task's: a handler gets a request.

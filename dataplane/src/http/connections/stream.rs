@@ -65,8 +65,10 @@ impl<Io: AsyncRead + Unpin> AsyncRead for Stream<Io> {
 
 impl<Io: AsyncWrite + Unpin> Stream<Io> {
     fn wrote(&self, written: Poll<io::Result<usize>>) -> Poll<io::Result<usize>> {
-        if let Poll::Ready(Ok(bytes)) = written {
-            self.slot.wrote(bytes);
+        match written {
+            Poll::Ready(Ok(bytes)) => self.slot.wrote(bytes),
+            Poll::Ready(Err(_)) => {}
+            Poll::Pending => self.slot.found_full(),
         }
         written
     }

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
-/// For so long a new connection that said nothing yet may be about to, and a head to be whole: they make no room for others.
+/// For so long a new connection that said nothing yet may be about to, a head to be whole, and a reply to be read: they make no room for others.
 const NEW: Duration = Duration::from_secs(1);
 
 /// The server's connections.
@@ -91,12 +91,14 @@ impl Seen {
         }
     }
 
-    /// INVARIANT: a byte on each connection, which needs no token, keeps nobody out. Tested by
-    /// `room_is_made_by_those_who_have_not_asked_then_by_the_longest_idle`.
+    /// INVARIANT: a byte on each connection, or a reply that is not read, which need no token, keep nobody out. Tested by
+    /// `room_is_made_by_those_who_have_not_asked_then_by_the_longest_idle` and `who_does_not_read_makes_room_last`.
     fn can_leave(&self, now: Instant) -> bool {
         let is_late = now.saturating_duration_since(self.since) >= NEW;
         let has_not_asked = matches!(self.stay.phase(), Phase::Idle | Phase::Head);
-        (self.is_of_a_pool() || (has_not_asked && is_late)) && self.slot.ended().is_none()
+        let is_stalled = self.slot.is_full() && now.saturating_duration_since(self.written_at) >= NEW;
+        let does_not_read = self.stay.phase() == Phase::Reply && is_stalled;
+        (self.is_of_a_pool() || (has_not_asked && is_late) || does_not_read) && self.slot.ended().is_none()
     }
 
     fn is_of_a_pool(&self) -> bool {
@@ -104,8 +106,12 @@ impl Seen {
     }
 
     /// Who makes room first: the least.
-    fn rank(&self) -> (bool, Instant) {
-        (self.is_of_a_pool(), self.since)
+    fn rank(&self) -> (bool, bool, Instant) {
+        (
+            self.stay.phase() == Phase::Reply,
+            self.is_of_a_pool(),
+            self.written_at,
+        )
     }
 }
 

@@ -128,6 +128,27 @@ fn room_is_made_by_those_who_have_not_asked_then_by_the_longest_idle() {
 }
 
 #[test]
+fn who_does_not_read_makes_room_last() {
+    let (connections, start) = (Connections::new(Limits { most: 4, ..limits() }), Instant::now());
+    let [stalled, reads, is_made, idle] = [(); 4].map(|()| connections.enter(start).expect("room"));
+    for place in [&stalled, &reads, &is_made] {
+        place.slot.enter(Phase::Reply);
+    }
+    stalled.slot.found_full();
+    connections.look(start);
+    reads.slot.wrote(1);
+    reads.slot.found_full();
+    served(&idle.slot);
+    for expected in [&idle, &stalled] {
+        assert_eq!(ended(expected), None);
+        connections.make_room(start + SECOND);
+        assert_eq!(ended(expected), Some(expected.slot.phase()));
+    }
+    connections.make_room(start + SECOND);
+    assert_eq!((ended(&reads), ended(&is_made)), (None, None));
+}
+
+#[test]
 fn those_who_make_room_are_bounded() {
     let limits = Limits { most: 16, ..limits() };
     let (connections, start) = (Connections::new(limits), Instant::now());

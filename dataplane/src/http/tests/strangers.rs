@@ -92,6 +92,28 @@ async fn who_is_a_stranger_everywhere_is_refused() {
     assert_eq!(setup.ask("nothing", &strangers()).await, 401);
 }
 
+#[tokio::test]
+async fn a_stranger_hears_the_same_whoever_refuses() {
+    let setup = beside(HttpError::new(Code::AuthInvalid, "the leader's words")).await;
+    setup
+        .server
+        .http
+        .databases
+        .app()
+        .follow(Elsewhere::Leader(group()));
+    let token = strangers();
+    let hears = async |name: &str| {
+        let (path, headers) = (
+            format!("/{name}/v2/pipeline"),
+            [("authorization", token.as_str())],
+        );
+        let reply = setup.server.send("POST", &path, &headers, String::new()).await;
+        let head = reply.head.lines().filter(|line| !line.starts_with("date:"));
+        (head.collect::<String>(), reply.body)
+    };
+    assert_eq!(hears("app").await, hears("other").await);
+}
+
 /// Here it is forbidden, whether the name is there or not; who leads may have the database under it.
 #[tokio::test]
 async fn a_token_for_one_database_is_taken_to_where_that_is() {

@@ -1,7 +1,7 @@
 //! Replies that nobody reads: together they have room for two of the largest, here.
 
 use super::client::{Client, PATIENCE, post, until};
-use super::fixture::{Server, closed, open, plain, serve_impatiently};
+use super::fixture::{Server, baton, closed, open, plain, serve_impatiently};
 use crate::http::HttpSettings;
 use std::time::Duration;
 
@@ -107,7 +107,12 @@ async fn a_dump_takes_of_the_same_room() {
 async fn what_has_too_many_requests_for_the_room_is_refused_as_a_whole() {
     let server = serve_impatiently(HttpSettings::default(), Duration::from_millis(20)).await;
     let _clients = unread(&server, 2).await;
-    let many = serde_json::json!({"requests": vec![serde_json::json!({"type": "get_autocommit"}); 5000]});
-    let reply = server.pipeline(&many).await;
-    assert_eq!((reply.status, reply.code().as_str()), (503, "ORION_OVERLOADED"));
+    let many = vec![serde_json::json!({"type": "get_autocommit"}); 5000];
+    let begun = baton(&server.pipeline(&open(None, &["BEGIN"])).await);
+    for baton in [None, Some(begun)] {
+        let body = serde_json::json!({"baton": baton, "requests": many});
+        let reply = server.pipeline(&body).await;
+        assert_eq!((reply.status, reply.code().as_str()), (503, "ORION_OVERLOADED"));
+        assert_eq!(reply.json().to_string().contains("rolled back"), baton.is_some());
+    }
 }

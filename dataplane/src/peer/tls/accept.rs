@@ -14,7 +14,9 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
+use tokio::runtime::Handle;
 use tokio_rustls::server::TlsStream;
+use tokio_util::task::AbortOnDropHandle;
 use tonic::transport::server::{Connected, TcpIncoming};
 
 /// How long a handshake may take.
@@ -27,15 +29,17 @@ const HANDSHAKES_MAX: usize = 256;
 pub(in crate::peer) fn accepted(
     tls: Tls,
     incoming: TcpIncoming,
+    threads: Handle,
 ) -> impl Stream<Item = io::Result<Encrypted>> {
     let handshakes = incoming.map(move |accepted| {
-        let acceptor = tls.acceptor();
+        let (acceptor, threads) = (tls.acceptor(), threads.clone());
         async move {
             let stream = match accepted {
                 Ok(stream) => stream,
                 Err(error) => return Some(Err(error)),
             };
-            match tokio::time::timeout(HANDSHAKE, acceptor.accept(stream)).await {
+            let handshake = AbortOnDropHandle::new(threads.spawn(acceptor.accept(stream)));
+            match tokio::time::timeout(HANDSHAKE, handshake).await.ok()? {
                 Ok(Ok(stream)) if is_of_node(&stream) => Some(Ok(Encrypted(stream))),
                 Ok(Ok(_)) => {
                     tracing::debug!("a certificate of the authority that is no node's");

@@ -14,18 +14,17 @@
 
 mod accept;
 mod dial;
-mod ends;
 #[cfg(test)]
 mod tests;
 
 use crate::causes;
 use crate::certificates::{self, FileError};
 use arc_swap::ArcSwap;
-use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::ServerCertVerifier;
+use rustls::client::{Resumption, WebPkiServerVerifier};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::danger::ClientCertVerifier;
-use rustls::server::{VerifierBuilderError, WebPkiClientVerifier};
+use rustls::server::{NoServerSessionStorage, VerifierBuilderError, WebPkiClientVerifier};
 use rustls::{ClientConfig, RootCertStore, ServerConfig};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -153,9 +152,7 @@ impl Tls {
 
     /// How long this node's certificate is still good; zero when it is over or does not say.
     pub(crate) fn ends_in(&self) -> Duration {
-        let current = self.0.current.load();
-        let end = current.own.first().and_then(|own| ends::not_after(own));
-        Duration::from_secs(end.unwrap_or(0).saturating_sub(UnixTime::now().as_secs()))
+        certificates::ends_in(&self.0.current.load().own).unwrap_or_default()
     }
 
     /// How often the files were read and did not serve.
@@ -204,6 +201,10 @@ impl Files {
             .with_client_auth_cert(own.clone(), key)?;
         server.alpn_protocols = vec![HTTP2.to_vec()];
         client.alpn_protocols = vec![HTTP2.to_vec()];
+        // A session that is resumed shows no certificate, and would outlive its own.
+        server.session_storage = Arc::new(NoServerSessionStorage {});
+        server.send_tls13_tickets = 0;
+        client.resumption = Resumption::disabled();
         Ok(Certificates {
             pems,
             as_servers,

@@ -1,4 +1,4 @@
-//! When a certificate ends. Only a metric depends on it: whether one is good rustls decides.
+//! When this node's own certificate ends. Whether another one's is good rustls decides.
 //!
 //! Source: RFC 5280, 4.1: `Certificate { TBSCertificate { [0] version?, serialNumber, signature, issuer, validity { notBefore,
 //! notAfter }, … } … }`, in DER (X.690): tag, length, content.

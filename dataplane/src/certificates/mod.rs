@@ -1,9 +1,11 @@
 //! Certificates and keys as PEM files, which are read again while the process runs: certificates end.
 
+mod ends;
+
 use crate::causes;
 use rustls::crypto::{CryptoProvider, aws_lc_rs};
 use rustls::pki_types::pem::{self, PemObject};
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
 use std::error::Error;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -52,6 +54,12 @@ pub(crate) fn chain(path: &Path, pem: &[u8]) -> Result<Vec<CertificateDer<'stati
         true => Err(FileError::Empty(path.to_owned())),
         false => Ok(all),
     }
+}
+
+/// How long the first one of a chain is still good, if it says so: zero when it is over.
+pub(crate) fn ends_in(chain: &[CertificateDer<'_>]) -> Option<Duration> {
+    let end = ends::not_after(chain.first()?)?;
+    Some(Duration::from_secs(end.saturating_sub(UnixTime::now().as_secs())))
 }
 
 /// The key of a file.
