@@ -15,6 +15,7 @@ imagePullSecrets: []
 
 # Namespaces with groups and databases: the operator looks at these only, and has a Role in each; it must exist. Empty: all, by a
 # ClusterRole. Without all of them it reads no Nodes and no volumes, so a machine that is gone for good is told by `orion-db.dev/replace`.
+# The Role goes with its namespace: delete Databases and groups before that.
 namespaces: []
 
 # URLs below which a Database's script (`source.sqlDump.url`) may lie. The operator reads it, so whoever may make a Database sees there what

@@ -33,7 +33,11 @@ fn is_version_due(before: &DatabaseStatus, made: &Made, now: &str) -> bool {
 impl Planner<'_> {
     pub(super) fn status(&mut self, made: Option<&Made>, now: &str) -> DatabaseStatus {
         let database = &self.observed.database;
-        let before = database.status.clone().unwrap_or_default();
+        let mut before = database.status.clone().unwrap_or_default();
+        if self.observed.is_adopted && database.metadata.deletion_timestamp.is_none() {
+            // It has yielded. With the id it would be an owner again as soon as its `adopt` changes.
+            (before.database_id, before.token_key_id) = (None, None);
+        }
         let failing = self
             .findings
             .iter()

@@ -177,6 +177,7 @@ impl Watches {
     {
         let (caches, wake) = (Arc::clone(&self.caches), Arc::clone(&self.wake));
         let (missing, synced) = (Arc::clone(&self.missing), Arc::clone(&self.synced));
+        let client = self.client.clone();
         missing.fetch_add(1, Ordering::SeqCst);
         self.running.push(Box::pin(async move {
             let mut events = Box::pin(events.default_backoff());
@@ -188,6 +189,13 @@ impl Watches {
                 let event = match event.map(legible::event) {
                     Ok(Some(event)) => event,
                     Ok(None) => continue,
+                    // INVARIANT: a namespace that was deleted, and the operator's Role with it, keeps no other one from being looked at. Tested by
+                    // `a_namespace_that_is_gone_keeps_the_operator_from_no_other`.
+                    Err(watcher::Error::InitialListFailed(kube::Error::Api(refusal)))
+                        if refusal.code == 403 && is_over(&client, namespace.as_deref()).await =>
+                    {
+                        Event::InitDone
+                    }
                     Err(error) => {
                         tracing::warn!(%error, kind = %K::kind(&()), "a watch failed; it begins anew");
                         continue;
@@ -209,6 +217,15 @@ impl Watches {
             }
         }));
     }
+}
+
+/// Whether a namespace is gone, or goes.
+async fn is_over(client: &Client, namespace: Option<&str>) -> bool {
+    let Some(namespace) = namespace else {
+        return false;
+    };
+    let found = Api::<Namespace>::all(client.clone()).get_opt(namespace).await;
+    found.is_ok_and(|found| found.is_none_or(|found| found.metadata.deletion_timestamp.is_some()))
 }
 
 /// Whose look it concerns.

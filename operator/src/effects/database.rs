@@ -223,9 +223,15 @@ impl<'a> Look<'a> {
         };
         let name = name_in_group(self.database);
         let listed = self.catalog.as_ref().and_then(|catalog| catalog.get(&name));
-        match listed.filter(|_| !is_going && !is_new) {
-            Some(made) => Seen::Known(Some(Made::clone(&made))),
-            None => found(node, &name).await,
+        match listed.as_ref().filter(|_| !is_going && !is_new) {
+            Some(made) => Seen::Known(Some(Made::clone(made))),
+            None => {
+                let found = found(node, &name).await;
+                if let (Seen::Known(Some(made)), Some(_)) = (&found, listed) {
+                    self.note(made);
+                }
+                found
+            }
         }
     }
 

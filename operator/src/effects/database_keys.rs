@@ -97,7 +97,8 @@ impl Look<'_> {
         let status = self.database.status.as_ref();
         let mut databases = Behind::default();
         if status.and_then(|status| status.token_key_id.as_ref()) != Some(&ring.key.public()) {
-            databases.add(serves(self.database), self.database.name_any());
+            let old = ring.old.as_ref().map(|(_, old)| *old);
+            databases.add(serves(self.database, old), self.database.name_any());
         }
         let next = match &ring.next {
             Some((next, since)) => Some(NextKey {

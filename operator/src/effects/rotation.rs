@@ -8,7 +8,7 @@ use super::{Error, Shared, unix_now};
 use crate::cache::{ObjectKey, Target};
 use crate::metrics::Kind;
 use crate::names::{MemberName, ROTATE_TOKEN};
-use crate::plan::{Behind, KeyTimes, KeysSeen, MemberSeen, NextKey, key_notice, plan_keys};
+use crate::plan::{Behind, KeyTimes, KeysSeen, MemberSeen, NextKey, OldKey, key_notice, plan_keys};
 use crate::render::keys_secret;
 use kube::ResourceExt;
 use orion_crds::condition::find;
@@ -37,9 +37,9 @@ pub(super) fn look(
     said: &Said,
 ) -> Option<KeysSeen> {
     let ring = ring.filter(|_| group.spec.auth.mode == AuthMode::Token)?;
-    let mut databases = Behind::default();
+    let (mut databases, old) = (Behind::default(), ring.old.as_ref().map(|(_, old)| *old));
     for (key, database) in unsigned(shared, group, ring) {
-        databases.add(serves(&database), key);
+        databases.add(serves(&database, old), key);
     }
     let next = ring.next.as_ref().map(|(next, since)| NextKey {
         since: *since,
@@ -49,7 +49,7 @@ pub(super) fn look(
     Some(KeysSeen {
         since: ring.since,
         next,
-        old: ring.old.as_ref().map(|(_, old)| *old),
+        old,
         databases,
         is_asked: asked.is_some() && asked != ring.asked,
         is_lost: false,
@@ -93,13 +93,17 @@ fn unsigned(
 }
 
 /// Whether it serves, or does not because of its group: then it gets its token as soon as the group is well, and is waited for.
-pub(super) fn serves(database: &Database) -> bool {
+///
+/// INVARIANT: not once the overlap runs. Who has an old token then is broken, and would begin the overlap anew with each election. Tested by
+/// `a_database_that_its_group_keeps_from_serving_is_waited_for`.
+pub(super) fn serves(database: &Database, old: Option<OldKey>) -> bool {
     let Some(status) = &database.status else {
         return false;
     };
     let accepted = find(&status.conditions, condition::GROUP_ACCEPTED);
     let is_the_groups = accepted.is_some_and(|accepted| accepted.reason == reason::GROUP_NOT_READY);
-    status.phase == Some(Phase::Ready) || is_the_groups
+    status.phase == Some(Phase::Ready)
+        || (is_the_groups && old.is_none_or(|old| old.replaced_since.is_none()))
 }
 
 pub(super) fn times(group: &ReplicationGroup) -> KeyTimes {
@@ -170,10 +174,15 @@ mod tests {
             }))
             .expect("a Database")
         };
-        assert!(serves(&database("Ready", "AsWished")));
-        assert!(serves(&database("Unavailable", "GroupNotReady")));
-        assert!(!serves(&database("Unavailable", "GroupMissing")));
-        assert!(!serves(&database("Degraded", "AsWished")));
+        assert!(serves(&database("Ready", "AsWished"), None));
+        assert!(serves(&database("Unavailable", "GroupNotReady"), None));
+        assert!(!serves(&database("Unavailable", "GroupMissing"), None));
+        assert!(!serves(&database("Degraded", "AsWished"), None));
+        let overlaps = Some(OldKey {
+            replaced_since: Some(1),
+        });
+        assert!(serves(&database("Ready", "AsWished"), overlaps));
+        assert!(!serves(&database("Unavailable", "GroupNotReady"), overlaps));
     }
 
     #[test]

@@ -96,6 +96,9 @@ impl Election {
     /// Looks, and takes it if it may be taken.
     async fn attempt(&self, watched: &mut Watched) -> kube::Result<Option<Lease>> {
         let Some(lease) = self.api.get_opt(&self.name).await? else {
+            if !watched.may_make(self.times.duration, Instant::now()) {
+                return Ok(None);
+            }
             let mut lease = record::held(&Lease::default(), &self.identity, self.times.duration);
             lease.metadata.name = Some(self.name.clone());
             return if_first(self.api.create(&PostParams::default(), &lease).await);

@@ -24,6 +24,17 @@ pub(super) struct Watched {
 }
 
 impl Watched {
+    /// Whether a Lease that is not there may be made. One that was deleted may have a holder still, who renewed it after it was last seen.
+    pub(super) fn may_make(&mut self, duration: Duration, now: Instant) -> bool {
+        let Some((version, since)) = &mut self.seen else {
+            return true;
+        };
+        if !std::mem::take(version).is_empty() {
+            *since = now;
+        }
+        now.saturating_duration_since(*since) >= duration
+    }
+
     /// What follows from a look.
     ///
     /// INVARIANT: a Lease of another one is taken only when this process itself saw one and the same version for its whole
@@ -98,6 +109,15 @@ mod tests {
             "spec": {"holderIdentity": holder, "leaseDurationSeconds": 15, "leaseTransitions": 4}
         });
         serde_json::from_value(lease).expect("a Lease")
+    }
+
+    #[test]
+    fn a_lease_that_was_deleted_is_made_after_its_duration() {
+        let (mut watched, begin) = (Watched::default(), Instant::now());
+        assert!(watched.may_make(15 * SECOND, begin), "there never was one");
+        watched.step(&lease("other", "1"), "own", begin);
+        let may = [2, 16, 17].map(|at| watched.may_make(15 * SECOND, begin + at * SECOND));
+        assert_eq!(may, [false, false, true]);
     }
 
     #[test]

@@ -87,14 +87,7 @@ async fn a_holder_without_the_server_stops_before_another_begins() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_operator_waits_for_the_kinds_and_says_so() {
-    let server = orion_apiserver::ApiServer::start(orion_apiserver::Controllers::Off).expect("it starts");
-    let client = server.client().await.expect("it answers");
-    let namespace = server.namespace(&client).await.expect("a namespace can be made");
-    let ground = Ground {
-        client,
-        namespace,
-        server,
-    };
+    let ground = Ground::without_kinds(orion_apiserver::Controllers::Off).await;
     let program = ground.program("first", ground.server.kubeconfig());
     until("it has looked", || async {
         let looked = program.metric("orion_operator_api_requests_total", "404").await;

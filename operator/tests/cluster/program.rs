@@ -27,9 +27,14 @@ impl Ground {
     }
 
     pub async fn with(controllers: Controllers) -> Ground {
+        let ground = Ground::without_kinds(controllers).await;
+        install(&ground.client).await;
+        ground
+    }
+
+    pub async fn without_kinds(controllers: Controllers) -> Ground {
         let server = ApiServer::start(controllers).expect("the API server starts");
         let client = server.client().await.expect("it answers");
-        install(&client).await;
         let namespace = server.namespace(&client).await.expect("a namespace can be made");
         Ground {
             client,

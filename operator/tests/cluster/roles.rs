@@ -46,6 +46,7 @@ fn install_roles(ground: &Ground, namespaces: &[&str]) {
             .args(set)
             .args(["--show-only", "templates/rbac.yaml"])
             .args(["--show-only", "templates/serviceaccount.yaml"])
+            .args(["--show-only", "templates/crds.yaml"])
             .args(["--show-only", "templates/authorguard.yaml"])
             .current_dir(root()),
     );
@@ -74,13 +75,14 @@ fn kubectl(ground: &Ground, arguments: &[&str], input: &[u8]) -> Result<(), Stri
 
 /// A kubeconfig of the operator's ServiceAccount.
 fn as_the_account(ground: &Ground, directory: &Path) -> PathBuf {
+    as_account(ground, "orion-operator", directory)
+}
+
+fn as_account(ground: &Ground, account: &str, directory: &Path) -> PathBuf {
     let text = std::fs::read_to_string(ground.server.kubeconfig()).expect("a kubeconfig");
     let mut config: Value = serde_json::from_str(&text).expect("JSON");
     let user = &mut config["users"][0]["user"];
-    user["as"] = json!(format!(
-        "system:serviceaccount:{}:orion-operator",
-        ground.namespace
-    ));
+    user["as"] = json!(format!("system:serviceaccount:{}:{account}", ground.namespace));
     user["as-groups"] = json!(["system:serviceaccounts", "system:authenticated"]);
     let path = directory.join("kubeconfig");
     std::fs::write(&path, config.to_string()).expect("it is written");
@@ -157,6 +159,51 @@ async fn the_role_of_a_namespace_is_enough_for_it_and_others_are_left_alone() {
     let groups: Api<ReplicationGroup> = Api::namespaced(ground.client.clone(), &other);
     let status = groups.get("main").await.expect("it is there").status;
     assert_eq!(status, None, "nobody looks at this namespace");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_namespace_that_is_gone_keeps_the_operator_from_no_other() {
+    let ground = Ground::new().await;
+    let gone = ground
+        .server
+        .namespace(&ground.client)
+        .await
+        .expect("a namespace");
+    install_roles(&ground, &[&gone, &ground.namespace]);
+    for line in [
+        format!("delete rolebinding --all --namespace {gone}"),
+        format!("delete namespace {gone} --wait=false"),
+    ] {
+        kubectl(&ground, &line.split(' ').collect::<Vec<_>>(), b"").expect("deleted");
+    }
+    let directory = tempfile::tempdir().expect("a directory");
+    let kubeconfig = as_the_account(&ground, directory.path());
+    let namespaces = format!("{gone},{}", ground.namespace);
+    let program = ground.program_with("one", &kubeconfig, &["--namespaces", &namespaces]);
+    program.is_ready().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_role_of_the_upgrade_makes_our_kinds_and_no_others() {
+    let ground = Ground::without_kinds(Controllers::Off).await;
+    install_roles(&ground, &[]);
+    let directory = tempfile::tempdir().expect("a directory");
+    let kubeconfig = as_account(&ground, "orion-operator-crds", directory.path());
+    let may_create = |name: &str| {
+        let (kind, own) = (format!("crd/{name}"), kubeconfig.display().to_string());
+        kubectl(
+            &ground,
+            &["--kubeconfig", &own, "auth", "can-i", "-q", "create", &kind],
+            b"",
+        )
+    };
+    until("the role counts", || async {
+        may_create("databases.orion-db.dev")
+    })
+    .await;
+    may_create("others.example.com").expect_err("not ours");
+    let mut apply = Command::new(env!("CARGO_BIN_EXE_orion-operator"));
+    said(apply.args(["crds", "apply"]).env("KUBECONFIG", &kubeconfig));
 }
 
 #[tokio::test(flavor = "multi_thread")]

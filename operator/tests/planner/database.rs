@@ -558,6 +558,7 @@ fn who_has_adopted_a_database_beside_another_object_leaves_it_to_that() {
     let yields = plan(&seen);
     assert!(yields.actions.is_empty(), "{:?}", yields.actions);
     assert_eq!(ready_reason(&yields), reason::NAME_TAKEN);
+    assert_eq!(yields.status.database_id, None);
 }
 
 #[test]
