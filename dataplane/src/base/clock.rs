@@ -3,7 +3,7 @@
 //! Tables and merges are named by the time of their beginning, and SlateDB refuses a name that is older than one it has. By the wall clock
 //! alone, one that was a day ahead for a second, here or on the leader before, would keep a base from being written to for a day.
 //!
-//! INVARIANT: a base's time is never before what it has stored, and never jumps ahead. Where it is ahead of the wall clock it goes at half
+//! INVARIANT: a base's time is never before what it has stored, nor before the wall clock. Where it is ahead of that it goes at half
 //! speed, until they meet. Tested by `a_base_is_written_and_merged_after_a_clock_was_ahead`.
 //!
 //! LIMIT: garbage is collected by the wall clock, so that of a base which is ahead stays that much longer.
@@ -11,6 +11,7 @@
 use chrono::{DateTime, Utc};
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
+use slatedb::compactor::Compaction;
 use slatedb::{VersionedCompactions, VersionedManifest};
 use slatedb_common::clock::{SystemClock, SystemClockTicker};
 use std::sync::Arc;
@@ -47,7 +48,9 @@ impl Clock {
         let all = merges
             .into_iter()
             .flat_map(VersionedCompactions::recent_compactions);
-        self.follow(all.map(|merge| merge.id().timestamp_ms()));
+        // One that was killed is taken up again some time after its last heartbeat.
+        let heard = |merge: &Compaction| merge.worker().map_or(0, |worker| worker.last_heartbeat_ms);
+        self.follow(all.map(|merge| merge.id().timestamp_ms().max(heard(merge))));
     }
 
     fn follow(&self, times_ms: impl Iterator<Item = u64>) {
@@ -61,7 +64,7 @@ impl SystemClock for Clock {
         let (shown, at) = &mut *self.shown.lock();
         let (passed, wall) = (at.elapsed(), Duration::from_millis((self.wall)()));
         *at += passed;
-        *shown = wall.clamp(*shown + passed / 2, *shown + passed);
+        *shown = wall.max(*shown + passed / 2);
         DateTime::UNIX_EPOCH + *shown
     }
 
@@ -71,5 +74,21 @@ impl SystemClock for Clock {
 
     fn ticker(&self, duration: Duration) -> SystemClockTicker<'_> {
         SystemClockTicker::new(self, duration)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+
+    #[test]
+    fn it_follows_the_wall_clock_ahead_and_not_back() {
+        static WALL: AtomicU64 = AtomicU64::new(0);
+        let (clock, hour) = (Clock::new(|| WALL.load(Relaxed)), 3_600_000);
+        for (wall, shown) in [(2, 2), (1, 2), (3, 3)] {
+            WALL.store(wall * hour, Relaxed);
+            assert_eq!(clock.now().timestamp_millis() as u64 / hour, shown);
+        }
     }
 }
