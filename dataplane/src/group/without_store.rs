@@ -68,11 +68,15 @@ impl Group {
         answer.ok()?.ok()?.into_inner().works.then_some(node)
     }
 
+    /// Whether a write works, and soon.
+    pub(super) async fn can_store(&self) -> bool {
+        timeout(WRITE, self.write_probe()).await.unwrap_or(false)
+    }
+
     /// Writes an empty object, unless the group has ended: nobody would delete it.
-    pub(crate) async fn can_store(&self) -> bool {
+    pub(crate) async fn write_probe(&self) -> bool {
         let path = Path::from_iter(["groups", self.name.as_str(), "probe"]);
         let objects = self.pages.bases.store().objects();
-        let write = timeout(WRITE, objects.put(&path, PutPayload::new()));
-        !self.catalog.has_ended() && matches!(write.await, Ok(Ok(_)))
+        !self.catalog.has_ended() && objects.put(&path, PutPayload::new()).await.is_ok()
     }
 }

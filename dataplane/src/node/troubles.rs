@@ -51,7 +51,7 @@ impl Node {
         let probe = async move {
             match due {
                 Probe::Read => _ = chains.founder(&group.name, group.incarnation).await,
-                Probe::Write => _ = group.can_store().await,
+                Probe::Write => _ = group.write_probe().await,
             }
         };
         self.shared

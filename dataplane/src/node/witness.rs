@@ -9,10 +9,10 @@
 
 use super::Error;
 use super::incarnation::{LOOK, Start};
+use crate::archive;
 use crate::group::{Database, Group};
 use crate::owner::{Chains, Incarnation};
 use crate::store::Kind;
-use crate::{archive, base};
 use futures::{StreamExt, stream};
 use orion_api::{DatabaseId, GroupName, NodeId};
 use std::collections::HashSet;
@@ -23,6 +23,9 @@ use tokio::time::timeout;
 
 /// Databases that are looked for at a time.
 const AT_ONCE: usize = 16;
+
+/// Rounds in which the store answers of the group and not of some databases, after which those keep the others waiting no longer.
+const ROUNDS_IN_DOUBT: u32 = 10;
 
 #[derive(Debug, Default)]
 enum Founder {
@@ -88,13 +91,23 @@ impl Witness {
     /// Asks until the store answers. Then `trusted` is set, or the group stops.
     pub(super) async fn insist(mut self, group: Arc<Group>, chains: Chains, trusted: Arc<SetOnce<()>>) {
         let is_right = async {
+            let mut rounds = 0;
             while !self.has_answered() {
                 tokio::time::sleep(LOOK).await;
+                self.founder = Founder::of(&chains, &group.name, group.incarnation).await;
                 if matches!(self.founder, Founder::Unanswered) {
-                    self.founder = Founder::of(&chains, &group.name, group.incarnation).await;
-                    self.must_know(&group)?;
+                    continue;
                 }
+                self.must_know(&group)?;
                 self.must_have_all(&group, &chains).await?;
+                rounds += 1;
+                if rounds >= ROUNDS_IN_DOUBT
+                    && let Some(one) = self.in_doubt.iter().next()
+                {
+                    let all = self.in_doubt.len();
+                    tracing::warn!(%one, all, "the object store does not answer of some databases; it is taken for the right one");
+                    break;
+                }
             }
             Ok::<(), Error>(())
         };
@@ -175,9 +188,6 @@ async fn lacks(group: &Group, chains: &Chains, database: &Database) -> Result<bo
         return Ok(false);
     };
     let there = group.pages.bases.checkpoints(database.id, database.epoch).await;
-    match there.map_err(|error| error.kind()) {
-        Ok(there) => Ok(there.iter().all(|checkpoint| checkpoint.version < named.version)),
-        Err(base::Kind::Unavailable | base::Kind::Denied) => Err(Kind::Unavailable),
-        Err(_) => Ok(false),
-    }
+    // A base that lacks its checkpoint is not written to either way.
+    Ok(there.is_ok_and(|there| there.iter().all(|checkpoint| checkpoint.version < named.version)))
 }

@@ -340,6 +340,7 @@ impl Admin for NodeAdmin {
                 .node
                 .hosted()
                 .iter()
+                .inspect(|hosted| self.node.probe_store(hosted))
                 .map(|hosted| self.group(hosted))
                 .collect(),
         })
