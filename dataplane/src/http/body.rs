@@ -1,6 +1,7 @@
 //! Reads a request's body within limits of size, speed and of what all bodies of the node may have together.
 
 use super::pace::Pace;
+use super::replay::Replay;
 use super::status::HttpError;
 use crate::room::{GRAIN, Room, Share};
 use axum::body::Body;
@@ -39,8 +40,10 @@ pub(super) struct Arrival {
     body: Option<Body>,
     /// Another node may have to answer: the bytes are kept until it is known that none has.
     is_kept: bool,
-    /// Whom it is for, once it was read.
-    pub(super) database: Option<DatabaseId>,
+    /// Once it was read.
+    bytes: Option<Bytes>,
+    /// Its room, where it was not done here.
+    pub(super) share: Option<Share>,
 }
 
 impl Arrival {
@@ -49,7 +52,8 @@ impl Arrival {
         Arrival {
             body: Some(body),
             is_kept: false,
-            database: None,
+            bytes: None,
+            share: None,
         }
     }
 
@@ -58,7 +62,8 @@ impl Arrival {
         Arrival {
             body: Some(body),
             is_kept: true,
-            database: None,
+            bytes: None,
+            share: None,
         }
     }
 
@@ -68,14 +73,16 @@ impl Arrival {
     }
 
     /// What was read, all of it.
-    pub(super) fn was(&mut self, bytes: Bytes, database: DatabaseId) {
-        self.database = Some(database);
-        self.body = self.is_kept.then(|| Body::from(bytes));
+    pub(super) fn was(&mut self, bytes: Bytes) {
+        self.bytes = self.is_kept.then_some(bytes);
     }
 
     /// The whole body, for another node; none if it was begun to be read and not ended.
-    pub(super) fn whole(self) -> Option<Body> {
-        self.body
+    pub(super) fn whole(self, room: &Arc<Room>) -> Option<Replay> {
+        match self.bytes.zip(self.share) {
+            Some((bytes, share)) => Some(Replay::of_whole(room, bytes, share)),
+            None => self.body.map(|body| Replay::new(room, body)),
+        }
     }
 }
 

@@ -13,19 +13,17 @@
 
 use super::admin::deletes_by_name;
 use super::headers::IDEMPOTENCY_KEY;
+use super::replay::Replay;
 use super::status::{CODE, HttpError};
 use crate::peer::{Elsewhere, Link, NotDone, PassError, pass_on};
-use crate::room::{Room, Share};
+use crate::room::Room;
 use async_trait::async_trait;
 use axum::Router;
-use axum::body::{Body, BodyDataStream, Bytes};
+use axum::body::Body;
 use axum::response::{IntoResponse, Response};
-use bytes::BytesMut;
-use futures::{StreamExt, stream};
 use http::request::Parts;
 use http::{Request, StatusCode};
-use orion_api::{Code, DatabaseId, GroupName, NodeId};
-use parking_lot::Mutex;
+use orion_api::{Code, GroupName, NodeId};
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -85,44 +83,34 @@ enum Fate {
 
 /// Answers a request, here or there.
 pub(super) async fn answer(here: &Here, leaders: &Arc<dyn Leaders>, request: Request<Body>) -> Response {
-    let (mut parts, body) = request.into_parts();
-    let (response, replay) = run(here, &here.routes, &parts, body).await;
-    if !is_wanted(&response, leaders) {
-        return response;
-    }
-    if let Some(database) = replay.database() {
-        parts.extensions.insert(database);
-    }
-    match replay.body() {
-        Some(body) => go_on(here, leaders, &parts, body, response).await,
+    let (parts, body) = request.into_parts();
+    let replay = Replay::new(&here.bodies, body);
+    match run(&here.routes, &parts, &replay).await {
+        Some(response) if !is_wanted(&response, leaders) => response,
+        Some(response) => go_on(here, leaders, &parts, &replay, response).await,
         None => no_room(),
     }
 }
 
-async fn run(here: &Here, routes: &Router, parts: &Parts, body: Body) -> (Response, Replay) {
-    let (recorded, replay) = record(&here.bodies, body);
-    let mut request = again(parts, recorded);
+/// None: its body was not kept.
+async fn run(routes: &Router, parts: &Parts, replay: &Replay) -> Option<Response> {
+    let mut request = again(parts, replay.body()?);
     request.extensions_mut().insert(replay.clone());
     let Ok::<_, Infallible>(response) = routes.clone().oneshot(request).await;
-    (response, replay)
+    Some(response)
 }
 
 impl Here {
-    /// What became of a request whose reply got lost, and its body once more.
-    async fn after_loss(&self, parts: &Parts, body: Option<Body>) -> (Fate, Option<Body>) {
+    /// What became of a request whose reply got lost.
+    async fn after_loss(&self, parts: &Parts, replay: &Replay) -> Fate {
         if parts.method.is_safe() {
-            return (Fate::NotDone, body);
+            return Fate::NotDone;
         }
-        let Some(body) = body else {
-            return (Fate::Unknown, None);
-        };
-        let (looked_at, replay) = run(self, &self.looks, parts, body).await;
-        let fate = match looked_at.status() {
-            StatusCode::OK => Fate::NotDone,
-            _ if may_be_repeated(parts) => Fate::Repeatable,
+        match run(&self.looks, parts, replay).await {
+            Some(looked_at) if looked_at.status() == StatusCode::OK => Fate::NotDone,
+            Some(_) if may_be_repeated(parts) => Fate::Repeatable,
             _ => Fate::Unknown,
-        };
-        (fate, replay.body())
+        }
     }
 }
 
@@ -131,7 +119,7 @@ pub(super) fn is_wanted(response: &Response, leaders: &Arc<dyn Leaders>) -> bool
     wants(response, &**leaders, &[]).is_some()
 }
 
-/// The answer to a request that was tried here, and came to this; `body` is its whole body, and its database, if that is known, is among the extensions of `parts`.
+/// The answer to a request that was tried here, and came to this.
 ///
 /// INVARIANT: who is told that nothing was done, nothing was done for: also where a first attempt with a key may have been, and the
 /// second was refused before anybody looked for the key. Tested by `a_refusal_after_a_lost_reply_says_that_nothing_is_known`.
@@ -139,11 +127,11 @@ pub(super) async fn go_on(
     here: &Here,
     leaders: &Arc<dyn Leaders>,
     parts: &Parts,
-    body: Body,
+    replay: &Replay,
     response: Response,
 ) -> Response {
     let mut fate = Fate::NotDone;
-    let response = find(here, leaders, parts, body, response, &mut fate).await;
+    let response = find(here, leaders, parts, replay, response, &mut fate).await;
     let status = response.status();
     if status.is_server_error() {
         leaders.count_failure();
@@ -163,7 +151,7 @@ async fn find(
     here: &Here,
     leaders: &Arc<dyn Leaders>,
     parts: &Parts,
-    mut body: Body,
+    replay: &Replay,
     mut response: Response,
     fate: &mut Fate,
 ) -> Response {
@@ -180,11 +168,10 @@ async fn find(
             Elsewhere::AnyLeader => None,
         };
         if let Some(link) = link {
-            let (recorded, replay) = record(&here.bodies, body);
-            if let Some(database) = parts.extensions.get() {
-                replay.charge(*database);
-            }
-            let passed = pass_on(&link, again(parts, replay.while_kept(recorded))).await;
+            let Some(body) = replay.while_kept() else {
+                return no_room();
+            };
+            let passed = pass_on(&link, again(parts, body)).await;
             match passed.inspect_err(|error| tracing::debug!(%error, "a request was not passed on")) {
                 Ok(reply) if reply.status() == StatusCode::BAD_REQUEST && replay.is_forgotten() => {
                     return no_room();
@@ -200,17 +187,10 @@ async fn find(
                     if wants(&reply, &**leaders, &asked).is_none() {
                         return reply;
                     }
-                    let Some(again) = replay.body() else {
-                        return no_room();
-                    };
-                    (response, body) = (reply, again);
+                    response = reply;
                     continue;
                 }
                 Ok(reply) => {
-                    let Some(again) = replay.body() else {
-                        return no_room();
-                    };
-                    body = again;
                     // It knows more, and leads another group: who leads the database's is asked next.
                     if is_unknown(&response) {
                         asked.push(link);
@@ -221,21 +201,14 @@ async fn find(
                     }
                     response = reply;
                 }
-                Err(PassError::NotSent(..)) => {
-                    let Some(again) = replay.body() else {
-                        return no_room();
-                    };
-                    body = again;
-                }
+                Err(PassError::NotSent(..)) => {}
                 Err(PassError::Broken(..)) => {
-                    let again;
-                    (*fate, again) = here.after_loss(parts, replay.body()).await;
-                    body = match (*fate, &elsewhere, again) {
-                        (Fate::Unknown, ..) => return unknown(),
-                        (Fate::NotDone, Elsewhere::Node(_), _) => return stream_lost(),
-                        (Fate::NotDone | Fate::Repeatable, _, Some(again)) => again,
-                        (Fate::NotDone | Fate::Repeatable, _, None) => return no_room(),
-                    };
+                    *fate = here.after_loss(parts, replay).await;
+                    match (*fate, &elsewhere) {
+                        (Fate::Unknown, _) => return unknown(),
+                        (Fate::NotDone, Elsewhere::Node(_)) => return stream_lost(),
+                        (Fate::NotDone | Fate::Repeatable, _) => {}
+                    }
                 }
             }
         }
@@ -250,13 +223,10 @@ async fn find(
         }
         // Whichever comes first: news, or the next look.
         let _ = tokio::time::timeout(LOOK, leaders.changed(&group)).await;
-        let replay;
-        (response, replay) = run(here, &here.routes, parts, body).await;
-        body = match replay.body() {
-            Some(again) => again,
-            None if wants(&response, &**leaders, &asked).is_none() => return response,
+        match run(&here.routes, parts, replay).await {
+            Some(tried) => response = tried,
             None => return no_room(),
-        };
+        }
     }
     response
 }
@@ -324,174 +294,10 @@ fn again(parts: &Parts, body: Body) -> Request<Body> {
     request
 }
 
-/// Bytes of a body that are kept to be sent again: more than one that is taken has.
-const KEPT_BYTES_MAX: u64 = 40 << 20;
-
-/// Pieces below this are kept together: each by itself is larger than it looks.
-const SMALL_BYTES: usize = 4 << 10;
-
-/// A body as far as it was read, and the rest of it.
-struct Recording {
-    read: Vec<Bytes>,
-    /// The small pieces that came last.
-    small: BytesMut,
-    rest: BodyDataStream,
-    /// LIMIT: what is kept has its part of the room for bodies, and is forgotten where there is none.
-    share: Share,
-    room: Arc<Room>,
-    kept: u64,
-    is_forgotten: bool,
-}
-
-impl Recording {
-    fn keep(&mut self, piece: &Bytes) {
-        let bytes = piece.len() as u64;
-        self.kept = self.kept.saturating_add(bytes);
-        if self.is_forgotten {
-            return;
-        }
-        self.is_forgotten = self.kept > KEPT_BYTES_MAX || !self.share.try_take(bytes);
-        if self.is_forgotten {
-            (self.read, self.small) = (Vec::new(), BytesMut::new());
-            self.share = self.share.another();
-        } else if piece.len() < SMALL_BYTES {
-            self.small.extend_from_slice(piece);
-        } else {
-            self.join_small();
-            self.read.push(piece.clone());
-        }
-    }
-
-    fn join_small(&mut self) {
-        if !self.small.is_empty() {
-            self.read.push(self.small.split().freeze());
-        }
-    }
-}
-
-/// The same body once more.
-#[derive(Clone)]
-pub(super) struct Replay(Arc<Mutex<Recording>>);
-
-/// A body that is read once now and can be had again.
-fn record(room: &Arc<Room>, body: Body) -> (Body, Replay) {
-    let recording = Arc::new(Mutex::new(Recording {
-        read: Vec::new(),
-        small: BytesMut::new(),
-        rest: body.into_data_stream(),
-        share: Share::of(room),
-        room: Arc::clone(room),
-        kept: 0,
-        is_forgotten: false,
-    }));
-    let shared = Arc::clone(&recording);
-    let recorded = stream::poll_fn(move |context| {
-        let recording = &mut *shared.lock();
-        let polled = recording.rest.poll_next_unpin(context);
-        if let std::task::Poll::Ready(Some(Ok(piece))) = &polled {
-            recording.keep(piece);
-        }
-        polled
-    });
-    (Body::from_stream(recorded), Replay(recording))
-}
-
-impl Replay {
-    /// Before the body is read: what is kept counts towards this database's half.
-    pub(super) fn charge(&self, database: DatabaseId) {
-        let recording = &mut *self.0.lock();
-        recording.share = Share::for_database(&recording.room, Some(database));
-    }
-
-    /// The recorded body, which breaks off where there is no room to keep it.
-    ///
-    /// INVARIANT: what another node has of a body before it has room for it is counted here. Tested by
-    /// `what_is_not_counted_is_not_passed_on`.
-    fn while_kept(&self, recorded: Body) -> Body {
-        let replay = self.clone();
-        let pieces = recorded.into_data_stream();
-        Body::from_stream(pieces.take_while(move |_| std::future::ready(!replay.is_forgotten())))
-    }
-
-    fn is_forgotten(&self) -> bool {
-        self.0.lock().is_forgotten
-    }
-
-    fn database(&self) -> Option<DatabaseId> {
-        self.0.lock().share.database()
-    }
-
-    /// From its beginning. Whoever read it before gets nothing more. None: there was no room to keep it.
-    fn body(self) -> Option<Body> {
-        let recording = &mut *self.0.lock();
-        if recording.is_forgotten {
-            return None;
-        }
-        recording.join_small();
-        let read = std::mem::take(&mut recording.read);
-        let rest = std::mem::replace(&mut recording.rest, Body::empty().into_data_stream());
-        let read = stream::iter(read).map(Ok::<_, axum::Error>);
-        Some(Body::from_stream(read.chain(rest)))
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[tokio::test]
-    async fn a_body_without_room_is_forgotten_and_says_so() {
-        let room = Room::new(SMALL_BYTES as u64 * 20, 0, Duration::ZERO);
-        let pieces = (0..100).map(|_| Ok::<_, Infallible>(Bytes::from(vec![7; SMALL_BYTES])));
-        let (recorded, replay) = record(&room, Body::from_stream(stream::iter(pieces)));
-        let whole = axum::body::to_bytes(recorded, usize::MAX)
-            .await
-            .expect("it is read all the same");
-        assert_eq!(whole.len(), 100 * SMALL_BYTES);
-        assert!(replay.body().is_none());
-    }
-
-    #[tokio::test]
-    async fn what_is_not_counted_is_not_passed_on() {
-        let room = Room::new(1 << 20, 0, Duration::ZERO);
-        for (sent, passed) in [(1 << 10, 1 << 10), (2 << 20, 0)] {
-            let (recorded, replay) = record(&room, Body::from(vec![7; sent]));
-            let body = axum::body::to_bytes(replay.while_kept(recorded), usize::MAX).await;
-            assert_eq!(body.expect("it ends").len(), passed);
-        }
-    }
-
-    #[tokio::test]
-    async fn a_body_comes_again_from_its_beginning_however_far_it_was_read() {
-        let chunks = ["one ", "two ", "three"];
-        for read in 0..=chunks.len() {
-            let body =
-                Body::from_stream(stream::iter(chunks).map(|chunk| Ok::<_, Infallible>(Bytes::from(chunk))));
-            let (recorded, replay) = record(&Room::unlimited(), body);
-            let mut recorded = recorded.into_data_stream();
-            for chunk in &chunks[..read] {
-                assert_eq!(recorded.next().await.expect("a chunk").expect("read"), *chunk);
-            }
-            let (recorded, replay) = record(&Room::unlimited(), replay.body().expect("kept"));
-            drop(recorded);
-            let whole = axum::body::to_bytes(replay.body().expect("kept"), 100)
-                .await
-                .expect("read");
-            assert_eq!(whole, "one two three");
-        }
-    }
-
-    #[tokio::test]
-    async fn what_is_kept_counts_for_its_database() {
-        let (room, database) = (Room::new(1 << 20, 0, Duration::ZERO), DatabaseId::random());
-        let (recorded, replay) = record(&room, Body::from(vec![0; 600 << 10]));
-        replay.charge(database);
-        axum::body::to_bytes(recorded, usize::MAX)
-            .await
-            .expect("it is read");
-        let has_room = |database| Share::for_database(&room, Some(database)).try_take(100 << 10);
-        assert!(!has_room(database) && has_room(DatabaseId::random()));
-    }
+    use orion_api::DatabaseId;
 
     #[test]
     fn what_deletes_by_name_is_not_done_again() {

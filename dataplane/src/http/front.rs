@@ -51,7 +51,7 @@ impl<D: Databases> Front<D> {
         };
         // The name lies in what `into_parts` moves.
         let name = name.map(str::to_owned);
-        let (mut parts, body) = request.into_parts();
+        let (parts, body) = request.into_parts();
         let mut body = match &self.leaders {
             Some(_) => Arrival::anywhere(body),
             None => Arrival::here(body),
@@ -62,12 +62,9 @@ impl<D: Databases> Front<D> {
         let Some(leaders) = self.leaders.as_ref().filter(is_wanted) else {
             return Ok(response);
         };
-        if let Some(database) = body.database {
-            parts.extensions.insert(database);
-        }
-        Ok(match body.whole() {
+        Ok(match body.whole(&self.here.bodies) {
             // Rare, and large: every connection has room for what is not boxed here.
-            Some(body) => Box::pin(elsewhere::go_on(&self.here, leaders, &parts, body, response)).await,
+            Some(replay) => Box::pin(elsewhere::go_on(&self.here, leaders, &parts, &replay, response)).await,
             None => response,
         })
     }

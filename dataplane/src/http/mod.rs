@@ -24,6 +24,7 @@ mod legacy;
 mod pace;
 mod path;
 mod pipeline;
+mod replay;
 mod resolve;
 mod state;
 mod status;

@@ -30,6 +30,11 @@ impl Pace {
         self.stall.saturating_add(Duration::from_millis(millis))
     }
 
+    /// Whether `bytes` in `elapsed` are below the mean, though that may not be too slow yet.
+    pub(super) fn is_behind(&self, bytes: u64, elapsed: Duration) -> bool {
+        elapsed.saturating_add(self.stall) > self.allowance(bytes)
+    }
+
     /// Whether `bytes` in `elapsed`, the last of them `quiet` ago, are too few.
     pub(super) fn is_too_slow(&self, bytes: u64, elapsed: Duration, quiet: Duration) -> bool {
         quiet > self.stall || elapsed > self.allowance(bytes)

@@ -55,7 +55,14 @@ pub(super) async fn answer<D: Databases>(
     let answer = http
         .service
         .pipeline(&admitted.database, request, &admitted.asked.options)
-        .await?;
+        .await;
+    let answer = match answer {
+        Ok(answer) => answer,
+        Err(error) => {
+            body.share = Some(admitted.body_share);
+            return Err(error.into());
+        }
+    };
     let (base_url, envelope) = (
         http.base_url(&answer, &admitted.name),
         http.envelope(&answer, &admitted),

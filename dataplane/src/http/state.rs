@@ -2,10 +2,10 @@
 
 use super::body::{Arrival, Reading};
 use super::browsers;
-use super::elsewhere::Replay;
 use super::fair;
 use super::headers::{self, Asked};
 use super::health::Readiness;
+use super::replay::Replay;
 use super::resolve::{self, Meant};
 use super::status::HttpError;
 use crate::alone;
@@ -91,7 +91,7 @@ pub(super) struct Admitted<T> {
     pub name: String,
     pub asked: Asked,
     /// What its body has of the room: what was made of it takes as much, until it is answered.
-    body_share: Share,
+    pub(super) body_share: Share,
 }
 
 impl<D: Databases> Http<D> {
@@ -266,7 +266,7 @@ impl<D: Databases> Http<D> {
             .await
         {
             Ok(understood) => {
-                body.was(bytes, admitted.database.id());
+                body.was(bytes);
                 Ok((admitted, understood))
             }
             Err(error) => {

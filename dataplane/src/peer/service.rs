@@ -29,7 +29,7 @@ const STREAM_WINDOW: u32 = 4 << 20;
 
 /// The same for a connection: as much as HTTP/2 allows.
 ///
-/// INVARIANT: requests whose bodies wait for room hold up no others. Who passes them on counts them meanwhile (`http/elsewhere.rs`). Tested by
+/// INVARIANT: requests whose bodies wait for room hold up no others. Who passes them on counts them meanwhile (`http/replay.rs`). Tested by
 /// `bodies_that_are_not_read_hold_up_no_other_request`.
 const CONNECTION_WINDOW: u32 = (1 << 31) - 1;
 

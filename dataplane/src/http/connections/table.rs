@@ -93,11 +93,15 @@ impl Seen {
 
     /// INVARIANT: a byte on each connection, or a reply that is not read, which need no token, keep nobody out. Tested by
     /// `room_is_made_by_those_who_have_not_asked_then_by_the_longest_idle` and `who_does_not_read_makes_room_last`.
-    fn can_leave(&self, now: Instant) -> bool {
+    fn can_leave(&self, limits: &Limits, now: Instant) -> bool {
         let is_late = now.saturating_duration_since(self.since) >= NEW;
         let has_not_asked = matches!(self.stay.phase(), Phase::Idle | Phase::Head);
         let is_stalled = self.slot.is_full() && now.saturating_duration_since(self.written_at) >= NEW;
-        let does_not_read = self.stay.phase() == Phase::Reply && is_stalled;
+        // Who reads steadily looks stalled too: a socket takes more only when a third of its buffer is free.
+        let is_slow = limits
+            .reply
+            .is_behind(self.written, now.saturating_duration_since(self.since));
+        let does_not_read = self.stay.phase() == Phase::Reply && is_stalled && is_slow;
         (self.is_of_a_pool() || (has_not_asked && is_late) || does_not_read) && self.slot.ended().is_none()
     }
 
@@ -177,9 +181,14 @@ impl Connections {
     pub(super) fn enter(self: &Arc<Self>, now: Instant) -> Option<Place> {
         let mut table = self.table.lock();
         let many = table.seen.len();
-        if many >= self.limits.most
-            && (many >= self.limits.most + self.limits.leaving() || !table.make_room(now))
-        {
+        if many >= self.limits.most + self.limits.leaving() {
+            // Those that were to leave have stayed if a request came first: others go then, for whoever comes next.
+            if table.seen.values().all(|seen| seen.slot.ended().is_none()) {
+                table.make_room(&self.limits, now);
+            }
+            return None;
+        }
+        if many >= self.limits.most && !table.make_room(&self.limits, now) {
             return None;
         }
         let slot = Arc::new(Slot::new());
@@ -198,7 +207,7 @@ impl Connections {
 
     /// Lets an idle connection go, so that its descriptor is free.
     pub(super) fn make_room(&self, now: Instant) {
-        self.table.lock().make_room(now);
+        self.table.lock().make_room(&self.limits, now);
     }
 
     /// Ends what lasts too long. To be called several times within the shortest limit.
@@ -232,10 +241,10 @@ impl Connections {
 }
 
 impl Table {
-    fn make_room(&mut self, now: Instant) -> bool {
+    fn make_room(&mut self, limits: &Limits, now: Instant) -> bool {
         let idle = self.seen.values_mut().filter_map(|seen| {
             seen.look(now);
-            seen.can_leave(now).then_some(seen)
+            seen.can_leave(limits, now).then_some(seen)
         });
         match idle.min_by_key(|seen| seen.rank()) {
             Some(seen) => {

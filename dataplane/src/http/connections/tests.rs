@@ -135,9 +135,9 @@ fn who_does_not_read_makes_room_last() {
         place.slot.enter(Phase::Reply);
     }
     stalled.slot.found_full();
-    connections.look(start);
-    reads.slot.wrote(1);
+    reads.slot.wrote(4 << 20);
     reads.slot.found_full();
+    connections.look(start);
     served(&idle.slot);
     for expected in [&idle, &stalled] {
         assert_eq!(ended(expected), None);
@@ -160,6 +160,17 @@ fn those_who_make_room_are_bounded() {
     drop(places);
     assert_eq!(connections.count(), 0);
     assert!(connections.enter(start).is_some());
+}
+
+#[test]
+fn room_is_made_also_after_those_who_were_to_leave_have_stayed() {
+    let (connections, start) = (Connections::new(Limits { most: 16, ..limits() }), Instant::now());
+    let mut places: Vec<Place> = std::iter::from_fn(|| connections.enter(start)).collect();
+    places.extend(std::iter::from_fn(|| connections.enter(start + SECOND)));
+    places.iter().for_each(|place| served(&place.slot));
+    assert!(connections.enter(start + SECOND).is_none());
+    places.retain(|place| ended(place).is_none());
+    assert!(connections.enter(start + SECOND).is_some());
 }
 
 /// Fails as often as it is told to, then accepts.

@@ -1,0 +1,215 @@
+//! A request's body that can be had again, for another try here or on another node.
+
+use crate::room::{Room, Share};
+use axum::body::{Body, BodyDataStream, Bytes};
+use bytes::BytesMut;
+use futures::stream::Fuse;
+use futures::{StreamExt, future, stream};
+use orion_api::DatabaseId;
+use parking_lot::Mutex;
+use std::sync::Arc;
+use std::task::Poll;
+
+/// Bytes of a body that are kept to be sent again: more than one that is taken has.
+const KEPT_BYTES_MAX: u64 = 40 << 20;
+
+/// Pieces below this are kept together: each by itself is larger than it looks.
+const SMALL_BYTES: usize = 4 << 10;
+
+/// A body as far as it was read, and the rest of it.
+struct Recording {
+    read: Vec<Bytes>,
+    /// The small pieces that came last.
+    small: BytesMut,
+    rest: Fuse<BodyDataStream>,
+    /// How often it was begun to be read.
+    readings: u64,
+    /// LIMIT: what is kept has its part of the room for bodies, and is forgotten where there is none.
+    share: Share,
+    room: Arc<Room>,
+    kept: u64,
+    is_forgotten: bool,
+}
+
+impl Recording {
+    fn keep(&mut self, piece: &Bytes) {
+        let bytes = piece.len() as u64;
+        self.kept = self.kept.saturating_add(bytes);
+        if self.is_forgotten {
+            return;
+        }
+        self.is_forgotten = self.kept > KEPT_BYTES_MAX || !self.share.try_take(bytes);
+        if self.is_forgotten {
+            (self.read, self.small) = (Vec::new(), BytesMut::new());
+            self.share = self.share.another();
+        } else if piece.len() < SMALL_BYTES {
+            self.small.extend_from_slice(piece);
+        } else {
+            self.join_small();
+            self.read.push(piece.clone());
+        }
+    }
+
+    fn join_small(&mut self) {
+        if !self.small.is_empty() {
+            self.read.push(self.small.split().freeze());
+        }
+    }
+}
+
+/// The same body once more.
+#[derive(Clone)]
+pub(super) struct Replay(Arc<Mutex<Recording>>);
+
+impl Replay {
+    pub(super) fn new(room: &Arc<Room>, body: Body) -> Replay {
+        Replay(Arc::new(Mutex::new(Recording {
+            read: Vec::new(),
+            small: BytesMut::new(),
+            rest: body.into_data_stream().fuse(),
+            readings: 0,
+            share: Share::of(room),
+            room: Arc::clone(room),
+            kept: 0,
+            is_forgotten: false,
+        })))
+    }
+
+    /// Of a body that was read whole, with the share that it has waited for.
+    ///
+    /// INVARIANT: it does not ask for room again, behind those who have waited meanwhile. Tested by `a_body_that_had_room_keeps_it`.
+    pub(super) fn of_whole(room: &Arc<Room>, bytes: Bytes, mut share: Share) -> Replay {
+        let (replay, kept) = (Replay::new(room, Body::empty()), bytes.len() as u64);
+        share.cover(kept);
+        {
+            let recording = &mut *replay.0.lock();
+            (recording.read, recording.kept, recording.share) = (vec![bytes], kept, share);
+        }
+        replay
+    }
+
+    /// Before the body is read: what is kept counts towards this database's half.
+    pub(super) fn charge(&self, database: DatabaseId) {
+        let recording = &mut *self.0.lock();
+        if recording.kept == 0 {
+            recording.share = Share::for_database(&recording.room, Some(database));
+        }
+    }
+
+    /// Whether there was no room to keep it.
+    pub(super) fn is_forgotten(&self) -> bool {
+        self.0.lock().is_forgotten
+    }
+
+    /// From its beginning. Whoever read it before gets nothing more of the client's. None: it is forgotten.
+    pub(super) fn body(&self) -> Option<Body> {
+        let recording = &mut *self.0.lock();
+        if recording.is_forgotten {
+            return None;
+        }
+        recording.join_small();
+        recording.readings += 1;
+        let (shared, reading) = (Arc::clone(&self.0), recording.readings);
+        let rest = stream::poll_fn(move |context| {
+            let recording = &mut *shared.lock();
+            if recording.readings != reading {
+                return Poll::Ready(None);
+            }
+            let polled = recording.rest.poll_next_unpin(context);
+            if let Poll::Ready(Some(Ok(piece))) = &polled {
+                recording.keep(piece);
+            }
+            polled
+        });
+        let read = stream::iter(recording.read.clone()).map(Ok);
+        Some(Body::from_stream(read.chain(rest)))
+    }
+
+    /// The same, which breaks off where there is no room to keep it.
+    ///
+    /// INVARIANT: what another node has of a body before it has room for it is counted here. Tested by
+    /// `what_is_not_counted_is_not_passed_on`.
+    pub(super) fn while_kept(&self) -> Option<Body> {
+        let (pieces, replay) = (self.body()?.into_data_stream(), self.clone());
+        Some(Body::from_stream(
+            pieces.take_while(move |_| future::ready(!replay.is_forgotten())),
+        ))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::convert::Infallible;
+    use std::time::Duration;
+
+    #[tokio::test]
+    async fn a_body_without_room_is_forgotten_and_says_so() {
+        let room = Room::new(SMALL_BYTES as u64 * 20, 0, Duration::ZERO);
+        let pieces = (0..100).map(|_| Ok::<_, Infallible>(Bytes::from(vec![7; SMALL_BYTES])));
+        let replay = Replay::new(&room, Body::from_stream(stream::iter(pieces)));
+        let whole = axum::body::to_bytes(replay.body().expect("not read yet"), usize::MAX)
+            .await
+            .expect("it is read all the same");
+        assert_eq!(whole.len(), 100 * SMALL_BYTES);
+        assert!(replay.body().is_none());
+    }
+
+    #[tokio::test]
+    async fn what_is_not_counted_is_not_passed_on() {
+        let room = Room::new(1 << 20, 0, Duration::ZERO);
+        for (sent, passed) in [(1 << 10, 1 << 10), (2 << 20, 0)] {
+            let replay = Replay::new(&room, Body::from(vec![7; sent]));
+            let body = axum::body::to_bytes(replay.while_kept().expect("not read yet"), usize::MAX).await;
+            assert_eq!(body.expect("it ends").len(), passed);
+        }
+    }
+
+    #[tokio::test]
+    async fn a_body_that_had_room_keeps_it() {
+        let (room, bytes) = (Room::new(1 << 20, 0, Duration::ZERO), 900 << 10);
+        let mut share = Share::of(&room);
+        assert!(share.try_take(bytes));
+        let replay = Replay::of_whole(&room, vec![7; bytes as usize].into(), share);
+        for _ in 0..2 {
+            assert!(!Share::of(&room).try_take(bytes));
+            let body = axum::body::to_bytes(replay.while_kept().expect("kept"), usize::MAX).await;
+            assert_eq!(body.expect("it ends").len() as u64, bytes);
+        }
+    }
+
+    #[tokio::test]
+    async fn a_body_comes_again_from_its_beginning_however_far_it_was_read() {
+        let chunks = ["one ", "two ", "three"];
+        for read in 0..=chunks.len() {
+            let body =
+                Body::from_stream(stream::iter(chunks).map(|chunk| Ok::<_, Infallible>(Bytes::from(chunk))));
+            let replay = Replay::new(&Room::unlimited(), body);
+            let mut recorded = replay.body().expect("not read yet").into_data_stream();
+            for chunk in &chunks[..read] {
+                assert_eq!(recorded.next().await.expect("a chunk").expect("read"), *chunk);
+            }
+            drop(replay.body().expect("kept"));
+            assert!(
+                recorded.next().await.is_none(),
+                "who read it before gets nothing more"
+            );
+            let whole = axum::body::to_bytes(replay.body().expect("kept"), 100)
+                .await
+                .expect("read");
+            assert_eq!(whole, "one two three");
+        }
+    }
+
+    #[tokio::test]
+    async fn what_is_kept_counts_for_its_database() {
+        let (room, database) = (Room::new(1 << 20, 0, Duration::ZERO), DatabaseId::random());
+        let replay = Replay::new(&room, Body::from(vec![0; 600 << 10]));
+        replay.charge(database);
+        axum::body::to_bytes(replay.body().expect("not read yet"), usize::MAX)
+            .await
+            .expect("it is read");
+        let has_room = |database| Share::for_database(&room, Some(database)).try_take(100 << 10);
+        assert!(!has_room(database) && has_room(DatabaseId::random()));
+    }
+}
