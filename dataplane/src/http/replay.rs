@@ -29,6 +29,7 @@ struct Recording {
     room: Arc<Room>,
     kept: u64,
     is_forgotten: bool,
+    had_room: bool,
 }
 
 impl Recording {
@@ -72,20 +73,29 @@ impl Replay {
             room: Arc::clone(room),
             kept: 0,
             is_forgotten: false,
+            had_room: false,
         })))
     }
 
-    /// Of a body that was read whole, with the share that it has waited for.
+    /// Of a body that was read whole, with the share that it has waited for, also for what is made of it.
     ///
-    /// INVARIANT: it does not ask for room again, behind those who have waited meanwhile. Tested by `a_body_that_had_room_keeps_it`.
-    pub(super) fn of_whole(room: &Arc<Room>, bytes: Bytes, mut share: Share) -> Replay {
-        let (replay, kept) = (Replay::new(room, Body::empty()), bytes.len() as u64);
-        share.cover(kept);
+    /// INVARIANT: it does not ask for room again: it would wait behind others, or for itself where it is the room's elder. Tested by
+    /// `a_body_that_had_room_keeps_it` and `a_request_that_is_tried_here_again_needs_no_more_room`.
+    ///
+    /// LIMIT: two nodes whose rooms are full of bodies for groups that the other one leads wait for each other, until those are refused.
+    pub(super) fn of_whole(room: &Arc<Room>, bytes: Bytes, share: Share) -> Replay {
+        let replay = Replay::new(room, Body::empty());
         {
             let recording = &mut *replay.0.lock();
-            (recording.read, recording.kept, recording.share) = (vec![bytes], kept, share);
+            (recording.kept, recording.share) = (bytes.len() as u64, share);
+            (recording.read, recording.had_room) = (vec![bytes], true);
         }
         replay
+    }
+
+    /// Whether it is [one that was read whole](Replay::of_whole).
+    pub(super) fn had_room(&self) -> bool {
+        self.0.lock().had_room
     }
 
     /// Before the body is read: what is kept counts towards this database's half.

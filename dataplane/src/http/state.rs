@@ -234,13 +234,14 @@ impl<D: Databases> Http<D> {
         parts_of: impl FnOnce(&T) -> usize,
     ) -> Result<(Admitted<D::Database>, T), HttpError> {
         let mut admitted = self.admit(parts, path).await?;
-        if let Some(replay) = parts.extensions.get::<Replay>() {
+        let counts_nothing = parts.extensions.get::<Replay>().and_then(|replay| {
             replay.charge(admitted.database.id());
-        }
+            replay.had_room().then(Room::unlimited)
+        });
         let reading = Reading {
             bytes_max: self.settings.body_bytes_max as u64,
             pace: self.settings.body_pace,
-            room: &self.bodies,
+            room: counts_nothing.as_ref().unwrap_or(&self.bodies),
             database: Some(admitted.database.id()),
         };
         let mut read = pin!(reading.read(&parts.headers, body.read()));

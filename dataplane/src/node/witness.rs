@@ -6,13 +6,14 @@
 //! An outage must not keep nodes from starting: a store that does not answer is asked again, and gets no page and no entry until it has.
 //!
 //! LIMIT: a restored disk, or an older copy of the store, is known by the log archive only, and only where the store answers at the start.
+//! Nor is it known by a database of which the store says nothing for long while it answers of the group.
 
 use super::Error;
 use super::incarnation::{LOOK, Start};
-use crate::archive;
 use crate::group::{Database, Group};
 use crate::owner::{Chains, Incarnation};
 use crate::store::Kind;
+use crate::{archive, base};
 use futures::{StreamExt, stream};
 use orion_api::{DatabaseId, GroupName, NodeId};
 use std::collections::HashSet;
@@ -188,6 +189,9 @@ async fn lacks(group: &Group, chains: &Chains, database: &Database) -> Result<bo
         return Ok(false);
     };
     let there = group.pages.bases.checkpoints(database.id, database.epoch).await;
-    // A base that lacks its checkpoint is not written to either way.
-    Ok(there.is_ok_and(|there| there.iter().all(|checkpoint| checkpoint.version < named.version)))
+    match there.map_err(|error| error.kind()) {
+        Ok(there) => Ok(there.iter().all(|checkpoint| checkpoint.version < named.version)),
+        Err(base::Kind::Unavailable | base::Kind::Denied) => Err(Kind::Unavailable),
+        Err(_) => Ok(false),
+    }
 }

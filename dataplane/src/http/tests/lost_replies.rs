@@ -6,6 +6,7 @@ use crate::database::{Elsewhere, Error};
 use crate::http::{Leader, Leaders};
 use crate::peer::tests::peer;
 use crate::peer::{Link, Peers};
+use crate::room::{Room, Share};
 use async_trait::async_trait;
 use axum::Router;
 use orion_api::{Code, GroupName, NodeId};
@@ -48,12 +49,21 @@ struct Setup {
 
 /// A server whose database "app" has an empty table t(a), beside a node that breaks off whatever it is asked.
 async fn setup() -> Setup {
+    setup_with(|_| ()).await
+}
+
+/// The same where that node first does something with this one's room for bodies.
+async fn setup_with(meanwhile: impl Fn(&Arc<Room>) + Clone + Send + Sync + 'static) -> Setup {
     let dir = tempfile::tempdir().expect("a folder");
     let (own, _, stop_own) = peer(1, dir.path(), None).await;
     let (other, address, stop_other) = peer(OTHER.0, dir.path(), None).await;
-    other.set_router(Router::new().fallback(async || -> () { panic!("it dies before it answers") }));
     own.links.learn_from_itself(OTHER, &address);
     let server = serve_among(Arc::new(OtherLeads(own)), Auth::Disabled).await;
+    let room = Arc::clone(&server.http.bodies);
+    other.set_router(Router::new().fallback(async move || -> () {
+        meanwhile(&room);
+        panic!("it dies before it answers")
+    }));
     let made = server.pipeline(&closed(&["CREATE TABLE t(a)"])).await;
     assert_eq!(made.json()["results"][0]["type"], "ok", "{}", made.body);
     Setup {
@@ -204,4 +214,18 @@ async fn what_has_nothing_to_do_here_may_have_been_done_there() {
         let reply = setup.lose_pipeline(&closed(&[sql])).await;
         assert_eq!(reply.code(), "ORION_COMMIT_UNKNOWN", "{sql}: {}", reply.body);
     }
+}
+
+#[tokio::test]
+async fn a_request_that_is_tried_here_again_needs_no_more_room() {
+    let setup = setup_with(|room| {
+        let mut all = Share::of(room);
+        all.cover(2 * room.limit());
+        std::mem::forget(all);
+    })
+    .await;
+    let long = format!("SELECT length('{}')", "x".repeat(100_000));
+    let reply = setup.lose_pipeline(&closed(&[&long])).await;
+    assert_eq!(reply.status, 200, "{}", reply.body);
+    assert_eq!(value(&reply, 0)["value"], "100000");
 }
