@@ -66,7 +66,7 @@ pub struct Unit {
     /// A reader found no room for a result; so many bytes it may have at most.
     starved: Option<u64>,
     /// Why nothing of it ran, where it has too many requests for each to be told.
-    refusal: Option<Error>,
+    refusal: Option<database::Error>,
 }
 
 /// Why the walk stops before the statement at hand.
@@ -102,12 +102,7 @@ impl Unit {
 
     /// The error of the whole, if there was no room for an outcome of each request. Nothing ran.
     pub fn refusal(&self) -> Option<database::Error> {
-        let error = self.refusal.as_ref()?;
-        let code = match error.code == Code::Overloaded.as_str() {
-            true => Code::Overloaded,
-            false => Code::ResponseTooLarge,
-        };
-        Some(database::Error::new(code, &error.message))
+        self.refusal.clone()
     }
 
     /// Gives one that has not begun bytes that are its own already.
@@ -213,7 +208,7 @@ impl Unit {
         let budget = self.budget(connection);
         match connection.execute(&call.sql, &call.args, call.want_rows, budget) {
             Ok(result) => Ok(Ok(result::statement(result))),
-            Err(_) if budget.take_found_no_room() => Ok(Err(self.starve(connection))),
+            Err(_) if budget.take_found_no_room() => Ok(Err(told(self.starve(connection)))),
             Err(error) => self.turn_or(&error, connection).map(Err),
         }
     }
@@ -226,13 +221,13 @@ impl Unit {
         let budget = self.budget(connection);
         match connection.describe(sql, budget) {
             Ok(description) => Ok(Ok(result::description(description))),
-            Err(_) if budget.take_found_no_room() => Ok(Err(self.starve(connection))),
+            Err(_) if budget.take_found_no_room() => Ok(Err(told(self.starve(connection)))),
             Err(error) => self.turn_or(&error, connection).map(Err),
         }
     }
 
     /// Takes these bytes of the budget, or says why there are not so many.
-    fn take(&mut self, bytes: u64, connection: &Connection) -> Result<(), Error> {
+    fn take(&mut self, bytes: u64, connection: &Connection) -> Result<(), database::Error> {
         let budget = self.budget(connection);
         if budget.take(bytes) {
             return Ok(());
@@ -244,17 +239,17 @@ impl Unit {
         let message = format!(
             "the results would be larger than {most} bytes, the most that those of one request may have: ask for less at a time"
         );
-        Err(Error::new(Code::ResponseTooLarge, message))
+        Err(database::Error::new(Code::ResponseTooLarge, message))
     }
 
     /// The statement was undone, because the node has no room for its result.
-    fn starve(&mut self, connection: &Connection) -> Error {
+    fn starve(&mut self, connection: &Connection) -> database::Error {
         let options = connection.options();
         // A shared connection that is not the writer has no turn, so nothing was written.
         if self.placement == Placement::Shared && options.role != Role::Writer {
             self.starved = Some(options.limits.result_bytes);
         }
-        Error::new(Code::Overloaded, no_room(self.share.room()))
+        database::Error::new(Code::Overloaded, no_room(self.share.room()))
     }
 
     /// One budget for all statements of a unit, counted from the first.
@@ -320,7 +315,7 @@ impl Unit {
                 true => self.take(bytes, connection),
                 false => Ok(()),
             };
-            return Ok(taken.err().unwrap_or_else(|| result::error(error)));
+            return Ok(taken.map_or_else(told, |()| result::error(error)));
         }
         match (self.access, &self.without_turn) {
             (Access::Read, _) => Ok(read_only()),
@@ -343,7 +338,7 @@ impl Work for Unit {
                 // Nothing of it is run.
                 match self.plan.tasks.len() {
                     many if many as u64 > RESULTS_FREE => self.refusal = Some(error),
-                    few => self.outcomes = vec![Outcome::Error(error); few],
+                    few => self.outcomes = vec![Outcome::Error(told(error)); few],
                 }
             }
         }
@@ -379,7 +374,7 @@ impl Work for Unit {
     }
 
     fn lose_turn(&mut self, why: &database::Error) -> bool {
-        self.without_turn = Some(Error::new(why.code, &why.message));
+        self.without_turn = Some(told(why.clone()));
         true
     }
 
@@ -396,6 +391,11 @@ pub(super) fn no_room(room: &Room) -> String {
         "this was not done: replies that clients have not read yet fill the {} bytes that this node has for them (limits.reply_bytes_total), or this database's half; ask for fewer rows at a time, or again later",
         room.limit()
     )
+}
+
+/// As the outcome of one request.
+fn told(error: database::Error) -> Error {
+    Error::new(error.code, error.message)
 }
 
 fn read_only() -> Error {
