@@ -131,17 +131,11 @@ impl Links {
         let greeting = link.request(None, own);
         let answer = tokio::time::timeout(CONNECT, link.control.clone().hello(greeting))
             .await
-            .map_err(|_| call("no answer in time".into()))?
-            .map_err(
-                |status| match orion_api::client::cause::<rustls::Error>(&status) {
-                    Some(why) => Error::Handshake {
-                        address: address.to_owned(),
-                        why: why.clone(),
-                    },
-                    None => call(status.message().to_owned()),
-                },
-            )?;
-        let known = answer.into_inner();
+            .map_err(|_| call("no answer in time".into()))?;
+        let known = match answer {
+            Ok(answer) => answer.into_inner(),
+            Err(status) => return Err(self.not_greeted(address, &status).await),
+        };
         let own = known
             .own
             .as_ref()
@@ -150,6 +144,20 @@ impl Links {
         speaks.map_err(|why| call(format!("it is of release {}; {why}", own.release)))?;
         self.learn_from_itself(NodeId(own.node), &own.address);
         Ok(known)
+    }
+
+    /// Tells certificates that do not fit from a peer that is away.
+    async fn not_greeted(&self, address: &str, status: &tonic::Status) -> Error {
+        let why = match orion_api::client::cause::<rustls::Error>(status) {
+            Some(why) => Some(why.to_string()),
+            None if self.dial.lacks_tls(address).await => Some("this node has no certificate".to_owned()),
+            None => None,
+        };
+        let (address, detail) = (address.to_owned(), status.message().to_owned());
+        match why {
+            Some(why) => Error::Handshake { address, why },
+            None => Error::Call { address, detail },
+        }
     }
 
     fn link(&self, node: Option<NodeId>, address: &str) -> Result<Link, Error> {

@@ -124,8 +124,8 @@ pub enum Error {
     Handshake {
         /// Who was called.
         address: String,
-        /// What rustls says.
-        why: rustls::Error,
+        /// What does not fit.
+        why: String,
     },
     /// A call did not come through.
     #[error("{address}: {detail}")]

@@ -48,7 +48,8 @@ pub(super) async fn serve(
         .initial_stream_window_size(STREAM_WINDOW)
         .initial_connection_window_size(CONNECTION_WINDOW)
         .max_concurrent_streams(CALLS_MAX)
-        // Clients that hang up take their calls along: by default twenty at once end the connection, with the writes of all others.
+        // Clients that hang up take their calls along: by default twenty at once end the connection, with the writes of all others. Tested by
+        // `calls_that_are_taken_back_end_no_connection`.
         .http2_max_pending_accept_reset_streams(Some(CALLS_MAX as usize))
         .http2_keepalive_interval(Some(PROBE))
         .http2_keepalive_timeout(Some(PROBE));

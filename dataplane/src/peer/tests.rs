@@ -21,7 +21,8 @@ use std::ops::RangeInclusive;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::net::TcpListener;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
@@ -184,11 +185,57 @@ async fn only_nodes_of_the_same_authority_speak_with_each_other() {
     let (other, at_other, _stop) = peer(3, dir.path(), Some(theirs)).await;
     let (plain, at_plain, _stop) = peer(4, dir.path(), None).await;
     one.links.greet(&at_two).await.expect("the same authority");
-    for (from, to) in [(&one, &at_other), (&other, &at_two), (&one, &at_plain)] {
+    let strangers = [
+        (&one, &at_other),
+        (&other, &at_two),
+        (&one, &at_plain),
+        (&plain, &at_two),
+    ];
+    for (from, to) in strangers {
         let answer = from.links.greet(to).await;
         assert!(matches!(answer, Err(Error::Handshake { .. })), "{answer:?}");
     }
-    plain.links.greet(&at_two).await.expect_err("in the clear");
+    let away = plain.links.greet("127.0.0.1:1").await;
+    assert!(matches!(away, Err(Error::Call { .. })), "{away:?}");
+}
+
+/// Frames as in RFC 9113, 4.1 and 6: a client of the library would not send them in one piece.
+#[tokio::test]
+async fn calls_that_are_taken_back_end_no_connection() {
+    const HEADERS: u8 = 1;
+    const RST_STREAM: u8 = 3;
+    const SETTINGS: u8 = 4;
+    const GOAWAY: u8 = 7;
+    const END_HEADERS: u8 = 4;
+    const CANCEL: u32 = 8;
+    // `POST`, `http` and `/` of the static table (RFC 7541, appendix A).
+    const CALL: &[u8] = &[0x83, 0x86, 0x84];
+    let frame = |kind, flags, stream: u32, payload: &[u8]| {
+        let head = [0, 0, payload.len() as u8, kind, flags];
+        [&head[..], &stream.to_be_bytes(), payload].concat()
+    };
+    let dir = tempfile::tempdir().expect("a folder");
+    let (_one, at_one, _stop) = peer(1, dir.path(), None).await;
+    let mut sent = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".to_vec();
+    sent.extend(frame(SETTINGS, 0, 0, &[]));
+    let last: u32 = 401;
+    for stream in (1..last).step_by(2) {
+        sent.extend(frame(HEADERS, END_HEADERS, stream, CALL));
+        sent.extend(frame(RST_STREAM, 0, stream, &CANCEL.to_be_bytes()));
+    }
+    sent.extend(frame(HEADERS, END_HEADERS, last, CALL));
+    let mut connection = TcpStream::connect(at_one).await.expect("a connection");
+    connection.write_all(&sent).await.expect("sent");
+    loop {
+        let mut head = [0; 9];
+        connection.read_exact(&mut head).await.expect("a frame");
+        assert_ne!(head[3], GOAWAY);
+        if head[3] == HEADERS && head[5..] == last.to_be_bytes() {
+            return;
+        }
+        let mut payload = vec![0; u32::from_be_bytes([0, head[0], head[1], head[2]]) as usize];
+        connection.read_exact(&mut payload).await.expect("its payload");
+    }
 }
 
 #[tokio::test]

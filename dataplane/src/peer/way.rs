@@ -38,6 +38,11 @@ pub(crate) enum Traffic {
 pub(crate) trait Dial: Send + Sync {
     /// A way to whoever is at `address`. Nothing is connected yet.
     fn dial(&self, address: &str, traffic: Traffic) -> Result<Way, Error>;
+
+    /// Whether this node has no certificates, and who is at `address` asks for one.
+    fn lacks_tls<'a>(&'a self, _address: &'a str) -> BoxFuture<'a, bool> {
+        futures::future::ready(false).boxed()
+    }
 }
 
 /// Calls take this way.
@@ -131,5 +136,16 @@ impl Dial for Connections {
             Some(tls) => endpoint.connect_with_connector_lazy(tls::dial(tls.clone(), self.source)),
         };
         Ok(Way::Connection(channel))
+    }
+
+    fn lacks_tls<'a>(&'a self, address: &'a str) -> BoxFuture<'a, bool> {
+        async move {
+            let (None, Ok(to)) = (&self.tls, format!("http://{address}").parse()) else {
+                return false;
+            };
+            let answer = tokio::time::timeout(CONNECT, tls::is_wanted(to, self.source)).await;
+            matches!(answer, Ok(Ok(true)))
+        }
+        .boxed()
     }
 }

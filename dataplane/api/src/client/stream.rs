@@ -120,3 +120,15 @@ impl Stream {
 fn is_as_safe(base: &str, root: &str) -> bool {
     base.starts_with("https://") || !root.starts_with("https://")
 }
+
+#[cfg(test)]
+mod tests {
+    use super::is_as_safe;
+
+    #[test]
+    fn a_stream_that_began_with_https_does_not_go_on_without() {
+        assert!(is_as_safe("https://node-1/app/", "https://service"));
+        assert!(!is_as_safe("http://node-1/app/", "https://service"));
+        assert!(is_as_safe("http://node-1/app/", "http://service"));
+    }
+}

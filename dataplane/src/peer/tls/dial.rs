@@ -7,6 +7,7 @@ use http::Uri;
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::TokioIo;
 use std::net::IpAddr;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
@@ -29,9 +30,7 @@ pub(in crate::peer) fn dial(
     Future = BoxFuture<'static, Result<Encrypted, Failure>>,
 > + Send
 + 'static {
-    let mut connector = HttpConnector::new();
-    connector.set_nodelay(true);
-    connector.set_local_address(source);
+    let connector = connector(source);
     service_fn(move |to: Uri| {
         let (mut connector, tls) = (connector.clone(), tls.clone());
         async move {
@@ -41,4 +40,21 @@ pub(in crate::peer) fn dial(
         }
         .boxed()
     })
+}
+
+/// Whether who listens at `to` answers the beginning of HTTP/2 with an alert of TLS (RFC 8446, 5.1). A call in the clear does not tell: it
+/// hears of a broken connection, as from a node that stops.
+pub(in crate::peer) async fn is_wanted(to: Uri, source: Option<IpAddr>) -> Result<bool, Failure> {
+    const ALERT: u8 = 21;
+    let mut stream = connector(source).call(to).await?.into_inner();
+    // As long as a record's header: what stays unread resets the connection, and the alert may be lost.
+    stream.write_all(b"PRI *").await?;
+    Ok(stream.read_u8().await? == ALERT)
+}
+
+fn connector(source: Option<IpAddr>) -> HttpConnector {
+    let mut connector = HttpConnector::new();
+    connector.set_nodelay(true);
+    connector.set_local_address(source);
+    connector
 }

@@ -34,7 +34,7 @@ use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
 
 pub(super) use accept::accepted;
-pub(super) use dial::dial;
+pub(super) use dial::{dial, is_wanted};
 
 /// The name that the certificates of all nodes carry. Which node one speaks with is said and checked in each call; the
 /// certificate says that it is one of them.
@@ -201,7 +201,7 @@ impl Files {
             .with_client_auth_cert(own.clone(), key)?;
         server.alpn_protocols = vec![HTTP2.to_vec()];
         client.alpn_protocols = vec![HTTP2.to_vec()];
-        // A session that is resumed shows no certificate, and would outlive its own.
+        // A session that is resumed shows no certificate, and would outlive its own. Tested by `each_connection_shows_its_certificate`.
         server.session_storage = Arc::new(NoServerSessionStorage {});
         server.send_tls13_tickets = 0;
         client.resumption = Resumption::disabled();

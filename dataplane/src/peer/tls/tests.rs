@@ -1,10 +1,19 @@
-//! Files that change while they are followed.
+//! Files that change while they are followed, and handshakes.
 
-use super::Tls;
+use super::{Tls, accepted, server_name};
 use crate::authority::{Authority, write};
+use futures::StreamExt;
 use rcgen::ExtendedKeyUsagePurpose::{ClientAuth, ServerAuth};
+use rustls::client::Resumption;
+use rustls::{ClientConfig, HandshakeKind};
 use std::path::Path;
+use std::pin::pin;
+use std::sync::Arc;
 use std::time::Duration;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::runtime::Builder;
+use tokio_rustls::TlsConnector;
 
 const YEAR: Duration = Duration::from_secs(366 * 86_400);
 
@@ -75,4 +84,47 @@ fn a_certificate_that_is_over_can_be_renewed() {
     write(dir.path(), "node", None, Some(&ours.certify("orion-peer", 3000)));
     assert!(tls.look().expect("good"));
     assert!(tls.ends_in() > 900 * YEAR);
+}
+
+fn of_a_node() -> Tls {
+    let (dir, ours) = (tempfile::tempdir().expect("a folder"), Authority::new());
+    let own = ours.certify("orion-peer", 3000);
+    write(dir.path(), "node", Some(ours.pem()), Some(&own));
+    read(dir.path())
+}
+
+#[tokio::test]
+async fn each_connection_shows_its_certificate() {
+    let tls = of_a_node();
+    let mut would_resume = ClientConfig::clone(&tls.client());
+    would_resume.resumption = Resumption::default();
+    let connector = TlsConnector::from(Arc::new(would_resume));
+    for _ in 0..2 {
+        let (near, far) = tokio::io::duplex(64 << 10);
+        let ends = tokio::try_join!(connector.connect(server_name(), near), tls.acceptor().accept(far));
+        let (mut client, mut server) = ends.expect("a handshake");
+        assert_eq!(server.get_ref().1.handshake_kind(), Some(HandshakeKind::Full));
+        // Tickets would come before it.
+        server.write_u8(0).await.expect("sent");
+        client.read_u8().await.expect("it arrives");
+    }
+}
+
+#[tokio::test]
+async fn handshakes_are_left_to_their_own_threads() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+    let address = listener.local_addr().expect("its address");
+    // Nobody runs it: what it is given stays there.
+    let aside = Builder::new_current_thread().build().expect("a runtime");
+    let mut incoming = pin!(accepted(of_a_node(), listener.into(), aside.handle().clone()));
+    let _stranger = TcpStream::connect(address).await.expect("a connection");
+    let is_given = async {
+        while aside.metrics().num_alive_tasks() == 0 {
+            assert!(futures::poll!(incoming.next()).is_pending());
+            tokio::task::yield_now().await;
+        }
+    };
+    let given = tokio::time::timeout(Duration::from_secs(30), is_given).await;
+    aside.shutdown_background();
+    given.expect("the handshake is there");
 }
