@@ -16,7 +16,7 @@ pub struct Grant {
     /// On single databases, by name or id; the wider of this and `everywhere` counts.
     databases: HashMap<String, Access>,
     /// The admin API too.
-    admin: bool,
+    admin: Option<Access>,
 }
 
 impl Grant {
@@ -25,7 +25,7 @@ impl Grant {
         Grant {
             everywhere: Some(Access::Write),
             databases: HashMap::new(),
-            admin: true,
+            admin: Some(Access::Write),
         }
     }
 
@@ -38,8 +38,11 @@ impl Grant {
     }
 
     /// The same and the admin API.
-    pub fn with_admin(self) -> Grant {
-        Grant { admin: true, ..self }
+    pub fn with_admin(self, access: Access) -> Grant {
+        Grant {
+            admin: Some(access),
+            ..self
+        }
     }
 
     /// Adds access to one database, by its name or id.
@@ -58,7 +61,7 @@ impl Grant {
 
     /// Without the admin API.
     pub(super) fn without_admin(self) -> Grant {
-        Grant { admin: false, ..self }
+        Grant { admin: None, ..self }
     }
 
     /// What it allows on a database.
@@ -78,15 +81,18 @@ impl Grant {
     /// Whether its owner may hear that there is no database of this name. A token for single ones does not tell which others there
     /// are.
     pub fn may_miss(&self, name: &str) -> Result<(), AuthError> {
-        let is_known = self.everywhere.is_some() || self.admin || self.databases.contains_key(name);
+        let is_known = self.everywhere.is_some() || self.admin.is_some() || self.databases.contains_key(name);
         is_known.then_some(()).ok_or(NOT_THIS_ONE)
     }
 
-    /// Whether it allows the admin API.
-    pub fn admin(&self) -> Result<(), AuthError> {
+    /// Whether it allows to read by the admin API, or to change something.
+    ///
+    /// INVARIANT: a token that only reads changes nothing here either. Tested by `an_admin_who_only_reads_drops_nothing`.
+    pub fn admin(&self, wanted: Access) -> Result<(), AuthError> {
         match self.admin {
-            true => Ok(()),
-            false => Err(AuthError::Forbidden("the admin API")),
+            Some(held) if held >= wanted => Ok(()),
+            Some(_) => Err(AuthError::Forbidden("changes by the admin API: it only reads")),
+            None => Err(AuthError::Forbidden("the admin API")),
         }
     }
 }

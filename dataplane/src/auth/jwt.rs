@@ -8,7 +8,7 @@
 //!   and without `p` may write, as with sqld: whoever can sign may say so.
 //! - `p`: `{"ro"|"rw"|"roa"|"rwa"|"ddl": {"ns": [names]}}`. `ddl` lets sqld's shared schemas change and
 //!   means nothing here: alone it allows reading.
-//! - `admin`: `true` for the admin API too (ours).
+//! - `admin`: `true` for the admin API too (ours), which is about all databases whatever `id` and `p` say. Where `a` only reads, so does it.
 
 use super::{AuthError, Grant, SigningKey};
 use crate::database::Access;
@@ -127,7 +127,10 @@ impl Claims {
                 grant.allow(name, access);
             }
         }
-        if self.admin { grant.with_admin() } else { grant }
+        match self.admin {
+            true => grant.with_admin(access.unwrap_or(Access::Write)),
+            false => grant,
+        }
     }
 }
 

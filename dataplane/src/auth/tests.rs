@@ -135,8 +135,16 @@ fn claims_round_through_a_token() {
     let token = claims.sign(&key).expect("JSON");
     let grant = verifier(&[&key]).verify(&token, at(1999)).expect("own token");
     assert_eq!(grant.access(ID, "app"), Ok(Access::Write));
-    assert_eq!(grant.admin(), Ok(()));
+    assert_eq!(grant.admin(Access::Write), Ok(()));
     assert!(grant.access(ID, "other").is_err());
+}
+
+#[test]
+fn a_claim_to_read_holds_for_the_admin_api() {
+    let claims: Claims = serde_json::from_str(r#"{"a":"ro","admin":true}"#).expect("claims");
+    let grant = claims.grant();
+    assert_eq!(grant.admin(Access::Read), Ok(()));
+    assert!(grant.admin(Access::Write).is_err());
 }
 
 #[test]
@@ -150,8 +158,14 @@ fn static_tokens_are_good_as_they_stand() {
     };
     let two = verifier.verify("two", at(0)).expect("known");
     assert_eq!(two.access(ID, "app"), Ok(Access::Read));
-    assert!(two.admin().is_err());
-    assert!(verifier.verify("one", at(0)).expect("known").admin().is_ok());
+    assert!(two.admin(Access::Read).is_err());
+    assert!(
+        verifier
+            .verify("one", at(0))
+            .expect("known")
+            .admin(Access::Write)
+            .is_ok()
+    );
     assert!(verifier.verify("on", at(0)).is_err());
     let auth = Auth::Enabled(verifier);
     assert_eq!(auth.verify(None), Err(AuthError::Missing));
@@ -240,7 +254,7 @@ fn a_databases_own_key_is_good_for_it_alone() {
     let known = verifier.verify_on(&token, Some(&keys(&[&own], false)), at(0));
     let known = known.expect("its own database knows it");
     assert_eq!(known.access(ID, "app"), Ok(Access::Write));
-    assert!(known.admin().is_err());
+    assert!(known.admin(Access::Read).is_err());
     let unknown = Err(AuthError::Stranger("no known key has signed it"));
     assert_eq!(verifier.verify(&token, at(0)), unknown);
     assert_eq!(

@@ -37,8 +37,8 @@ enum Command {
         /// What it allows.
         #[arg(long, short, value_enum, default_value_t = Access::Rw)]
         access: Access,
-        /// It allows the admin API too.
-        #[arg(long)]
+        /// It allows the admin API too, which is about all databases; with `-a ro` only to read.
+        #[arg(long, conflicts_with = "database")]
         admin: bool,
         /// How long it is good, such as 90s, 15m, 12h or 30d; "never" for ever.
         #[arg(long, short, default_value = "30d", value_parser = parse_lifetime)]
@@ -175,7 +175,7 @@ mod tests {
         let now = SystemTime::now();
         let grant = verifier.verify(token.trim(), now).expect("accepted");
         assert_eq!(grant.access(DatabaseId::random(), "appdb"), Ok(Allowed::Read));
-        assert!(grant.access(DatabaseId::random(), "other").is_err() && grant.admin().is_err());
+        assert!(grant.access(DatabaseId::random(), "other").is_err() && grant.admin(Allowed::Read).is_err());
         assert!(
             verifier
                 .verify(token.trim(), now + Duration::from_secs(7200))

@@ -113,10 +113,15 @@ const TOKEN_BYTES_MIN: usize = 16;
 
 impl RawToken {
     fn grant(&self) -> Grant {
-        let grant = Grant::everywhere(match self.access {
+        let access = match self.access {
             Access::Ro => database::Access::Read,
             Access::Rw => database::Access::Write,
-        });
-        if self.admin { grant.with_admin() } else { grant }
+        };
+        let grant = Grant::everywhere(access);
+        if self.admin {
+            grant.with_admin(access)
+        } else {
+            grant
+        }
     }
 }

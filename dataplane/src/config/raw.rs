@@ -208,7 +208,12 @@ impl ObjectStore {
         };
         let mut config = store::Config::new(url);
         if let Some(endpoint) = &self.endpoint {
-            http_url("object_store.endpoint", endpoint)?;
+            let is_plain = http_url("object_store.endpoint", endpoint)?.scheme() == "http";
+            let is_asked = !matches!(config.url.scheme(), "file" | "memory");
+            if is_plain && is_asked && self.allow_http != Some(true) {
+                let reason = "must be true for an endpoint that begins with http://, which has no TLS";
+                return Err(Error::value("object_store.allow_http", reason));
+            }
         }
         config.endpoint = self.endpoint;
         config.region = self.region;

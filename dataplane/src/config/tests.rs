@@ -76,6 +76,10 @@ fn unknown_keys_are_refused_by_name() {
 fn values_that_cannot_be_used_are_refused_with_their_key() {
     let cases = [
         ("object_store: {endpoint: 'minio:9000'}", "object_store.endpoint"),
+        (
+            "object_store: {url: 's3://b', endpoint: 'http://minio:9000'}",
+            "object_store.allow_http",
+        ),
         ("listen: nowhere", "listen"),
         ("group: Not Valid", "group"),
         ("more_groups: [Not Valid]", "more_groups"),
@@ -163,7 +167,7 @@ fn tokens_and_keys_turn_auth_on_and_are_never_shown() {
     assert!(matches!(Config::parse("").expect("valid").auth, Auth::Disabled));
     let config = Config::parse("auth: {tokens: [{token: 0123456789abcdef, access: ro}]}").expect("valid");
     let grant = config.auth.verify(Some("0123456789abcdef")).expect("good");
-    assert!(grant.admin().is_err());
+    assert!(grant.admin(crate::database::Access::Read).is_err());
     assert!(config.auth.verify(None).is_err());
     assert!(!format!("{config:?}").contains("0123456789abcdef"));
 }

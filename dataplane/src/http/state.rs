@@ -10,7 +10,7 @@ use super::resolve::{self, Meant};
 use super::status::HttpError;
 use crate::alone;
 use crate::auth::{AuthError, Grant, SharedAuth};
-use crate::database::{Admission, Elsewhere, Error, Purpose, Recorded};
+use crate::database::{Access, Admission, Elsewhere, Error, Purpose, Recorded};
 use crate::hrana::{Answer, Databases, Service, Target, token};
 use crate::http::Pace;
 use crate::peer::Forwarded;
@@ -105,10 +105,14 @@ impl<D: Databases> Http<D> {
         let http = Arc::clone(self);
         routes.layer(from_fn(move |request: Request, next: Next| {
             let (parts, body) = request.into_parts();
+            let wanted = match parts.method.is_safe() {
+                true => Access::Read,
+                false => Access::Write,
+            };
             let allowed = http
                 .check_page(&parts)
                 .and_then(|()| http.authorize(&parts.headers))
-                .and_then(|grant| grant.admin().map_err(refused));
+                .and_then(|grant| grant.admin(wanted).map_err(refused));
             async move {
                 match allowed {
                     Ok(()) => next.run(Request::from_parts(parts, body)).await,

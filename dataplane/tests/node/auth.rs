@@ -33,6 +33,25 @@ async fn metrics_are_public_unless_the_configuration_says_no() {
     assert_eq!(hidden, Err(Kind::Unauthenticated));
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn an_admin_who_only_reads_drops_nothing() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let auth = "auth: {tokens: [{token: 0123456789abcdef, access: ro, admin: true}], metrics_public: false}";
+    let running = Running::start(config(dir.path(), auth)).await.expect("starts");
+    let client = Client::new(&running.url(), Some("0123456789abcdef")).expect("a client");
+    let name: orion_api::DatabaseName = "app".parse().expect("a name");
+    for refused in [
+        client.drop_database(&name).await,
+        client.change_database(&name, &ChangeDatabase::default()).await,
+        client.create_database(&CreateDatabase::named(name.clone())).await,
+    ] {
+        assert_eq!(refused.expect_err("refused").kind(), Kind::Forbidden);
+    }
+    assert_eq!(client.all_databases(true).await.expect("it may list them"), []);
+    client.text("/metrics").await.expect("it may read them");
+    running.stop().await;
+}
+
 /// A server whose configuration changes under it.
 struct Changing {
     dir: tempfile::TempDir,
