@@ -2,7 +2,7 @@
 
 use orion_api::Kind;
 use orion_api::client::Error;
-use rustls::CertificateError::{BadSignature, UnknownIssuer};
+use rustls::CertificateError::{BadSignature, Other, UnknownIssuer};
 use rustls::Error::{InvalidCertificate, InvalidMessage};
 
 /// The hint for an error that a client call ended with, on a line of its own; empty if there is none.
@@ -47,6 +47,9 @@ fn for_tls(error: &rustls::Error) -> Option<&'static str> {
     match error {
         InvalidCertificate(UnknownIssuer | BadSignature) => Some(
             "The server's certificate is not believed here: --ca-cert (ORION_CA_CERT) names the authority that signed it.",
+        ),
+        InvalidCertificate(Other(_)) => Some(
+            "A server's certificate must not be an authority's, as that of `openssl req -x509` is without `-addext basicConstraints=CA:FALSE`.",
         ),
         InvalidMessage(_) => Some("The server speaks no TLS at this port: its URL begins with http://."),
         _ => None,

@@ -32,7 +32,7 @@ pub(super) async fn export(client: &Client, name: &DatabaseName, path: &Path) ->
         .tempfile_in(folder_of(path));
     let mut part = part.with_context(|| format!("{} cannot be written", path.display()))?;
     let copy = async { Ok(client.copy_database(name, |piece| part.write_all(&piece)).await?) };
-    Signals::catch()?.unless(copy).await?;
+    Signals::catch_with_hangup()?.unless(copy).await?;
     part.as_file().sync_all()?;
     part.persist_noclobber(path)?;
     sync_name(path)?;
@@ -49,7 +49,7 @@ pub(super) async fn import(
     let operation = Uuid::new_v4();
     // Never one that is there already.
     wish.idempotency_key.get_or_insert_with(|| operation.to_string());
-    let signals = Signals::catch()?;
+    let signals = Signals::catch_with_hangup()?;
     let made = client.create_database(&wish).await?;
     let database = client.with_database(made.name.as_str());
     if let Err(error) = signals.unless(fill(&database, path, operation)).await {

@@ -224,6 +224,13 @@ async fn of_a_file_that_cannot_be_imported_nothing_stays() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn of_an_import_that_is_interrupted_nothing_stays() {
+    interrupt_an_import("--default-signal=HUP", &[Signal::INT], "SIGINT").await;
+    interrupt_an_import("--default-signal=HUP", &[Signal::HUP], "SIGHUP").await;
+    interrupt_an_import("--ignore-signal=HUP", &[Signal::HUP, Signal::INT], "SIGINT").await;
+}
+
+/// `hangup` is an option of `env`.
+async fn interrupt_an_import(hangup: &str, signals: &[Signal], ended_by: &str) {
     let dir = tempfile::tempdir().expect("a folder");
     let running = Running::start(config(dir.path(), "")).await.expect("starts");
     let file = dir.path().join("shop.db");
@@ -232,7 +239,8 @@ async fn of_an_import_that_is_interrupted_nothing_stays() {
     locked
         .execute_batch(lock)
         .expect("the import cannot end before the signal");
-    let import = Command::new(env!("CARGO_BIN_EXE_orion"))
+    let import = Command::new("env")
+        .args([hangup, env!("CARGO_BIN_EXE_orion")])
         .args(["db", "--url", &running.url(), "import", "shop"])
         .arg(&file)
         .stderr(Stdio::piped())
@@ -241,11 +249,16 @@ async fn of_an_import_that_is_interrupted_nothing_stays() {
     let (client, name) = (&running.client, "shop".parse().expect("a name"));
     let made = async { while client.get_database(&name).await.is_err() {} };
     tokio::time::timeout(PATIENCE, made).await.expect("it is made");
-    kill_process(Pid::from_child(&import), Signal::INT).expect("it is there");
+    for signal in signals {
+        kill_process(Pid::from_child(&import), *signal).expect("it is there");
+    }
     let ended = tokio::task::spawn_blocking(|| import.wait_with_output()).await;
     let said = ended.expect("no panic").expect("it ends").stderr;
     let said = String::from_utf8_lossy(&said);
-    assert!(said.contains("was kept: interrupted"), "{said}");
+    assert!(
+        said.contains(&format!("was kept: interrupted by {ended_by}")),
+        "{said}"
+    );
     let left = client.all_databases(false).await.expect("the list");
     assert!(left.iter().all(|database| database.name != name), "{left:?}");
     running.stop().await;

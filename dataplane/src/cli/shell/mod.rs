@@ -62,7 +62,11 @@ async fn script(session: &mut Session, input: impl BufRead, out: &mut impl Write
         }
         session.end(out).await
     };
-    ran.await.map_err(|error| match super::is_closed_pipe(&error) {
+    let ran = ran.await;
+    if ran.is_err() {
+        session.leave().await;
+    }
+    ran.map_err(|error| match super::is_closed_pipe(&error) {
         // For a command that only prints it is no failure.
         true => anyhow::anyhow!("the output was closed; what follows in the script did not run"),
         false => error,

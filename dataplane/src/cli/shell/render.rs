@@ -41,7 +41,7 @@ pub(super) fn write(result: &StatementResult, mode: Mode, out: &mut impl Write) 
             let head: Vec<String> = names.iter().map(|name| quoted((*name).to_owned())).collect();
             write!(out, "{}\r\n", head.join(","))?;
             result.rows.iter().try_for_each(|row| {
-                let cells: Vec<String> = row.iter().map(|value| quoted(csv(value))).collect();
+                let cells: Vec<String> = row.iter().map(csv).collect();
                 write!(out, "{}\r\n", cells.join(","))
             })
         }
@@ -107,15 +107,16 @@ fn text(value: &Value) -> String {
     }
 }
 
+/// NULL is nothing and an empty text is quoted, as SQLite's shell has them.
 fn csv(value: &Value) -> String {
     match value {
         Value::Null => String::new(),
-        other => text(other),
+        other => quoted(text(other)),
     }
 }
 
 fn quoted(cell: String) -> String {
-    match cell.contains(['"', ',', '\n', '\r']) {
+    match cell.is_empty() || cell.contains(['"', ',', '\n', '\r']) {
         true => format!("\"{}\"", cell.replace('"', "\"\"")),
         false => cell,
     }
@@ -182,6 +183,14 @@ mod tests {
         assert_eq!(
             rendered(Mode::Table),
             "┌─────┬─────────┐\n│ id  ┆ it      │\n╞═════╪═════════╡\n│   1 ┆ a,\"b\"   │\n│ 2.0 ┆ NULL    │\n│  30 ┆ x'00ff' │\n└─────┴─────────┘\n"
+        );
+    }
+
+    #[test]
+    fn csv_tells_an_empty_text_from_null() {
+        assert_eq!(
+            [csv(&Value::Null), csv(&Value::Text(String::new()))],
+            ["", "\"\""]
         );
     }
 

@@ -122,6 +122,12 @@ impl Session {
         }
     }
 
+    /// After an error: a transaction that is left open would keep other writers waiting until it expires.
+    pub(super) async fn leave(&mut self) {
+        // The error before says more than this one would.
+        let _ = self.stream.close().await;
+    }
+
     async fn statement(&mut self, sql: String, out: &mut impl Write) -> anyhow::Result<()> {
         if self.transaction == Transaction::Lost {
             // INVARIANT: nothing of a lost transaction commits by itself. Tested by `nothing_runs_unasked_after_a_stream_has_expired`.
@@ -211,10 +217,13 @@ impl Session {
                 self.print_column(Statement::new(SCHEMA).with_args(vec![table]), terminator, out)
                     .await?;
             }
-            Dot::Dump => match self.client.dump(|piece| out.write_all(&piece)).await {
-                Err(Error::Write(error)) => return Err(error.into()),
-                dumped => dumped?,
-            },
+            Dot::Dump => {
+                self.check_no_transaction()?;
+                match self.client.dump(|piece| out.write_all(&piece)).await {
+                    Err(Error::Write(error)) => return Err(error.into()),
+                    dumped => dumped?,
+                }
+            }
             Dot::System(None) => {
                 db::groups(&self.client.list_groups().await?.groups).print(out)?;
                 db::nodes(&self.client.list_nodes().await?).print(out)?;
@@ -229,11 +238,18 @@ impl Session {
         Ok(Flow::GoOn)
     }
 
+    /// Before what does not run on the stream, and would not see what its transaction wrote.
+    fn check_no_transaction(&self) -> anyhow::Result<()> {
+        anyhow::ensure!(
+            self.transaction == Transaction::None,
+            "a transaction is open here: COMMIT or ROLLBACK it first"
+        );
+        Ok(())
+    }
+
     /// Goes to another database after asking it for a sign of life, so that a wrong name is seen at once.
     async fn go_to(&mut self, name: &str) -> anyhow::Result<()> {
-        if self.transaction != Transaction::None {
-            anyhow::bail!("a transaction is open here: COMMIT or ROLLBACK it first");
-        }
+        self.check_no_transaction()?;
         let client = self.client.with_database(name);
         client
             .execute(Statement::new("SELECT 1"), &Default::default())

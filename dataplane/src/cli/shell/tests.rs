@@ -145,10 +145,14 @@ async fn serve(path: &std::path::Path) -> (String, Arc<Server>) {
 /// Runs a script; what it printed, and how it ended.
 async fn shell(text: &str) -> (String, anyhow::Result<()>) {
     let directory = tempfile::tempdir().expect("a directory");
-    let (url, _server) = serve(directory.path()).await;
+    let (url, server) = serve(directory.path()).await;
     let mut session = Session::new(Client::new(&url, None).expect("valid"), Mode::List);
     let mut out = Vec::new();
     let result = script(&mut session, text.as_bytes(), &mut out).await;
+    assert!(
+        server.streams.lock().is_empty(),
+        "however it ends, its stream is closed"
+    );
     (String::from_utf8(out).expect("UTF-8"), result)
 }
 
@@ -184,6 +188,13 @@ async fn a_script_stops_at_its_first_error_and_says_so() {
     assert!(result.expect_err("an error").to_string().contains("syntax error"));
     let (_, result) = shell("CREATE TABLE t(a);\nBEGIN;\nINSERT INTO t VALUES (1);\n").await;
     assert!(result.expect_err("open").to_string().contains("rolled back"));
+    let (_, result) = shell(".use app\nBEGIN;\n.dump\n").await;
+    assert!(
+        result
+            .expect_err("open")
+            .to_string()
+            .contains("COMMIT or ROLLBACK")
+    );
     let (_, result) = shell(".use nowhere\n").await;
     let error = result.expect_err("not there");
     assert!(hint::of(&error).contains("orion db list"), "{error}");
