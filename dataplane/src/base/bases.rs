@@ -158,7 +158,12 @@ impl Bases {
     /// Opens the base of a database and epoch for writing, and makes it if there is none: which fences every other
     /// writer. The first step of a materialization; what follows it is the design's barrier.
     pub async fn writer(&self, database: DatabaseId, epoch: Epoch) -> Result<Writer, Error> {
-        Writer::open(self.clone(), database, epoch).await
+        match Writer::open(self.clone(), database, epoch).await {
+            // SlateDB tells who lost the race for the first manifest by the same kind of error. Damage is found again. Tested by
+            // `two_that_make_a_base_at_once_find_no_damage`.
+            Err(Error::Corrupt { .. }) => Writer::open(self.clone(), database, epoch).await,
+            opened => opened,
+        }
     }
 
     /// Makes the base of `epoch`, which begins with what `at` holds, without copying pages. May be repeated with the same

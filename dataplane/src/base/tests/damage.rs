@@ -134,3 +134,16 @@ async fn a_merge_of_a_damaged_table_gives_up() {
     let merged = bases.merge(database, EPOCH, Tables::Due).await;
     assert_eq!(merged.expect_err("it cannot be read").kind(), Kind::Corrupt);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn two_that_make_a_base_at_once_find_no_damage() {
+    let (store, _directory) = super::directory();
+    let bases = Bases::new(store, options());
+    for _ in 0..10 {
+        let database = DatabaseId::random();
+        let (one, two) = tokio::join!(bases.writer(database, EPOCH), bases.writer(database, EPOCH));
+        for error in [one.err(), two.err()].into_iter().flatten() {
+            assert_eq!(error.kind(), Kind::Fenced, "{error}");
+        }
+    }
+}
