@@ -37,11 +37,11 @@ pub(super) struct Options {
 enum Command {
     /// List databases.
     List {
-        /// Also those that are dropped and not yet purged.
+        /// Also those that are dropped, until a week after their purge.
         #[arg(long)]
         include_deleted: bool,
     },
-    /// Create a database, or show it if it is there.
+    /// Create a database, or show it if it is there with the same limits.
     Create {
         /// a-z, 0-9, '-', '_' and '.'.
         name: DatabaseName,
@@ -539,6 +539,7 @@ mod tests {
             size_bytes: 8192,
             created_at_ms: 5,
             deleted_at_ms: None,
+            purged_at_ms: None,
             limits: Limits::default(),
             token_keys: TokenKeys::default(),
             read_policy: ReadPolicy::Strong,

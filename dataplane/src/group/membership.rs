@@ -73,6 +73,22 @@ fn cannot_vote(metrics: &Metrics, member: u64) -> Option<String> {
     (lacks > CAUGHT_UP).then(|| format!("lacks {lacks} entries"))
 }
 
+/// INVARIANT: voters do not become more by one that has a voter's address: of the two only one can answer, and the quorum would grow for
+/// nothing. Tested by `who_has_the_address_of_a_voter_votes_only_in_its_place`.
+fn check_addresses(metrics: &Metrics, now: &BTreeSet<u64>, wanted: &BTreeSet<u64>) -> Result<(), Error> {
+    let membership = metrics.membership_config.membership();
+    let address = |id: &u64| membership.get_node(id).map(|place| &place.address);
+    for new in wanted.difference(now) {
+        if let Some(old) = wanted.intersection(now).find(|old| address(old) == address(new)) {
+            let (old, new) = (NodeId(*old), NodeId(*new));
+            return Err(Error::Membership(format!(
+                "node {new} has the address of the voter {old}; if that one has lost its disk, exchange them: {new}=voter {old}=learner"
+            )));
+        }
+    }
+    Ok(())
+}
+
 impl Group {
     /// As the leader: one step towards what a node wants to be.
     pub(crate) async fn take_in(&self, join: Join) -> Result<Joined, Error> {
@@ -290,6 +306,9 @@ impl Group {
                 Role::Voter => drop(wanted.insert(node.0)),
                 Role::Learner | Role::ReadReplica => drop(wanted.remove(&node.0)),
             }
+        }
+        if wanted.len() > now.len() {
+            check_addresses(&metrics, &now, &wanted)?;
         }
         if wanted != now {
             self.check_can_decide(wanted.clone()).await?;

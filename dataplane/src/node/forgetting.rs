@@ -2,6 +2,7 @@
 //!
 //! INVARIANT: an id is never used again: pages are cached under it, and tokens name it. A create that is repeated has the id of its first
 //! attempt, so the object store has the id before the catalog lets go of it. Tested by `a_create_that_is_repeated_never_brings_its_id_back`.
+//! Other groups go by the chain of its name. Tested by `an_id_that_one_group_has_dropped_is_spent_in_all`.
 //! CRASH: in between both have it, and the next turn goes on.
 
 use super::Hosted;

@@ -208,7 +208,15 @@ impl Hosted {
         found.ok_or_else(|| LifecycleError::NotFound(name.to_owned()))
     }
 
-    fn find_meant(&self, Meant { name, id }: Meant<'_>) -> Result<Arc<group::Database>, LifecycleError> {
+    /// For the leader, which is to change it.
+    ///
+    /// INVARIANT: one that was replaced says neither that there is none, nor that it is as wished. Tested by
+    /// `a_leader_that_nobody_confirms_says_nothing_of_databases`.
+    async fn find_meant(
+        &self,
+        Meant { name, id }: Meant<'_>,
+    ) -> Result<Arc<group::Database>, LifecycleError> {
+        self.group.catch_up(false).await?;
         let database = self.find(name)?;
         match id.is_none_or(|id| id == database.id) {
             true => Ok(database),
@@ -246,7 +254,7 @@ impl Hosted {
         if self.group.catalog.has_ended() {
             return Err(LifecycleError::Ended(self.group.name.clone()));
         }
-        if operation.is_some() && self.has_dropped(id).await? {
+        if operation.is_some() && self.is_spent(&name, id).await? {
             return Err(LifecycleError::NotFound(name.to_string()));
         }
         let served = self.group.catalog.served();
@@ -258,7 +266,7 @@ impl Hosted {
         if served == 0 && !self.store_knows_group().await? {
             return Err(LifecycleError::OtherStore(self.group.name.clone()));
         }
-        let operation = operation.unwrap_or_else(Uuid::new_v4);
+        let (is_keyed, operation) = (operation.is_some(), operation.unwrap_or_else(Uuid::new_v4));
         let first = Owner {
             database: id,
             epoch: Epoch(1),
@@ -288,7 +296,7 @@ impl Hosted {
             created = self.chains.create(&name, &first).await?;
         }
         fail::fail_point!("lifecycle::before_create");
-        let id = match created.name {
+        let made = match created.name {
             NameClaim::Won => id,
             NameClaim::Over => return Err(LifecycleError::NotFound(name.to_string())),
             NameClaim::Taken(holder) => self.orphan(holder, &name, &first).await?,
@@ -300,16 +308,32 @@ impl Hosted {
             // Or another one completed it as its own, when only the name was there.
             Claim::AlreadyOurs(_) | Claim::Lost(_) => return Err(LifecycleError::Exists(name)),
         }
-        let created = self.commit_create(id, &name, limits).await;
+        // INVARIANT: a key gets the database of its own id, or none. The interrupted create has taken effect after all, and its own
+        // repetition finds it. Tested by `a_create_with_a_key_takes_no_database_of_another_key`.
+        let is_others = is_keyed && made != id;
+        let limits = if is_others { Limits::default() } else { limits };
+        let created = self.commit_create(made, &name, limits).await;
         if created.is_err() && self.group.catalog.has_ended() {
             // Nobody would ever free the name.
-            self.undo(id, &name, &first, Epoch(1)).await?;
-            if let Err(error) = self.group.pages.bases.purge(id).await {
-                tracing::warn!(database = %id, error = causes::text(&error), "two small objects of a database that never was are left");
+            self.undo(made, &name, &first, Epoch(1)).await?;
+            if let Err(error) = self.group.pages.bases.purge(made).await {
+                tracing::warn!(database = %made, error = causes::text(&error), "two small objects of a database that never was are left");
             }
         }
         created?;
-        self.get(name.as_str())
+        match is_others {
+            true => Err(LifecycleError::Exists(name)),
+            false => self.get(name.as_str()),
+        }
+    }
+
+    /// Whether a database of this id was dropped, here or in another group.
+    ///
+    /// LIMIT: a request to the object store for each time that the name was taken or freed before.
+    async fn is_spent(&self, name: &DatabaseName, id: DatabaseId) -> Result<bool, LifecycleError> {
+        let anywhere = async { Ok(self.chains.was_released(name, id).await?) };
+        let (here, anywhere) = tokio::try_join!(self.has_dropped(id), anywhere)?;
+        Ok(here || anywhere)
     }
 
     /// Whether an owner is this group in this incarnation.
@@ -447,8 +471,8 @@ impl Hosted {
     /// See [`Node::copy`](super::Node::copy).
     pub(super) async fn copy(&self, name: &str) -> Result<(Walk, u64), LifecycleError> {
         self.group.check_leads()?;
-        let database = self.find(name)?;
         self.group.barrier().await?;
+        let database = self.find(name)?;
         let snapshot = database
             .newest()
             .ok_or_else(|| LifecycleError::NotFound(name.to_owned()))?;
@@ -465,7 +489,7 @@ impl Hosted {
         self.group.check_leads()?;
         // One after the other: each entry holds all limits.
         let _one = self.changing_limits.lock().await;
-        let database = self.find_meant(meant)?;
+        let database = self.find_meant(meant).await?;
         let limits = change(&database.limits.load());
         if limits != **database.limits.load() {
             let set = entry::SetLimits {
@@ -484,7 +508,7 @@ impl Hosted {
         keys: TokenKeys,
     ) -> Result<DatabaseInfo, LifecycleError> {
         self.group.check_leads()?;
-        let database = self.find_meant(meant)?;
+        let database = self.find_meant(meant).await?;
         let before = database.token_keys.load_full();
         if before.as_deref() != Some(&keys).filter(|keys| !keys.own.is_empty()) {
             self.check_format("a database's own key", TOKEN_KEYS_FORMAT)?;
@@ -506,7 +530,7 @@ impl Hosted {
         self.group.check_leads()?;
         // One after the other: each entry holds all policies.
         let _one = self.changing_limits.lock().await;
-        let database = self.find_meant(meant)?;
+        let database = self.find_meant(meant).await?;
         let policy = change(database.policy());
         if policy != database.policy() {
             self.check_format("a database's own policy", POLICY_FORMAT)?;
@@ -530,7 +554,7 @@ impl Hosted {
     /// See [`Node::drop_database`](super::Node::drop_database).
     pub(super) async fn drop_database(&self, meant: Meant<'_>) -> Result<DatabaseInfo, LifecycleError> {
         self.group.check_leads()?;
-        let database = self.find_meant(meant)?;
+        let database = self.find_meant(meant).await?;
         self.check_owns(&database).await?;
         // As long as its versions are there to be named.
         let tombstone = self.tombstone(&database);
@@ -636,7 +660,7 @@ impl Hosted {
         waiting
     }
 
-    pub(super) async fn purge(&self, database: &group::Database) -> Result<(), Box<dyn Error + Send + Sync>> {
+    pub(crate) async fn purge(&self, database: &group::Database) -> Result<(), Box<dyn Error + Send + Sync>> {
         // INVARIANT: only what is this group's: one that was recovered meanwhile has its objects in the same place.
         self.finish_drop(database).await?;
         drop(database.writing_base.lock().await);

@@ -136,7 +136,7 @@ pub enum Error {
     Owner(#[from] crate::owner::Error),
     /// The object store belongs to a group of this name that another disk has the log of.
     #[error(
-        "the group {group} was begun by node {founder}, and its log is not in this data directory; start with the directory of that node, or with another group name or object store"
+        "the group {group} was begun by node {founder}, and its log is not in this data directory; start with the directory of that node. If it is lost, `orion recover` brings the group back from the object store; a new group needs another name or object store"
     )]
     OtherFounder {
         /// The group.

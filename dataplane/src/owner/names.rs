@@ -2,6 +2,7 @@
 
 use super::sequence::{Added, Sequence};
 use super::{Chains, Error};
+use futures::{StreamExt, TryStreamExt, stream};
 use object_store::path::Path;
 use orion_api::{DatabaseId, DatabaseName};
 use serde::{Deserialize, Serialize};
@@ -9,6 +10,9 @@ use uuid::Uuid;
 
 /// How often others may be faster at extending a chain before we give up.
 const ATTEMPTS: usize = 16;
+
+/// Entries that are read at a time: a name that each test run takes has thousands.
+const READS: usize = 32;
 
 /// One entry: from here on the name means `database`, or nothing.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -89,12 +93,10 @@ impl Chains {
     pub async fn was_released(&self, name: &DatabaseName, database: DatabaseId) -> Result<bool, Error> {
         let chain = self.names(name);
         let highest = chain.highest().await?.map_or(0, |(number, _)| number);
-        for number in (1..=highest).rev() {
-            if chain
-                .get(number)
-                .await?
-                .is_some_and(|entry| entry.database == Some(database))
-            {
+        let read = async |number| Ok::<_, Error>((number, chain.get(number).await?));
+        let mut entries = stream::iter((1..=highest).rev()).map(read).buffered(READS);
+        while let Some((number, entry)) = entries.try_next().await? {
+            if entry.is_some_and(|entry| entry.database == Some(database)) {
                 return Ok(number < highest);
             }
         }

@@ -87,6 +87,7 @@ impl NodeAdmin {
             size_bytes: info.size_bytes,
             created_at_ms: info.created_at_ms,
             deleted_at_ms: info.dropped_at_ms,
+            purged_at_ms: info.purged_at_ms,
             limits: limits::in_force(&info.limits, &self.node.options().database),
             token_keys: info.token_keys.as_deref().map(keys_of).unwrap_or_default(),
             read_policy: info.policy.reads(),
@@ -365,7 +366,10 @@ impl Admin for NodeAdmin {
         // makes the change itself: another one that leaves would only pass it on.
         let roles = change.roles.clone();
         let leaves = move |node| roles.get(&node).is_some_and(|role| *role != Role::Voter);
-        if leaves(self.node.id()) && group.hand_over_to(move |node| !leaves(node)).await {
+        let members = group.metrics().membership_config;
+        let is_member = |node: &NodeId| members.membership().get_node(&node.0).is_some();
+        let names_members = change.roles.keys().all(is_member);
+        if names_members && leaves(self.node.id()) && group.hand_over_to(move |node| !leaves(node)).await {
             return Err(error(&name, group::Error::NotLeader.into()));
         }
         let changed = group.set_roles(&change.roles).await;
@@ -387,6 +391,10 @@ impl Admin for NodeAdmin {
     async fn change_leader(&self, name: GroupName, change: ChangeLeader) -> Result<Group, Error> {
         let hosted = self.hosted(&name)?;
         let group = &hosted.group;
+        if group.leader() == Some(change.node) {
+            // A member names the last leader that it had, also when that one is gone.
+            crate::database::Databases::catch_up_with(group).await?;
+        }
         if group.leader() == Some(change.node) {
             return Ok(self.group(&hosted));
         }

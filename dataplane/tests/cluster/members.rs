@@ -326,6 +326,32 @@ async fn the_wished_member_leads() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_wrong_wish_moves_no_leader_and_a_dead_one_is_not_said_to_lead() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let mut cluster = Cluster::start(dir.path(), 2).await;
+    let name = "default".parse().expect("a name");
+    let leader = cluster.wait_for_leader().await;
+    let client = cluster.nodes[leader].client();
+    let before = client.get_group(&name).await.expect("its group");
+    let id = before.leader.expect("it leads");
+    let wrong = ChangeMembers {
+        roles: [(id, Role::Learner), (orion_api::NodeId(7), Role::Voter)].into(),
+    };
+    let refused = client.change_members(&name, &wrong).await;
+    assert_eq!(
+        refused.expect_err("no member").code(),
+        Some(Code::MembershipConflict)
+    );
+    assert_eq!(
+        client.get_group(&name).await.expect("its group").term,
+        before.term
+    );
+    cluster.nodes[leader].kill();
+    let refused = cluster.nodes[1 - leader].client().change_leader(&name, id).await;
+    refused.expect_err("nobody leads");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_hand_over_to_a_member_that_does_not_answer_stops_nobody_for_long() {
     let dir = tempfile::tempdir().expect("a folder");
     let cluster = Cluster::start(dir.path(), 3).await;

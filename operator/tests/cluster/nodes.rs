@@ -162,6 +162,7 @@ impl Shared {
             size_bytes: 4096,
             created_at_ms: 1,
             deleted_at_ms: None,
+            purged_at_ms: None,
             limits: wish.limits,
             token_keys: TokenKeys::default(),
             read_policy: ReadPolicy::Strong,

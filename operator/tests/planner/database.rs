@@ -40,6 +40,7 @@ pub fn made(id: &str) -> Made {
         size_bytes: 8192,
         created_at_ms: 5,
         deleted_at_ms: None,
+        purged_at_ms: None,
         limits: Limits::default(),
         token_keys: TokenKeys::default(),
         read_policy: ReadPolicy::Strong,

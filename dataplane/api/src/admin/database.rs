@@ -39,6 +39,9 @@ pub struct Database {
     /// When it was dropped; its data is purged after the retention that begins then.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub deleted_at_ms: Option<u64>,
+    /// When its pages were deleted from the object store. The log archive has a retention of its own.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub purged_at_ms: Option<u64>,
     /// The limits in force.
     #[serde(default)]
     pub limits: Limits,
@@ -95,7 +98,7 @@ pub enum DatabaseState {
     Fenced,
     /// Owned by another group now.
     Released,
-    /// Dropped: a tombstone until its objects are purged.
+    /// Dropped: a tombstone, until a week after its objects are purged.
     Dropped,
     /// Data of it failed a check: not served.
     Corrupt,

@@ -139,7 +139,8 @@ pub fn router(admin: Arc<dyn Admin>) -> Router {
 
 /// Databases by name, in pages.
 #[utoipa::path(get, path = "/_orion/v1/databases", tag = "databases", params(ListDatabases), responses(
-    (status = 200, body = DatabaseList), (status = 400, body = ErrorBody, description = "a parameter is wrong")
+    (status = 200, body = DatabaseList, description = "a page of them"),
+    (status = 400, body = ErrorBody, description = "a parameter is wrong")
 ))]
 async fn list_databases(State(admin): Server, uri: Uri) -> Result<Json<DatabaseList>, Error> {
     Ok(Json(admin.list_databases(query(&uri)?).await?))
@@ -150,6 +151,7 @@ async fn list_databases(State(admin): Server, uri: Uri) -> Result<Json<DatabaseL
     (status = 201, body = Database, description = "created"),
     (status = 200, body = Database, description = "was there, with the same wishes"),
     (status = 400, body = ErrorBody, description = "the wish is wrong"),
+    (status = 404, body = ErrorBody, description = "no such group here"),
     (status = 409, body = ErrorBody, description = "a database of this name exists with other wishes, or the key was used for another wish"),
     (status = 429, body = ErrorBody, description = "a limit of the node or group is reached")
 ))]
@@ -171,9 +173,10 @@ async fn create_database(
     })
 }
 
-/// One database; a dropped one until its data is purged.
+/// One database; a dropped one until a week after its data is purged.
 #[utoipa::path(get, path = "/_orion/v1/databases/{name}", tag = "databases", params(("name" = String, Path)), responses(
-    (status = 200, body = Database), (status = 404, body = ErrorBody, description = "no such database")
+    (status = 200, body = Database, description = "the database"),
+    (status = 404, body = ErrorBody, description = "no such database")
 ))]
 async fn get_database(State(admin): Server, NamePath(name): NamePath) -> Result<Json<Database>, Error> {
     Ok(Json(admin.get_database(parse_name(&name)?).await?))
@@ -181,7 +184,7 @@ async fn get_database(State(admin): Server, NamePath(name): NamePath) -> Result<
 
 /// A checksum over all pages of a database as this very node has them, to compare members. It reads them all.
 #[utoipa::path(get, path = "/_orion/v1/databases/{name}/checksum", tag = "databases", params(("name" = String, Path)), responses(
-    (status = 200, body = DatabaseChecksum),
+    (status = 200, body = DatabaseChecksum, description = "the checksum, and of which version it is"),
     (status = 404, body = ErrorBody, description = "no such database"),
     (status = 500, body = ErrorBody, description = "a page is damaged, or cannot be read")
 ))]
@@ -191,7 +194,7 @@ async fn checksum(State(admin): Server, NamePath(name): NamePath) -> Result<Json
 
 /// The database as a file that SQLite opens: all of one version, while others write. Of any size, as long as it is read within 15 minutes.
 #[utoipa::path(get, path = "/_orion/v1/databases/{name}/file", tag = "databases", params(("name" = String, Path)), responses(
-    (status = 200, body = Vec<u8>, content_type = "application/vnd.sqlite3", description = "the file"),
+    (status = 200, content_type = "application/vnd.sqlite3", description = "the file"),
     (status = 404, body = ErrorBody, description = "no such database")
 ))]
 async fn copy_database(State(admin): Server, NamePath(name): NamePath) -> Result<Response, Error> {
@@ -251,14 +254,17 @@ pub(super) fn deletes_by_name(method: &Method, uri: &Uri) -> bool {
 }
 
 /// Groups with a member on this node.
-#[utoipa::path(get, path = "/_orion/v1/groups", tag = "groups", responses((status = 200, body = GroupList)))]
+#[utoipa::path(get, path = "/_orion/v1/groups", tag = "groups", responses(
+    (status = 200, body = GroupList, description = "the groups")
+))]
 async fn list_groups(State(admin): Server) -> Result<Json<GroupList>, Error> {
     Ok(Json(admin.list_groups().await?))
 }
 
 /// One group.
 #[utoipa::path(get, path = "/_orion/v1/groups/{name}", tag = "groups", params(("name" = String, Path)), responses(
-    (status = 200, body = Group), (status = 404, body = ErrorBody, description = "no such group here")
+    (status = 200, body = Group, description = "the group"),
+    (status = 404, body = ErrorBody, description = "no such group here")
 ))]
 async fn get_group(State(admin): Server, NamePath(name): NamePath) -> Result<Json<Group>, Error> {
     let name: GroupName = name.parse().map_err(invalid)?;
@@ -342,7 +348,7 @@ async fn change_format_level(
 
 /// Objects of manifests, of one kind.
 #[utoipa::path(get, path = "/_orion/v1/objects/{kind}", tag = "objects", params(("kind" = String, Path, description = "such as `databases` or `db`")), responses(
-    (status = 200, body = ObjectList),
+    (status = 200, body = ObjectList, description = "the objects"),
     (status = 404, body = ErrorBody, description = "no such kind")
 ))]
 async fn list_objects(State(admin): Server, NamePath(kind): NamePath) -> Result<Json<ObjectList>, Error> {
@@ -351,7 +357,7 @@ async fn list_objects(State(admin): Server, NamePath(kind): NamePath) -> Result<
 
 /// One object.
 #[utoipa::path(get, path = "/_orion/v1/objects/{kind}/{name}", tag = "objects", params(("kind" = String, Path), ("name" = String, Path)), responses(
-    (status = 200, body = Object),
+    (status = 200, body = Object, description = "the object"),
     (status = 404, body = ErrorBody, description = "no such kind or object")
 ))]
 async fn get_object(State(admin): Server, NamePair(kind, name): NamePair) -> Result<Json<Value>, Error> {
@@ -392,13 +398,17 @@ async fn delete_object(State(admin): Server, NamePair(kind, name): NamePair) -> 
 }
 
 /// Nodes known here.
-#[utoipa::path(get, path = "/_orion/v1/nodes", tag = "nodes", responses((status = 200, body = NodeList)))]
+#[utoipa::path(get, path = "/_orion/v1/nodes", tag = "nodes", responses(
+    (status = 200, body = NodeList, description = "the nodes")
+))]
 async fn list_nodes(State(admin): Server) -> Result<Json<NodeList>, Error> {
     Ok(Json(admin.list_nodes().await?))
 }
 
 /// This node's numbers.
-#[utoipa::path(get, path = "/_orion/v1/metrics", tag = "nodes", responses((status = 200, body = Metrics)))]
+#[utoipa::path(get, path = "/_orion/v1/metrics", tag = "nodes", responses(
+    (status = 200, body = Metrics, description = "the numbers")
+))]
 async fn metrics(State(admin): Server) -> Result<Json<Metrics>, Error> {
     Ok(Json(admin.metrics().await?))
 }

@@ -1,15 +1,18 @@
 //! The OpenAPI document, made from the handlers and types.
 
-use utoipa::OpenApi;
+use utoipa::openapi::security::{Http, HttpAuthScheme, SecurityScheme};
+use utoipa::{Modify, OpenApi};
 
 #[derive(OpenApi)]
 #[openapi(
     info(
         title = "Orion admin API",
-        description = "Databases, groups and nodes of Orion's data plane. Errors are `{\"error\", \"message\", \"code\"}`. Beside those that it lists, each operation answers 400 to a path or body of the wrong form.",
+        description = "Databases, groups and nodes of Orion's data plane. Errors are `{\"error\", \"message\", \"code\"}`. Beside those that it lists, each operation answers 400 to a path or body of the wrong form, and where tokens are needed 401 or 403 to any but an admin's.",
         license(name = "Apache-2.0", identifier = "Apache-2.0"),
         contact()
     ),
+    modifiers(&Token),
+    security((), ("token" = [])),
     paths(
         super::list_databases,
         super::create_database,
@@ -41,6 +44,17 @@ use utoipa::OpenApi;
 )]
 struct Document;
 
+/// `Authorization: Bearer`, where the server needs tokens.
+struct Token;
+
+impl Modify for Token {
+    fn modify(&self, document: &mut utoipa::openapi::OpenApi) {
+        let bearer = SecurityScheme::Http(Http::new(HttpAuthScheme::Bearer));
+        let components = document.components.get_or_insert_default();
+        components.add_security_scheme("token", bearer);
+    }
+}
+
 /// The document of this release.
 pub fn document() -> utoipa::openapi::OpenApi {
     Document::openapi()
@@ -48,7 +62,26 @@ pub fn document() -> utoipa::openapi::OpenApi {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::Value;
     use std::path::Path;
+
+    /// OpenAPI 3.1, 4.8.17 requires it, and utoipa does not.
+    #[test]
+    fn each_response_is_described() {
+        let document = serde_json::to_value(super::document()).expect("serializable");
+        let members = |value: &Value| value.as_object().cloned().expect("an object");
+        for (path, operations) in members(&document["paths"]) {
+            for (method, operation) in members(&operations) {
+                for (status, response) in members(&operation["responses"]) {
+                    let text = response["description"].as_str();
+                    assert!(
+                        text.is_some_and(|text| !text.is_empty()),
+                        "{method} {path} {status}"
+                    );
+                }
+            }
+        }
+    }
 
     /// The file is part of the API's review. `ORION_UPDATE_GOLDEN=1 cargo test` writes it anew.
     #[test]

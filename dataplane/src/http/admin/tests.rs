@@ -47,6 +47,7 @@ impl Admin for Map {
             size_bytes: 0,
             created_at_ms: 1,
             deleted_at_ms: None,
+            purged_at_ms: None,
             limits: wish.limits,
             token_keys: TokenKeys::default(),
             read_policy: ReadPolicy::Strong,

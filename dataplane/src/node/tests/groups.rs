@@ -10,6 +10,7 @@ use orion_api::{Code, GroupName, Value};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
+use uuid::Uuid;
 
 fn second() -> GroupName {
     "second".parse().expect("a name")
@@ -93,6 +94,25 @@ async fn a_name_is_one_databases_in_all_groups() {
     };
     let changed = node.change_limits("app", limits).await.expect("changed");
     assert_eq!((changed.group, changed.limits.streams), (second(), 3));
+    node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_id_that_one_group_has_dropped_is_spent_in_all() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let node = Node::start(of_two(dir.path())).await.expect("starts");
+    let key = Some(Uuid::new_v4());
+    // The name's chain neither begins nor ends with it.
+    for operation in [None, key, None] {
+        let created = node.create(None, "app", Limits::default(), operation).await;
+        created.expect("created");
+        let (_, database) = node.groups.find("app").expect("there");
+        node.drop_database("app").await.expect("dropped");
+        node.home.purge(&database).await.expect("purged");
+    }
+    let again = node.create(Some(&second()), "app", Limits::default(), key).await;
+    assert_eq!(again.expect_err("spent").code(), Code::DatabaseNotFound);
+    create(&node, &second(), "app").await;
     node.stop().await;
 }
 

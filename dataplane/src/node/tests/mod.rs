@@ -610,3 +610,30 @@ async fn notes_of_materialized_pages_are_bounded_over_all_databases() {
     }
     node.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_create_with_a_key_takes_no_database_of_another_key() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let node = started(options(dir.path())).await;
+    let (first, second) = (uuid::Uuid::new_v4(), uuid::Uuid::new_v4());
+    // As far as an interrupted create came.
+    let (name, id) = (
+        "app".parse().expect("a name"),
+        orion_api::DatabaseId::from_bytes(*first.as_bytes()),
+    );
+    node.home
+        .chains
+        .claim_name(&name, id, first)
+        .await
+        .expect("claimed");
+    for _ in 0..2 {
+        let refused = node.create(None, "app", Default::default(), Some(second)).await;
+        assert_eq!(
+            refused.expect_err("taken").code(),
+            orion_api::Code::DatabaseExists
+        );
+    }
+    let repeated = node.create(None, "app", Default::default(), Some(first)).await;
+    assert_eq!(repeated.expect("its own").id, id);
+    node.stop().await;
+}

@@ -1037,6 +1037,64 @@ async fn a_replica_that_lost_its_disk_takes_the_place_of_its_old_id() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn who_has_the_address_of_a_voter_votes_only_in_its_place() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let addresses = [free_address(), free_address(), free_address()];
+    let mut nodes = group(dir.path(), &addresses).await;
+    let lost = nodes.pop().expect("the third");
+    let old = lost.id();
+    stop(vec![lost]).await;
+    let mut options = options_of(dir.path(), &addresses, 2);
+    options.data_dir = dir.path().join("another disk");
+    options.cluster.as_mut().expect("one of several").votes = false;
+    let node = Node::start(options).await.expect("starts");
+    let new = node.id();
+    wait(&node, "it is taken in", || members_of(&node).contains_key(&new.0)).await;
+    let beside = &BTreeMap::from([(new, Role::Voter)]);
+    let refused = as_leader(&nodes, async |group| group.set_roles(beside).await).await;
+    let refused = refused.expect_err("four would vote").to_string();
+    assert!(
+        refused.contains(&format!("{new}=voter {old}=learner")),
+        "{refused}"
+    );
+    let instead = &BTreeMap::from([(new, Role::Voter), (old, Role::Learner)]);
+    let exchanged = as_leader(&nodes, async |group| group.set_roles(instead).await).await;
+    exchanged.expect("three vote");
+    nodes.push(node);
+    stop(nodes).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_leader_that_nobody_confirms_says_nothing_of_databases() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let mut nodes = group(dir.path(), &[free_address(), free_address()]).await;
+    let alone = Arc::clone(leader(&nodes).await);
+    super::with_table(&alone, "app").await;
+    nodes.retain(|node| node.id() != alone.id());
+    nodes[0].home.group.stop().await;
+    let group = &alone.home.group;
+    group
+        .barrier()
+        .await
+        .expect_err("that took longer than its lease");
+    group.check_leads().expect("it knows of no other leader");
+    for answer in [
+        alone.drop_database("newer").await.map(drop),
+        alone.copy("newer").await.map(drop),
+        alone.change_limits("app", |limits| *limits).await.map(drop),
+        alone.change_policy("app", |policy| policy).await.map(drop),
+        alone.set_token_keys("app", Default::default()).await.map(drop),
+    ] {
+        assert_eq!(
+            answer.map_err(|error| error.code()),
+            Err(orion_api::Code::NotLeader)
+        );
+    }
+    nodes.push(alone);
+    stop(nodes).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_member_that_gave_a_wrong_address_corrects_it() {
     let dir = tempfile::tempdir().expect("a folder");
     let addresses = [free_address(), free_address(), free_address()];

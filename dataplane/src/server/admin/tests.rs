@@ -195,3 +195,20 @@ async fn no_database_is_named_as_the_id_of_another() {
     admin.create_database(wish(&unused)).await.expect("created");
     node.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_tombstone_says_when_it_was_purged() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let (node, admin) = start(dir.path()).await;
+    admin.create_database(wish("app")).await.expect("created");
+    let (_, database) = node.groups.find("app").expect("there");
+    let dropped = admin
+        .drop_database(wish("app").name, None)
+        .await
+        .expect("dropped");
+    assert_eq!(dropped.purged_at_ms, None);
+    node.home.purge(&database).await.expect("purged");
+    let purged = admin.get_database(wish("app").name).await.expect("its tombstone");
+    assert!(purged.purged_at_ms.is_some());
+    node.stop().await;
+}
