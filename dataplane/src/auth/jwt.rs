@@ -8,7 +8,7 @@
 //!   and without `p` may write, as with sqld: whoever can sign may say so.
 //! - `p`: `{"ro"|"rw"|"roa"|"rwa"|"ddl": {"ns": [names]}}`. `ddl` lets sqld's shared schemas change and
 //!   means nothing here: alone it allows reading.
-//! - `admin`: `true` for the admin API too (ours), which is about all databases whatever `id` and `p` say. Where `a` only reads, so does it.
+//! - `admin`: `true` for the admin API too (ours), which is about all databases whatever `id` and `p` say. Where `a` only reads, or without it `p`, so does it.
 
 use super::{AuthError, Grant, SigningKey};
 use crate::database::Access;
@@ -122,13 +122,15 @@ impl Claims {
             (rights.rw, Access::Write),
             (rights.rwa, Access::Write),
         ];
+        let mut listed = None;
         for (names, access) in lists {
             for name in names.unwrap_or_default().ns {
+                listed = listed.max(Some(access));
                 grant.allow(name, access);
             }
         }
         match self.admin {
-            true => grant.with_admin(access.unwrap_or(Access::Write)),
+            true => grant.with_admin(access.or(listed).unwrap_or(Access::Write)),
             false => grant,
         }
     }

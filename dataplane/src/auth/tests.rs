@@ -141,10 +141,16 @@ fn claims_round_through_a_token() {
 
 #[test]
 fn a_claim_to_read_holds_for_the_admin_api() {
-    let claims: Claims = serde_json::from_str(r#"{"a":"ro","admin":true}"#).expect("claims");
-    let grant = claims.grant();
-    assert_eq!(grant.admin(Access::Read), Ok(()));
-    assert!(grant.admin(Access::Write).is_err());
+    for (claims, changes) in [
+        (r#"{"admin":true}"#, true),
+        (r#"{"admin":true,"a":"ro"}"#, false),
+        (r#"{"admin":true,"p":{"ro":{"ns":["app"]}}}"#, false),
+        (r#"{"admin":true,"p":{"rw":{"ns":["app"]}}}"#, true),
+    ] {
+        let grant = serde_json::from_str::<Claims>(claims).expect("claims").grant();
+        assert_eq!(grant.admin(Access::Read), Ok(()));
+        assert_eq!(grant.admin(Access::Write).is_ok(), changes, "{claims}");
+    }
 }
 
 #[test]

@@ -20,7 +20,7 @@ use crate::sql;
 /// SQL in one transaction: enough that its own cost does not count, and little beside what others do.
 const PART_BYTES: usize = 4 << 20;
 
-/// How often a part is sent, and the pause before it is sent again. Each has a key, so that it is never run twice.
+/// How often a create or a part is sent, and the pause before it is sent again. Each has a key, so that it is never run twice.
 const ATTEMPTS: u32 = 10;
 const PAUSE: Duration = Duration::from_secs(1);
 
@@ -49,8 +49,10 @@ pub(super) async fn import(
     let operation = Uuid::new_v4();
     // Never one that is there already.
     wish.idempotency_key.get_or_insert_with(|| operation.to_string());
+    // Who is not there at all is not waited for.
+    client.list_nodes().await?;
     let signals = Signals::catch_with_hangup()?;
-    let made = client.create_database(&wish).await?;
+    let made = repeated(async || client.create_database(&wish).await).await?;
     let database = client.with_database(made.name.as_str());
     if let Err(error) = signals.unless(fill(&database, path, operation)).await {
         let dropped = client.drop_database_by_id(&made.name, made.id).await;
@@ -161,19 +163,22 @@ async fn send(database: &Client, part: &str, key: &str) -> Result<(), Error> {
         idempotency_key: Some(key.to_owned()),
         ..SqlOptions::default()
     };
-    for attempt in 1.. {
-        match database.pipeline(&pipeline, &options).await {
-            Ok(reply) => {
-                return match reply.results.into_iter().next() {
-                    Some(Outcome::Error(error)) => Err(error.into()),
-                    _ => Ok(()),
-                };
-            }
-            Err(error) if attempt < ATTEMPTS && may_pass(error.kind()) => tokio::time::sleep(PAUSE).await,
-            Err(error) => return Err(error),
+    let reply = repeated(async || database.pipeline(&pipeline, &options).await).await?;
+    match reply.results.into_iter().next() {
+        Some(Outcome::Error(error)) => Err(error.into()),
+        _ => Ok(()),
+    }
+}
+
+/// Sends a request with a key until its outcome is known.
+async fn repeated<T>(send: impl AsyncFn() -> Result<T, Error>) -> Result<T, Error> {
+    for _ in 1..ATTEMPTS {
+        match send().await {
+            Err(error) if may_pass(error.kind()) => tokio::time::sleep(PAUSE).await,
+            known => return known,
         }
     }
-    Ok(())
+    send().await
 }
 
 fn may_pass(kind: Kind) -> bool {

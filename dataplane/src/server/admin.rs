@@ -99,6 +99,18 @@ impl NodeAdmin {
         }
     }
 
+    /// INVARIANT: a name is missing only if each group says so: the home alone is asked about one that none knows here. Tested by
+    /// `a_name_is_missing_only_if_all_groups_say_so`.
+    async fn look_in_all_groups(&self, name: &DatabaseName) -> Result<(), Error> {
+        if self.node.get(name.as_str()).is_err() {
+            let hosted = self.node.hosted().iter();
+            for other in hosted.filter(|hosted| !Arc::ptr_eq(hosted, &self.node.home)) {
+                crate::database::Databases::catch_up_with(&other.group).await?;
+            }
+        }
+        Ok(())
+    }
+
     /// What was tried with this database, and failed.
     fn error(&self, name: &DatabaseName, why: LifecycleError) -> Error {
         error(&self.node.of(name.as_str()).group.name, why)
@@ -278,6 +290,7 @@ impl Admin for NodeAdmin {
     }
 
     async fn copy_database(&self, name: DatabaseName) -> Result<Copy, Error> {
+        self.look_in_all_groups(&name).await?;
         let (walk, bytes) = self
             .node
             .copy(name.as_str())
@@ -302,6 +315,7 @@ impl Admin for NodeAdmin {
         // Nothing is changed by a wish that is wrong in one part.
         let keys = change.token_keys.map(wished_keys).transpose()?;
         limits::check(&change.limits.of(&Limits::default()))?;
+        self.look_in_all_groups(&name).await?;
         let meant = Meant::new(name.as_str(), id);
         // First what needs the newest format.
         let policy = |policy: Policy| {
@@ -325,6 +339,7 @@ impl Admin for NodeAdmin {
     }
 
     async fn drop_database(&self, name: DatabaseName, id: Option<DatabaseId>) -> Result<Database, Error> {
+        self.look_in_all_groups(&name).await?;
         let dropped = match self.node.drop_database(Meant::new(name.as_str(), id)).await {
             Err(unknown @ LifecycleError::NotFound(_)) => {
                 let before = self.dropped_before(&name, id).await;

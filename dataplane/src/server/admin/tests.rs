@@ -3,12 +3,17 @@
 use super::*;
 use crate::auth::Auth;
 use crate::database::{IdempotencyKey, RequestOptions};
+use crate::node::Options;
 use crate::node::tests::{Script, options};
 use std::path::Path;
 
 /// A node, and the API on it.
 async fn start(dir: &Path) -> (Arc<Node>, Arc<NodeAdmin>) {
-    let node = Node::start(options(dir)).await.expect("starts");
+    start_with(options(dir)).await
+}
+
+async fn start_with(options: Options) -> (Arc<Node>, Arc<NodeAdmin>) {
+    let node = Node::start(options).await.expect("starts");
     let manifests = Arc::new(Manifests::new(Arc::clone(&node)));
     let auth = SharedAuth::new(Auth::Disabled);
     let admin = NodeAdmin::new(Arc::clone(&node), "http://here".into(), manifests, auth);
@@ -210,5 +215,30 @@ async fn a_tombstone_says_when_it_was_purged() {
     node.home.purge(&database).await.expect("purged");
     let purged = admin.get_database(wish("app").name).await.expect("its tombstone");
     assert!(purged.purged_at_ms.is_some());
+    node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_name_is_missing_only_if_all_groups_say_so() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let second: GroupName = "second".parse().expect("a name");
+    let more_groups = vec![second.clone()];
+    let (node, admin) = start_with(Options {
+        more_groups,
+        ..options(dir.path())
+    })
+    .await;
+    let codes = async || {
+        let name = || wish("app").name;
+        let answers = tokio::join!(
+            admin.drop_database(name(), None),
+            admin.change_database(name(), None, ChangeDatabase::default()),
+            admin.copy_database(name()),
+        );
+        [answers.0.err(), answers.1.err(), answers.2.err()].map(|error| error.map(|error| error.code))
+    };
+    assert_eq!(codes().await, [Some(Code::DatabaseNotFound); 3]);
+    admin.hosted(&second).expect("there").group.stop().await;
+    assert_eq!(codes().await, [Some(Code::NotLeader); 3]);
     node.stop().await;
 }
