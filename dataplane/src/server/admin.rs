@@ -99,14 +99,11 @@ impl NodeAdmin {
         }
     }
 
-    /// INVARIANT: a name is missing only if each group says so: the home alone is asked about one that none knows here. Tested by
+    /// INVARIANT: a name is missing only if each group says so, not the home alone, to which unknown names go. Tested by
     /// `a_name_is_missing_only_if_all_groups_say_so`.
     async fn look_in_all_groups(&self, name: &DatabaseName) -> Result<(), Error> {
         if self.node.get(name.as_str()).is_err() {
-            let hosted = self.node.hosted().iter();
-            for other in hosted.filter(|hosted| !Arc::ptr_eq(hosted, &self.node.home)) {
-                crate::database::Databases::catch_up_with(&other.group).await?;
-            }
+            self.node.databases.catch_up().await?;
         }
         Ok(())
     }
