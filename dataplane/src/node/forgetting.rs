@@ -71,7 +71,7 @@ impl Hosted {
 
 #[cfg(test)]
 mod tests {
-    use super::super::tests::{options, started};
+    use super::super::tests::{drop_and_purge, options, started};
     use super::*;
     use crate::clock::now_ms;
     use crate::entry::Limits;
@@ -84,12 +84,6 @@ mod tests {
     async fn create(node: &Node, name: &str, operation: Option<Uuid>) -> Result<DatabaseId, Code> {
         let created = node.create(None, name, Limits::default(), operation).await;
         created.map(|info| info.id).map_err(|error| error.code())
-    }
-
-    async fn drop_and_purge(node: &Node, name: &str) {
-        let (_, database) = node.groups.find(name).expect("there");
-        node.drop_database(name).await.expect("dropped");
-        node.home.purge(&database).await.expect("purged");
     }
 
     /// Of the databases and tombstones that are left at this time.

@@ -161,7 +161,7 @@ async fn bodies_that_are_not_read_hold_up_no_other_request() {
 }
 
 /// An authority and a node's certificate of it.
-fn certificates(dir: &Path, name: &str) -> Tls {
+pub(super) fn certificates(dir: &Path, name: &str) -> Tls {
     let authority = Authority::new();
     write(
         dir,

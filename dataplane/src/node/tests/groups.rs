@@ -1,7 +1,7 @@
 //! Several groups in one process: each has a log, a leader and databases of its own; names and room are the node's.
 
 use super::several::options_of;
-use super::{materialize, options, run};
+use super::{drop_and_purge, materialize, options, run};
 use crate::archive;
 use crate::entry::Limits;
 use crate::node::{LifecycleError, Node, Options};
@@ -106,9 +106,7 @@ async fn an_id_that_one_group_has_dropped_is_spent_in_all() {
     for operation in [None, key, None] {
         let created = node.create(None, "app", Limits::default(), operation).await;
         created.expect("created");
-        let (_, database) = node.groups.find("app").expect("there");
-        node.drop_database("app").await.expect("dropped");
-        node.home.purge(&database).await.expect("purged");
+        drop_and_purge(&node, "app").await;
     }
     let again = node.create(Some(&second()), "app", Limits::default(), key).await;
     assert_eq!(again.expect_err("spent").code(), Code::DatabaseNotFound);

@@ -128,6 +128,13 @@ pub(crate) async fn until(what: &str, condition: impl Fn() -> bool) {
     }
 }
 
+/// Drops a database of the home group, and deletes its objects at once.
+pub(super) async fn drop_and_purge(node: &Node, name: &str) {
+    let (_, database) = node.groups.find(name).expect("there");
+    node.drop_database(name).await.expect("dropped");
+    node.home.purge(&database).await.expect("purged");
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn acknowledged_rows_survive_a_stop() {
     let dir = tempfile::tempdir().expect("a folder");

@@ -39,6 +39,12 @@ pub(super) fn options_of(dir: &Path, addresses: &[SocketAddr], number: usize) ->
     options
 }
 
+fn options_of_replica(dir: &Path, addresses: &[SocketAddr], number: usize) -> Options {
+    let mut options = options_of(dir, addresses, number);
+    options.cluster.as_mut().expect("one of several").votes = false;
+    options
+}
+
 /// A group of three that all vote.
 async fn group(dir: &Path, addresses: &[SocketAddr]) -> Vec<Arc<Node>> {
     group_of((0..addresses.len()).map(|number| options_of(dir, addresses, number))).await
@@ -905,8 +911,7 @@ async fn a_read_replica_answers_strong_reads_itself() {
     let mut nodes = vec![start(dir.path(), &addresses, 0).await];
     let voter = Arc::clone(leader(&nodes).await);
     super::with_table(&voter, "app").await;
-    let mut options = options_of(dir.path(), &addresses, 1);
-    options.cluster.as_mut().expect("one of several").votes = false;
+    let options = options_of_replica(dir.path(), &addresses, 1);
     let replica = Node::start(options).await.expect("starts");
     wait(&replica, "it has the database", || {
         replica.databases.exists("app")
@@ -1027,8 +1032,7 @@ async fn a_replica_that_lost_its_disk_takes_the_place_of_its_old_id() {
     let mut nodes = group(dir.path(), &addresses[..1]).await;
     let group = &leader(&nodes).await.home.group;
     group.take_in(replica(7, addresses[1])).await.expect("taken in");
-    let mut options = options_of(dir.path(), &addresses, 1);
-    options.cluster.as_mut().expect("one of several").votes = false;
+    let options = options_of_replica(dir.path(), &addresses, 1);
     nodes.push(Node::start(options).await.expect("starts"));
     let is_in = || members_of(&nodes[0]).contains_key(&nodes[1].id().0);
     wait(&nodes[0], "it is taken in", is_in).await;
@@ -1044,9 +1048,8 @@ async fn who_has_the_address_of_a_voter_votes_only_in_its_place() {
     let lost = nodes.pop().expect("the third");
     let old = lost.id();
     stop(vec![lost]).await;
-    let mut options = options_of(dir.path(), &addresses, 2);
+    let mut options = options_of_replica(dir.path(), &addresses, 2);
     options.data_dir = dir.path().join("another disk");
-    options.cluster.as_mut().expect("one of several").votes = false;
     let node = Node::start(options).await.expect("starts");
     let new = node.id();
     wait(&node, "it is taken in", || members_of(&node).contains_key(&new.0)).await;
@@ -1151,8 +1154,7 @@ async fn a_node_with_another_groups_store_is_not_taken_in() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_replica_begins_no_group() {
     let dir = tempfile::tempdir().expect("a folder");
-    let mut options = options_of(dir.path(), &[free_address()], 0);
-    options.cluster.as_mut().expect("one of several").votes = false;
+    let options = options_of_replica(dir.path(), &[free_address()], 0);
     let replica = Node::start(options).await.expect("starts");
     until_it_says(&replica, "no voter has begun").await;
     assert!(members_of(&replica).is_empty());

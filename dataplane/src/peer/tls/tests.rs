@@ -2,6 +2,7 @@
 
 use super::{Tls, accepted, server_name};
 use crate::authority::{Authority, write};
+use crate::peer::tests::certificates;
 use futures::StreamExt;
 use rcgen::ExtendedKeyUsagePurpose::{ClientAuth, ServerAuth};
 use rustls::client::Resumption;
@@ -86,16 +87,10 @@ fn a_certificate_that_is_over_can_be_renewed() {
     assert!(tls.ends_in() > 900 * YEAR);
 }
 
-fn of_a_node() -> Tls {
-    let (dir, ours) = (tempfile::tempdir().expect("a folder"), Authority::new());
-    let own = ours.certify("orion-peer", 3000);
-    write(dir.path(), "node", Some(ours.pem()), Some(&own));
-    read(dir.path())
-}
-
 #[tokio::test]
 async fn each_connection_shows_its_certificate() {
-    let tls = of_a_node();
+    let dir = tempfile::tempdir().expect("a folder");
+    let tls = certificates(dir.path(), "node");
     let mut would_resume = ClientConfig::clone(&tls.client());
     would_resume.resumption = Resumption::default();
     let connector = TlsConnector::from(Arc::new(would_resume));
@@ -116,7 +111,9 @@ async fn handshakes_are_left_to_their_own_threads() {
     let address = listener.local_addr().expect("its address");
     // Nobody runs it: what it is given stays there.
     let aside = Builder::new_current_thread().build().expect("a runtime");
-    let mut incoming = pin!(accepted(of_a_node(), listener.into(), aside.handle().clone()));
+    let dir = tempfile::tempdir().expect("a folder");
+    let tls = certificates(dir.path(), "node");
+    let mut incoming = pin!(accepted(tls, listener.into(), aside.handle().clone()));
     let _stranger = TcpStream::connect(address).await.expect("a connection");
     let is_given = async {
         while aside.metrics().num_alive_tasks() == 0 {
