@@ -36,6 +36,14 @@ const SHOWN: Duration = Duration::from_secs(2);
 type Change = ChangeMembers<u64, Place>;
 type Metrics = RaftMetrics<Types>;
 
+/// What a wish for roles comes to.
+struct Wish {
+    /// Of those whose role changes.
+    places: BTreeMap<u64, Place>,
+    /// Who votes then, if those are others than now.
+    voters: Option<BTreeSet<u64>>,
+}
+
 pub(super) fn voters(metrics: &Metrics) -> BTreeSet<u64> {
     metrics.membership_config.membership().voter_ids().collect()
 }
@@ -73,8 +81,8 @@ fn cannot_vote(metrics: &Metrics, member: u64) -> Option<String> {
     (lacks > CAUGHT_UP).then(|| format!("lacks {lacks} entries"))
 }
 
-/// INVARIANT: voters do not become more by one that has a voter's address: of the two only one can answer, and the quorum would grow for
-/// nothing. Tested by `who_has_the_address_of_a_voter_votes_only_in_its_place`.
+/// INVARIANT: nobody begins to vote beside a voter of its address: of the two only one can answer, and the quorum would count
+/// both. Tested by `who_has_the_address_of_a_voter_votes_only_in_its_place`.
 fn check_addresses(metrics: &Metrics, now: &BTreeSet<u64>, wanted: &BTreeSet<u64>) -> Result<(), Error> {
     let membership = metrics.membership_config.membership();
     let address = |id: &u64| membership.get_node(id).map(|place| &place.address);
@@ -288,8 +296,32 @@ impl Group {
     async fn set_all_roles(self: &Arc<Group>, roles: &BTreeMap<NodeId, Role>) -> Result<(), Error> {
         self.check_leads()?;
         let (_one, metrics) = self.begin_change().await?;
+        let Wish { places, voters } = self.judge(roles, &metrics).await?;
+        match places.is_empty() {
+            // It may be so only for a leader that was replaced.
+            true => self.barrier().await?,
+            false => self.change(ChangeMembers::SetNodes(places), true).await?,
+        }
+        match voters {
+            Some(voters) => self.replace_voters(voters).await,
+            None => Ok(()),
+        }
+    }
+
+    /// As the leader: refuses what [`Group::set_roles`] would refuse now. Goes to its end, because it ends a change that was left half-way.
+    pub(crate) async fn check_roles(self: &Arc<Group>, roles: &BTreeMap<NodeId, Role>) -> Result<(), Error> {
+        let (group, roles) = (Arc::clone(self), roles.clone());
+        to_its_end(async move {
+            group.check_leads()?;
+            let (_one, metrics) = group.begin_change().await?;
+            group.judge(&roles, &metrics).await.map(drop)
+        })
+        .await
+    }
+
+    async fn judge(&self, roles: &BTreeMap<NodeId, Role>, metrics: &Metrics) -> Result<Wish, Error> {
         let membership = metrics.membership_config.membership();
-        let now = voters(&metrics);
+        let now = voters(metrics);
         let mut places = BTreeMap::new();
         let mut wanted = now.clone();
         for (node, role) in roles {
@@ -307,27 +339,30 @@ impl Group {
                 Role::Learner | Role::ReadReplica => drop(wanted.remove(&node.0)),
             }
         }
-        if wanted.len() > now.len() {
-            check_addresses(&metrics, &now, &wanted)?;
+        if wanted == now {
+            return Ok(Wish { places, voters: None });
         }
-        if wanted != now {
-            self.check_can_decide(wanted.clone()).await?;
-        }
+        check_addresses(metrics, &now, &wanted)?;
+        self.check_can_decide(wanted.clone()).await?;
         for member in wanted.difference(&now) {
-            if let Some(why) = cannot_vote(&metrics, *member) {
-                let message = format!("node {} {why} and cannot vote yet; try again", NodeId(*member));
-                return Err(Error::Membership(message));
-            }
+            self.check_can_vote(*member, metrics).await?;
         }
-        match places.is_empty() {
-            // It may be so only for a leader that was replaced.
-            true => self.barrier().await?,
-            false => self.change(ChangeMembers::SetNodes(places), true).await?,
-        }
-        match wanted == now {
-            true => Ok(()),
-            false => self.replace_voters(wanted).await,
-        }
+        Ok(Wish {
+            places,
+            voters: Some(wanted),
+        })
+    }
+
+    /// One that died a moment ago lacks few entries, so it is asked too.
+    async fn check_can_vote(&self, member: u64, metrics: &Metrics) -> Result<(), Error> {
+        let why = match cannot_vote(metrics, member) {
+            Some(why) => why,
+            None if self.leadership.is_followed_by(BTreeSet::from([member])).await => return Ok(()),
+            None => "does not answer".to_owned(),
+        };
+        self.check_leads()?;
+        let message = format!("node {} {why} and cannot vote yet; try again", NodeId(member));
+        Err(Error::Membership(message))
     }
 
     /// Who stops voting goes on learning.

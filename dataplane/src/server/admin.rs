@@ -378,11 +378,13 @@ impl Admin for NodeAdmin {
         // makes the change itself: another one that leaves would only pass it on.
         let roles = change.roles.clone();
         let leaves = move |node| roles.get(&node).is_some_and(|role| *role != Role::Voter);
-        let members = group.metrics().membership_config;
-        let is_member = |node: &NodeId| members.membership().get_node(&node.0).is_some();
-        let names_members = change.roles.keys().all(is_member);
-        if names_members && leaves(self.node.id()) && group.hand_over_to(move |node| !leaves(node)).await {
-            return Err(error(&name, group::Error::NotLeader.into()));
+        if leaves(self.node.id()) {
+            // INVARIANT: not for a wish that is refused. Tested by `a_wrong_wish_moves_no_leader_and_a_dead_one_is_not_said_to_lead`.
+            let checked = group.check_roles(&change.roles).await;
+            checked.map_err(|why| membership(&name, why))?;
+            if group.hand_over_to(move |node| !leaves(node)).await {
+                return Err(error(&name, group::Error::NotLeader.into()));
+            }
         }
         let changed = group.set_roles(&change.roles).await;
         changed.map_err(|why| membership(&name, why))?;

@@ -328,26 +328,31 @@ async fn the_wished_member_leads() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_wrong_wish_moves_no_leader_and_a_dead_one_is_not_said_to_lead() {
     let dir = tempfile::tempdir().expect("a folder");
-    let mut cluster = Cluster::start(dir.path(), 2).await;
+    let mut cluster = Cluster::start(dir.path(), 4).await;
     let name = "default".parse().expect("a name");
     let leader = cluster.wait_for_leader().await;
+    let [away, stays, third] = [1, 2, 3].map(|after| (leader + after) % 4);
     let client = cluster.nodes[leader].client();
-    let before = client.get_group(&name).await.expect("its group");
+    let nodes = cluster.nodes[away].client().list_nodes().await;
+    let learner = nodes.expect("itself").nodes[0].id;
+    let three = roles(&[(learner, Role::Learner)]);
+    let before = client.change_members(&name, &three).await.expect("it learns");
     let id = before.leader.expect("it leads");
-    let wrong = ChangeMembers {
-        roles: [(id, Role::Learner), (orion_api::NodeId(7), Role::Voter)].into(),
-    };
-    let refused = client.change_members(&name, &wrong).await;
-    assert_eq!(
-        refused.expect_err("no member").code(),
-        Some(Code::MembershipConflict)
-    );
-    assert_eq!(
-        client.get_group(&name).await.expect("its group").term,
-        before.term
-    );
+    cluster.nodes[away].kill();
+    for (successor, why) in [
+        (orion_api::NodeId(7), "is not in the group"),
+        (learner, "cannot vote yet"),
+    ] {
+        let wrong = roles(&[(id, Role::Learner), (successor, Role::Voter)]);
+        let refused = client.change_members(&name, &wrong).await.expect_err(why);
+        assert_eq!(refused.code(), Some(Code::MembershipConflict), "{refused}");
+        assert!(refused.to_string().contains(why), "{refused}");
+        let after = client.get_group(&name).await.expect("its group");
+        assert_eq!(after.term, before.term, "{why}");
+    }
+    cluster.nodes[third].kill();
     cluster.nodes[leader].kill();
-    let refused = cluster.nodes[1 - leader].client().change_leader(&name, id).await;
+    let refused = cluster.nodes[stays].client().change_leader(&name, id).await;
     refused.expect_err("nobody leads");
 }
 

@@ -55,7 +55,7 @@ fn change_voters(entries: &[Entry<'_>], membership: &Membership, voters_wanted: 
     let all_can = able.len() == voters_wanted as usize;
     let next = match all_can {
         true => able,
-        false => exchanged(entries, &now, &able)?,
+        false => exchanged(entries, membership, &now, &able)?,
     };
     if next == now {
         return None;
@@ -85,9 +85,11 @@ fn role_after(entries: &[Entry<'_>], node: NodeId) -> Role {
     }
 }
 
-/// The present voters with one lost one replaced by one that can vote.
+/// The present voters with one lost one replaced by one that can vote: by its own member's new node, if there is one, which the data plane
+/// does not let vote beside it.
 fn exchanged(
     entries: &[Entry<'_>],
+    membership: &Membership,
     now: &BTreeSet<NodeId>,
     able: &BTreeSet<NodeId>,
 ) -> Option<BTreeSet<NodeId>> {
@@ -97,8 +99,10 @@ fn exchanged(
             .find(|entry| entry.node.is_some_and(|(id, _)| id == **node));
         entry.is_none_or(|entry| entry.fate == Fate::Lost)
     };
-    let lost = now.iter().find(is_lost)?;
     let fresh = able.difference(now).next()?;
+    let member = |node: &NodeId| &membership.members[node].member;
+    let lost = now.iter().filter(is_lost);
+    let lost = lost.min_by_key(|lost| member(lost) != member(fresh))?;
     let mut next = now.clone();
     next.remove(lost);
     next.insert(*fresh);

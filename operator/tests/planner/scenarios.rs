@@ -1,6 +1,6 @@
 //! One thing happens, and what must come of it.
 
-use crate::world::{BROKEN, Disk, STRANGE, World, member, voters};
+use crate::world::{BROKEN, Disk, Node, STRANGE, World, member, voters};
 use orion_api::NodeId;
 use orion_api::admin::{Trouble, TroubleKind};
 use orion_crds::group::{DeletionPolicy, MemberState, Phase, Role, reason};
@@ -593,6 +593,29 @@ fn a_lost_disk_is_replaced_by_another_member() {
         .filter(|action| matches!(action, Action::ChangeRoles { .. }))
         .count();
     assert_eq!(exchanges, 1, "one votes for the other at once");
+}
+
+#[test]
+fn of_two_lost_voters_a_new_disk_takes_the_place_of_its_own_member() {
+    for (wiped, given_up) in [(3, 4), (4, 3)] {
+        let mut world = settled(5);
+        world.annotate(names::REPLACE, &member("a", given_up).pod("g"));
+        let (wiped, new) = (member("a", wiped), NodeId(u64::MAX));
+        let disk = world.disks.get_mut(&wiped).expect("its disk");
+        let old = std::mem::replace(&mut disk.node, new);
+        let node = Node {
+            member: wiped,
+            role: Role::ReadReplica,
+            votes: false,
+            lacks: 0,
+        };
+        world.raft.insert(new, node);
+        // The first look marks who is to go.
+        world.reconcile(usize::MAX);
+        world.reconcile(usize::MAX);
+        assert!(world.raft[&new].votes && !world.raft[&old].votes);
+        world.settle(60);
+    }
 }
 
 #[test]

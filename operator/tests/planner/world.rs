@@ -588,6 +588,14 @@ impl World {
         if !may || self.leader.is_none() || !self.has_majority() {
             return;
         }
+        for (id, _) in roles.iter().filter(|(_, role)| **role == Role::Voter) {
+            let stays = |(other, node): (&NodeId, &Node)| node.votes && !roles.contains_key(other);
+            let mut same = self
+                .raft
+                .iter()
+                .filter(|(_, node)| node.member == self.raft[id].member);
+            assert!(!same.any(stays), "{id} is to vote beside a voter of its address");
+        }
         for (id, role) in roles {
             if let Some(node) = self.raft.get_mut(id) {
                 node.role = *role;

@@ -1053,13 +1053,16 @@ async fn who_has_the_address_of_a_voter_votes_only_in_its_place() {
     let node = Node::start(options).await.expect("starts");
     let new = node.id();
     wait(&node, "it is taken in", || members_of(&node).contains_key(&new.0)).await;
-    let beside = &BTreeMap::from([(new, Role::Voter)]);
-    let refused = as_leader(&nodes, async |group| group.set_roles(beside).await).await;
-    let refused = refused.expect_err("four would vote").to_string();
-    assert!(
-        refused.contains(&format!("{new}=voter {old}=learner")),
-        "{refused}"
-    );
+    let more = BTreeMap::from([(new, Role::Voter)]);
+    let as_many = BTreeMap::from([(new, Role::Voter), (nodes[1].id(), Role::Learner)]);
+    for beside in &[more, as_many] {
+        let refused = as_leader(&nodes, async |group| group.set_roles(beside).await).await;
+        let refused = refused.expect_err("both would vote").to_string();
+        assert!(
+            refused.contains(&format!("{new}=voter {old}=learner")),
+            "{refused}"
+        );
+    }
     let instead = &BTreeMap::from([(new, Role::Voter), (old, Role::Learner)]);
     let exchanged = as_leader(&nodes, async |group| group.set_roles(instead).await).await;
     exchanged.expect("three vote");
