@@ -102,11 +102,8 @@ pub(crate) async fn pass_on(link: &Link, request: Request<Body>) -> Result<Respo
     let (parts, body) = request.into_parts();
     let head = RequestHead {
         method: parts.method.to_string(),
-        uri: parts
-            .uri
-            .path_and_query()
-            .map_or("/", |path| path.as_str())
-            .to_owned(),
+        // With its authority, if it has one: that may name the database.
+        uri: parts.uri.to_string(),
         headers: headers(&parts.headers),
     };
     let head = Part {

@@ -160,6 +160,22 @@ async fn bodies_that_are_not_read_hold_up_no_other_request() {
     }
 }
 
+#[tokio::test]
+async fn a_request_is_passed_on_with_its_whole_target() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let (one, _, _stop) = peer(1, dir.path(), None).await;
+    let (two, at_two, _stop) = peer(2, dir.path(), None).await;
+    two.set_router(axum::Router::new().fallback(async |uri: http::Uri| uri.to_string()));
+    one.links.learn_from_itself(NodeId(2), &at_two);
+    let link = one.links.to(NodeId(2)).expect("known");
+    for target in ["/v2/pipeline?a=b", "http://app.example.com/v2/pipeline"] {
+        let request = http::Request::post(target).body(Body::empty());
+        let reply = super::pass_on(&link, request.expect("a request")).await;
+        let seen = axum::body::to_bytes(reply.expect("a reply").into_body(), 100).await;
+        assert_eq!(seen.expect("all of it"), target);
+    }
+}
+
 /// An authority and a node's certificate of it.
 pub(super) fn certificates(dir: &Path, name: &str) -> Tls {
     let authority = Authority::new();

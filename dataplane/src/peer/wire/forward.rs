@@ -37,7 +37,7 @@ pub(crate) struct RequestHead {
     /// `POST`.
     #[prost(string, tag = "1")]
     pub(crate) method: String,
-    /// Path and query.
+    /// As the client wrote it: mostly path and query.
     #[prost(string, tag = "2")]
     pub(crate) uri: String,
     /// Headers that mean something there.
