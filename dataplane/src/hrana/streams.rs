@@ -9,7 +9,7 @@
 //! would lock everybody out; else one whose transaction was rolled back; else, if it is the node that is full,
 //! one of the database that has the most at rest. Where there is none, a new one is refused. A stream that
 //! holds no connection is a number and costs about two hundred bytes: past their limit the one that was idle
-//! for longest goes.
+//! for longest goes, but none with texts while there is one without.
 //!
 //! A stream that holds nothing, no stored text either, is not missed: where it is not (it has expired, it is another node's), its
 //! baton gives a new one. Clients in use keep a baton whatever it is answered with, and could do nothing any more.
@@ -124,8 +124,8 @@ pub struct Streams<S: Kept> {
 struct Table<S> {
     next: u64,
     streams: HashMap<u64, Entry<S>>,
-    /// Idle streams without a connection, the longest idle first.
-    unconnected: BTreeMap<u64, u64>,
+    /// Idle streams without a connection, by whether they keep texts, the longest idle first.
+    unconnected: BTreeMap<(bool, u64), u64>,
     /// Idle streams with a connection but no transaction, by database, the longest idle first.
     connected: BTreeMap<(DatabaseId, u64), u64>,
     /// Idle streams that were within a transaction, likewise.
@@ -313,7 +313,8 @@ impl<S: Kept> Table<S> {
         self.ticks += 1;
         let (rest, place) = (state.rest(), (database, self.ticks));
         match rest {
-            Rest::Empty | Rest::Unconnected => self.unconnected.insert(self.ticks, stream),
+            Rest::Empty => self.unconnected.insert((false, self.ticks), stream),
+            Rest::Unconnected => self.unconnected.insert((true, self.ticks), stream),
             Rest::Connected => self.connected.insert(place, stream),
             Rest::Transaction => self.transactions.insert(place, stream),
         };
@@ -334,7 +335,8 @@ impl<S: Kept> Table<S> {
     }
 
     fn forget_place(&mut self, place: (DatabaseId, u64)) {
-        self.unconnected.remove(&place.1);
+        self.unconnected.remove(&(false, place.1));
+        self.unconnected.remove(&(true, place.1));
         self.connected.remove(&place);
         self.transactions.remove(&place);
     }
@@ -550,6 +552,17 @@ mod tests {
         assert!(streams.take(&batons[1], database, &secret(), now).is_ok());
         assert!(streams.take(&batons[2], database, &secret(), now).is_ok());
         assert!(streams.take(&connected, database, &secret(), now).is_ok());
+    }
+
+    #[test]
+    fn streams_that_hold_nothing_take_no_place_from_one_with_texts() {
+        let (streams, database, now) = (streams(1), DatabaseId::random(), Instant::now());
+        let rest = |rest| streams.open(database, &secret()).give_back(State(rest), now);
+        let batons = [Rest::Unconnected, Rest::Empty, Rest::Empty].map(rest);
+        assert_eq!(streams.count(), 1);
+        for baton in batons {
+            assert!(streams.take(&baton, database, &secret(), now).is_ok());
+        }
     }
 
     #[test]
