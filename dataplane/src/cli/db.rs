@@ -1,5 +1,6 @@
 //! `orion db`: the admin API from the command line.
 
+use std::collections::BTreeMap;
 use std::io::Write;
 use std::path::PathBuf;
 
@@ -206,6 +207,14 @@ fn member_role(text: &str) -> Result<(NodeId, Role), String> {
     Ok((node, role))
 }
 
+fn change_of_members(wishes: &[(NodeId, Role)]) -> anyhow::Result<ChangeMembers> {
+    let mut roles = BTreeMap::new();
+    for &(node, role) in wishes {
+        anyhow::ensure!(roles.insert(node, role).is_none(), "node {node} is named twice");
+    }
+    Ok(ChangeMembers { roles })
+}
+
 /// A limit, as its option is called.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 enum LimitName {
@@ -236,18 +245,21 @@ struct LimitOptions {
 }
 
 impl LimitOptions {
-    fn change(&self, reset: &[LimitName]) -> LimitsChange {
-        let of = |wish: Option<u64>, name| match wish {
-            Some(value) => Some(Some(value)),
-            None => reset.contains(&name).then_some(None),
+    fn change(&self, reset: &[LimitName]) -> anyhow::Result<LimitsChange> {
+        let of = |wish: Option<u64>, name| match (wish, reset.contains(&name)) {
+            (Some(_), true) => Err(anyhow::anyhow!(
+                "a limit is both set and reset; say one of the two"
+            )),
+            (None, false) => Ok(None),
+            (wish, _) => Ok(Some(wish)),
         };
-        LimitsChange {
-            size_bytes: of(self.size_bytes, LimitName::SizeBytes),
-            transaction_bytes: of(self.transaction_bytes, LimitName::TransactionBytes),
-            statement_time_ms: of(self.statement_time_ms, LimitName::StatementTimeMs),
-            result_bytes: of(self.result_bytes, LimitName::ResultBytes),
-            streams: of(self.streams, LimitName::Streams),
-        }
+        Ok(LimitsChange {
+            size_bytes: of(self.size_bytes, LimitName::SizeBytes)?,
+            transaction_bytes: of(self.transaction_bytes, LimitName::TransactionBytes)?,
+            statement_time_ms: of(self.statement_time_ms, LimitName::StatementTimeMs)?,
+            result_bytes: of(self.result_bytes, LimitName::ResultBytes)?,
+            streams: of(self.streams, LimitName::Streams)?,
+        })
     }
 }
 
@@ -307,7 +319,7 @@ async fn ask(client: &Client, command: &Command, format: Format, out: &mut impl 
         Command::Checksum { name } => format.print(&client.checksum(name).await?, fields, out),
         Command::SetLimits { name, limits, reset } => {
             let change = ChangeDatabase {
-                limits: limits.change(reset),
+                limits: limits.change(reset)?,
                 ..ChangeDatabase::default()
             };
             format.print(&client.change_database(name, &change).await?, fields, out)
@@ -357,9 +369,7 @@ async fn ask(client: &Client, command: &Command, format: Format, out: &mut impl 
             format.print(&client.get_group(name).await?, members, out)
         }
         Command::Groups(GroupCommand::SetMembers { name, roles }) => {
-            let change = ChangeMembers {
-                roles: roles.iter().copied().collect(),
-            };
+            let change = change_of_members(roles)?;
             format.print(&client.change_members(name, &change).await?, members, out)
         }
         Command::Groups(GroupCommand::RemoveMember { name, node }) => {
@@ -571,6 +581,24 @@ mod tests {
         assert_eq!(public_key(&public).expect("as it stands"), public);
         let private = public_key(&file("own.key", key.to_pem())).expect_err("it is nobody else's business");
         assert!(private.to_string().contains("has no public key"), "{private}");
+    }
+
+    #[test]
+    fn wishes_that_contradict_each_other_are_refused() {
+        let limits = LimitOptions {
+            size_bytes: Some(1),
+            transaction_bytes: None,
+            statement_time_ms: None,
+            result_bytes: None,
+            streams: None,
+        };
+        let change = limits.change(&[LimitName::Streams]).expect("another one");
+        assert_eq!(
+            (change.size_bytes, change.streams, change.result_bytes),
+            (Some(Some(1)), Some(None), None)
+        );
+        assert!(limits.change(&[LimitName::SizeBytes]).is_err());
+        assert!(change_of_members(&[(NodeId(1), Role::Voter), (NodeId(1), Role::Learner)]).is_err());
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! What a person can do about an error, printed below it.
 
-use orion_api::Kind;
 use orion_api::client::Error;
+use orion_api::{Code, Kind};
 use rustls::CertificateError::{BadSignature, Other, UnknownIssuer};
 use rustls::Error::{InvalidCertificate, InvalidMessage};
 
@@ -28,8 +28,8 @@ pub(super) fn for_client(error: &Error) -> Option<&'static str> {
     }
     match error.kind() {
         Kind::Unauthenticated => Some("Set ORION_AUTH_TOKEN to a token; `orion token create` makes one."),
-        Kind::Forbidden => Some("The token is good but does not allow this."),
-        Kind::NotFound => {
+        // Not of an object, a group or a path.
+        Kind::NotFound if error.code() != Some(Code::NotFound) => {
             Some("`orion db list` shows what is there, `orion db create <name>` makes a database.")
         }
         Kind::CommitUnknown => {

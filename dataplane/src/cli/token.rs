@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::Context;
+use orion_api::{DatabaseName, InvalidName};
 
 use crate::auth::{Claims, Right, SigningKey};
 
@@ -32,7 +33,7 @@ enum Command {
         #[arg(long, short, default_value = "orion-token.key")]
         key: PathBuf,
         /// Name or id of the database; without it the token is for all.
-        #[arg(long, short)]
+        #[arg(long, short, value_parser = parse_database)]
         database: Option<String>,
         /// What it allows.
         #[arg(long, short, value_enum, default_value_t = Access::Rw)]
@@ -61,6 +62,14 @@ impl From<Access> for Right {
             Access::Ro => Right::Ro,
             Access::Rw => Right::Rw,
         }
+    }
+}
+
+/// An id has the form of a name.
+fn parse_database(text: &str) -> Result<String, InvalidName> {
+    match text == DatabaseName::of_views().as_str() {
+        true => Ok(text.to_owned()),
+        false => text.parse::<DatabaseName>().map(String::from),
     }
 }
 
@@ -192,6 +201,16 @@ mod tests {
         assert_eq!(parse_lifetime("never"), Ok(Lifetime(None)));
         for wrong in ["", "5", "d", "1y", "-1d", "99999999999d", "1é"] {
             assert!(parse_lifetime(wrong).is_err(), "{wrong}");
+        }
+    }
+
+    #[test]
+    fn no_token_is_for_a_database_that_cannot_be() {
+        for good in ["app", "_orion", &DatabaseId::random().to_string()] {
+            assert_eq!(parse_database(good).as_deref(), Ok(good));
+        }
+        for wrong in ["", "App", "a,b"] {
+            assert!(parse_database(wrong).is_err(), "{wrong}");
         }
     }
 
