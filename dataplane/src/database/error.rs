@@ -36,14 +36,6 @@ impl Error {
         }
     }
 
-    /// What a stream did before cannot be done again by another node.
-    pub(super) fn of_stream(self) -> Error {
-        Error {
-            elsewhere: None,
-            ..self
-        }
-    }
-
     /// What the caller can do.
     pub fn kind(&self) -> Kind {
         self.code.kind()

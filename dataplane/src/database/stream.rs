@@ -136,14 +136,16 @@ impl Stream {
         }
         let unconfirmed = self.database.wait_for_policy(options).await.err();
         // A transaction that has read goes on without a confirmation, but never without this.
-        self.database.check_admission(options).map_err(Error::of_stream)?;
+        self.database
+            .check_admission(options)
+            .map_err(|error| self.bound(error))?;
         let session = self.take()?;
         let has_read = session
             .as_ref()
             .is_some_and(|session| session.connection.has_begun_to_read());
         if let Some(error) = unconfirmed.as_ref().filter(|_| !has_read) {
             self.put_back(session);
-            return Err(error.clone().of_stream());
+            return Err(self.bound(error.clone()));
         }
         if let Some(session) = &session {
             session
@@ -164,6 +166,16 @@ impl Stream {
             (session, work, progress) = self.step(Some(session), work).await?;
         }
         self.finish(session, work).await
+    }
+
+    /// What a stream did before cannot be done again by another node; its first unit can. Tested by
+    /// `a_hand_over_fails_no_write_that_opens_its_stream`.
+    fn bound(&self, error: Error) -> Error {
+        let is_first = self.slot.lock().units == 1;
+        Error {
+            elsewhere: error.elsewhere.filter(|_| is_first),
+            ..error
+        }
     }
 
     fn take(&self) -> Result<Option<Box<Session>>, Error> {
@@ -278,7 +290,9 @@ impl Stream {
         let mut arrived = queue.parts_arrived();
         loop {
             if let Some(at) = deadline::within(self.database.options.commit_deadline, &mut outcome).await {
-                return at.unwrap_or_else(|_| Err(stopped())).map_err(Error::of_stream);
+                return at
+                    .unwrap_or_else(|_| Err(stopped()))
+                    .map_err(|error| self.bound(error));
             }
             let before = std::mem::replace(&mut arrived, queue.parts_arrived());
             if arrived == before {

@@ -5,10 +5,18 @@
 //! undoing anything.
 
 use super::{Texts, fault};
-use crate::sql::Args;
+use crate::sql::{Args, words};
 use orion_api::Code;
 use orion_api::hrana::{Batch, Condition, Error, Outcome, Request, Response, Statement};
 use std::sync::Arc;
+
+/// What statements begin with that are meant to write (sqlite.org/lang.html).
+const WRITING: [&str; 10] = [
+    "ALTER", "ANALYZE", "CREATE", "DELETE", "DROP", "INSERT", "REINDEX", "REPLACE", "UPDATE", "VACUUM",
+];
+
+/// LIMIT: so far the first word is looked for. A small body can name a stored text of a MiB a hundred thousand times.
+const BEGINNING_BYTES: usize = 1 << 10;
 
 /// What a pipeline comes to.
 #[derive(Debug)]
@@ -97,6 +105,20 @@ impl Plan {
         self.tasks.iter().map(of).sum()
     }
 
+    /// Whether it has a script, or a statement that is meant to write. SQLite cannot say that of one that does not compile.
+    ///
+    /// LIMIT: `WITH … INSERT` and its like count as queries. They never do nothing for the schema's sake, but may not find a new table.
+    pub fn means_to_write(&self) -> bool {
+        self.tasks.iter().any(|task| match task {
+            Task::Execute(call) => call.means_to_write(),
+            Task::Batch(steps) => steps
+                .iter()
+                .any(|step| step.call.as_ref().is_ok_and(Call::means_to_write)),
+            Task::Sequence(_) => true,
+            Task::Answered(_) | Task::Describe(_) | Task::GetAutocommit | Task::Close => false,
+        })
+    }
+
     /// Shows every text of the plan.
     pub fn texts(&self, visit: &mut dyn FnMut(&str)) {
         for task in &self.tasks {
@@ -110,6 +132,16 @@ impl Plan {
                 Task::Answered(_) | Task::GetAutocommit | Task::Close => {}
             }
         }
+    }
+}
+
+impl Call {
+    fn means_to_write(&self) -> bool {
+        let beginning = &self.sql[..self.sql.floor_char_boundary(BEGINNING_BYTES)];
+        let is_writing = |first: &str| WRITING.iter().any(|word| first.eq_ignore_ascii_case(word));
+        // What ends with the beginning may be cut off.
+        let is_whole = |first: &&str| beginning.len() == self.sql.len() || !beginning.ends_with(first);
+        words(beginning).next().filter(is_whole).is_none_or(is_writing)
     }
 }
 
@@ -168,5 +200,29 @@ fn check(condition: &Condition, index: usize) -> Result<(), Error> {
         Condition::And(conditions) | Condition::Or(conditions) => conditions
             .iter()
             .try_for_each(|condition| check(condition, index)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_first_word_says_whether_a_statement_is_meant_to_write() {
+        let means = |request| Plan::new(vec![request], &mut Texts::default()).means_to_write();
+        let after = |blanks: usize, sql: &str| " ".repeat(blanks) + sql;
+        for (sql, expected) in [
+            ("SELECT 'insert'", false),
+            ("-- update\n/* drop */ BEGIN", false),
+            (&format!("SELECT 'a{}'", "é".repeat(BEGINNING_BYTES)), false),
+            ("; /* select */ create table if not exists t (a)", true),
+            ("VACUUM", true),
+            (&after(BEGINNING_BYTES - 2, "DROP TABLE t"), true),
+            (&after(BEGINNING_BYTES, "DROP TABLE t"), true),
+        ] {
+            assert_eq!(means(Request::Execute(Statement::new(sql))), expected, "{sql}");
+        }
+        let (sql, sql_id) = (Some("SELECT 1; DROP TABLE t".into()), None);
+        assert!(means(Request::Sequence { sql, sql_id }));
     }
 }

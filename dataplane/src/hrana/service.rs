@@ -23,6 +23,7 @@ use crate::room::{Room, Share};
 use bytes::Bytes;
 use orion_api::hrana::{self, Batch, Outcome, PipelineRequest, ReadPolicy};
 use orion_api::{Code, DatabaseId, Kind, NodeId};
+use std::borrow::Cow;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -153,8 +154,8 @@ impl<T: Target> Service<T> {
             stream.texts = Texts::default();
         }
         let plan = Plan::new(request.requests, &mut stream.texts);
-        let keeps_texts = !plan.closes && !stream.texts.is_empty() && options.access == Access::Write;
-        // They would bind it to this node, where it could never write.
+        let keeps_texts = !plan.closes && !stream.texts.is_empty();
+        // They would bind it to this node, where it could never write, nor have a transaction.
         if holds_nothing
             && keeps_texts
             && let Some(leader) = database.leader_elsewhere()
@@ -266,7 +267,9 @@ impl<T: Target> Service<T> {
         if options.idempotency.is_some() {
             plan.closes = true;
         }
+        let options = &*fresh_enough(options, &plan);
         let (closes, requests) = (plan.closes, plan.tasks.len());
+        let had_connection = stream.connection.is_some();
         let unit = Box::new(Unit::new(plan, options.access, self.share(database)));
         let placed = self.place(database, &mut stream, unit, options).await;
         let with_stream = |mut refusal: Error| {
@@ -278,7 +281,10 @@ impl<T: Target> Service<T> {
         let finished = match placed.and_then(|ran| ran.work.refusal().map_or(Ok(ran), with_stream)) {
             Ok(finished) => finished,
             Err(error) => {
-                let is_undone = stream.connection.is_none() && error.kind() != Kind::CommitUnknown;
+                let is_undone = match stream.connection {
+                    None => error.kind() != Kind::CommitUnknown,
+                    Some(_) => !had_connection && error.elsewhere.is_some(),
+                };
                 if let Some(lease) = lease.filter(|_| is_undone) {
                     // The request may come again, also from another node that was to do it.
                     lease.spare();
@@ -396,6 +402,22 @@ type Lent<T> = (
     Option<Lease<Stream<<T as Target>::Stream>>>,
     Stream<<T as Target>::Stream>,
 );
+
+/// INVARIANT: a read policy is for reads. On an old schema `CREATE TABLE IF NOT EXISTS` finds nothing to do, never asks for the writer's turn, and
+/// would be acknowledged. Tested by `a_copy_that_lags_acknowledges_no_write`.
+fn fresh_enough<'o>(options: &'o RequestOptions, plan: &Plan) -> Cow<'o, RequestOptions> {
+    let is_strong = matches!(
+        options.read_policy,
+        ReadPolicy::Strong | ReadPolicy::RevocationSafe
+    );
+    if is_strong || options.access == Access::Read || !plan.means_to_write() {
+        return Cow::Borrowed(options);
+    }
+    Cow::Owned(RequestOptions {
+        read_policy: ReadPolicy::Strong,
+        ..options.clone()
+    })
+}
 
 /// It was done, but what it answered then is not known any more.
 fn reply_was_not_kept(requests: usize) -> Vec<Outcome> {

@@ -27,6 +27,7 @@ mod quietly;
 mod result;
 mod savepoints;
 mod schema;
+mod splitter;
 mod statement;
 mod statistics;
 #[cfg(test)]
@@ -46,4 +47,5 @@ pub use options::{Access, Limits, Options, Role};
 pub use orion_api::Value;
 pub use result::{Column, Description, Parameter, StatementResult};
 pub use savepoints::Savepoints;
+pub(crate) use splitter::{Splitter, words};
 pub use statistics::{Cost, Observer, SHAPES_MAX, Shape, Statistics};

@@ -17,43 +17,49 @@ use crate::clock::now_ms;
 use crate::node::Node;
 use crate::vfs::Table;
 use rusqlite::types::Value;
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
+
+/// The rows of a view on a node that clients reach at this URL.
+type Rows = fn(&Node, &str) -> Vec<Vec<Value>>;
+
+/// Name, columns and rows of each.
+const VIEWS: [(&str, &str, Rows); 7] = [
+    ("database_catalog", databases::CATALOG, |node, _| {
+        databases::catalog(node)
+    }),
+    ("database_placement", databases::PLACEMENT, |node, _| {
+        databases::placement(node)
+    }),
+    ("idempotency_metrics", statements::KEYS, |node, _| {
+        statements::keys(node)
+    }),
+    ("placement_nodes", raft::NODES, raft::nodes),
+    ("query_stats", statements::QUERIES, |node, _| {
+        statements::queries(node)
+    }),
+    ("raft_metrics", raft::COLUMNS, |node, _| raft::rows(node)),
+    ("storage_pressure", storage::COLUMNS, |node, _| {
+        storage::rows(node)
+    }),
+];
+
+/// What the views are called. No schema has them.
+pub(crate) fn names() -> [&'static str; VIEWS.len()] {
+    VIEWS.map(|(name, ..)| name)
+}
 
 /// Makes `_orion` of this node. `url` is where its clients reach it.
 pub fn install(node: &Arc<Node>, url: &str) {
-    let url = url.to_owned();
-    let tables = vec![
-        table(node, "raft_metrics", raft::COLUMNS, raft::rows),
-        table(node, "storage_pressure", storage::COLUMNS, storage::rows),
-        table(node, "database_catalog", databases::CATALOG, databases::catalog),
-        table(
-            node,
-            "database_placement",
-            databases::PLACEMENT,
-            databases::placement,
-        ),
-        table(node, "query_stats", statements::QUERIES, statements::queries),
-        table(node, "idempotency_metrics", statements::KEYS, statements::keys),
-        table(node, "placement_nodes", raft::NODES, move |node| {
-            raft::nodes(node, &url)
-        }),
-    ];
+    let tables = VIEWS.map(|(name, columns, rows)| {
+        // Weak: the node holds the database that holds the table.
+        let (node, url) = (Arc::downgrade(node), url.to_owned());
+        Table {
+            name,
+            columns,
+            rows: Arc::new(move || node.upgrade().map_or_else(Vec::new, |node| rows(&node, &url))),
+        }
+    });
     node.databases.set_views(&node.home.group, tables.into());
-}
-
-fn table(
-    node: &Arc<Node>,
-    name: &'static str,
-    columns: &'static str,
-    rows: impl Fn(&Node) -> Vec<Vec<Value>> + Send + Sync + 'static,
-) -> Table {
-    // Weak: the node holds the database that holds the table.
-    let node: Weak<Node> = Arc::downgrade(node);
-    Table {
-        name,
-        columns,
-        rows: Arc::new(move || node.upgrade().map_or_else(Vec::new, |node| rows(&node))),
-    }
 }
 
 fn integer(value: u64) -> Value {

@@ -158,3 +158,33 @@ async fn a_copy_gets_older_while_its_machine_sleeps() {
         assert!(Instant::now() < until, "it never learns how new it is");
     }
 }
+
+/// On its old schema these would have nothing to do, or would not compile.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_copy_that_lags_acknowledges_no_write() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let cluster = Cluster::start(dir.path(), 3).await;
+    let leader = cluster.wait_for_leader().await;
+    let at_leader = [cluster.nodes[leader].url.clone()];
+    surely(&at_leader, "CREATE TABLE t (id)").await;
+    let lags = (leader + 1) % 3;
+    let url = &cluster.nodes[lags].url;
+    assert_eq!(count(url, &SqlOptions::default()).await, Some(0));
+    cluster.links.isolate(lags);
+    surely(&at_leader, "ALTER TABLE t RENAME TO u").await;
+    let local = SqlOptions {
+        read_policy: Some(ReadPolicy::Local),
+        ..SqlOptions::default()
+    };
+    let writes = [
+        "CREATE TABLE IF NOT EXISTS t (id)",
+        "DROP TABLE IF EXISTS u",
+        "INSERT INTO u VALUES (1)",
+    ];
+    let refused = writes.map(async |sql| {
+        let told = ask(&at(url), Statement::new(sql), &local).await;
+        assert!(told.done().is_none(), "{sql}");
+    });
+    futures::future::join_all(refused).await;
+    assert_eq!(count(url, &local).await, Some(0), "it still reads");
+}

@@ -106,6 +106,43 @@ async fn a_stream_that_stores_texts_at_a_follower_can_write() {
     );
 }
 
+/// With no baton, or with that of a stream which only read.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_hand_over_fails_no_write_that_opens_its_stream() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let cluster = Cluster::start(dir.path(), 3).await;
+    let urls: Vec<String> = cluster.nodes.iter().map(|node| node.url.clone()).collect();
+    surely(&urls, "CREATE TABLE t (id INTEGER PRIMARY KEY)").await;
+    let (written, _) = tokio::sync::watch::channel(0);
+    let is_over = AtomicBool::new(false);
+    let writers = (0..6).map(async |number| {
+        while !is_over.load(Relaxed) {
+            let mut stream = cluster.nodes[number % 3].client().stream();
+            if number % 2 == 0 {
+                stream.execute(Statement::new("SELECT 1")).await.expect("read");
+            }
+            stream.execute(insert()).await.expect("written");
+            written.send_modify(|count| *count += 1);
+        }
+    });
+    let handing = async {
+        let (name, client) = ("default".parse().expect("a name"), cluster.nodes[0].client());
+        let members = cluster.nodes[0].group().await.expect("the group").members;
+        for member in members.iter().cycle().take(12) {
+            let (mut counts, before) = (written.subscribe(), *written.borrow());
+            counts
+                .wait_for(|count| *count > before + 12)
+                .await
+                .expect("they write");
+            client.change_leader(&name, member.node).await.expect("it leads");
+        }
+        is_over.store(true, Relaxed);
+    };
+    tokio::join!(futures::future::join_all(writers), handing);
+    let rows = surely(&urls, "SELECT count(*) FROM t").await;
+    assert_eq!(integer(&rows.rows[0], 0), *written.borrow(), "each once");
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_reply_that_is_passed_on_stays_with_the_leader_until_it_is_read() {
     let dir = tempfile::tempdir().expect("a folder");

@@ -5,7 +5,6 @@
 mod dot;
 mod render;
 mod session;
-mod splitter;
 #[cfg(test)]
 mod tests;
 

@@ -8,13 +8,13 @@ use std::time::Instant;
 use orion_api::admin::CreateDatabase;
 use orion_api::client::{Client, Error, Stream};
 use orion_api::hrana::{Outcome, Request, Response, Statement, StatementResult};
-use orion_api::{Code, Value};
+use orion_api::{Code, DatabaseName, Value};
 
 use super::dot::{self, Dot, HELP};
 use super::render::{self, Mode};
-use super::splitter::{Splitter, words};
 use crate::cli::db;
-use crate::sql::terminator;
+use crate::sql::{Splitter, terminator, words};
+use crate::views;
 
 const TABLES: &str = "SELECT name FROM sqlite_schema WHERE type IN ('table', 'view') AND name NOT LIKE 'sqlite!_%' ESCAPE '!' ORDER BY name";
 /// Without what SQLite makes by itself, and would refuse to be told: its own tables, and those of virtual ones.
@@ -211,6 +211,9 @@ impl Session {
             }
             Dot::Databases => db::databases(&self.client.all_databases(false).await?).print(out)?,
             Dot::Metrics => db::metrics(&self.client.metrics().await?).print(out)?,
+            Dot::Tables if self.client.database() == Some(DatabaseName::of_views().as_str()) => {
+                writeln!(out, "{}", views::names().join("\n"))?;
+            }
             Dot::Tables => self.print_column(Statement::new(TABLES), |_| "", out).await?,
             Dot::Schema(table) => {
                 let table = table.map_or(Value::Null, Value::Text);
@@ -230,7 +233,7 @@ impl Session {
             }
             Dot::System(Some(view)) => {
                 let sql = format!("SELECT * FROM \"{}\"", view.replace('"', "\"\""));
-                let system = self.client.with_database("_orion");
+                let system = self.client.with_database(DatabaseName::of_views().as_str());
                 let result = system.execute(Statement::new(sql), &Default::default()).await?;
                 render::write(&result, self.mode, out)?;
             }

@@ -122,7 +122,7 @@ async fn serve(path: &std::path::Path) -> (String, Arc<Server>) {
         |State(server): State<Arc<Server>>, Json(request)| async move { Json(server.pipeline(request)) };
     let other = |Path(name): Path<String>, State(server): State<Arc<Server>>, Json(request)| async move {
         match name.as_str() {
-            "app" => Ok(Json(server.pipeline(request))),
+            "app" | "_orion" => Ok(Json(server.pipeline(request))),
             _ => Err((
                 http::StatusCode::NOT_FOUND,
                 r#"{"error":"there is no such database","code":"DATABASE_NOT_FOUND"}"#,
@@ -169,6 +169,13 @@ async fn a_session_prints_what_it_should() {
         out,
         "1|x;\n2|NULL\nt\nv\nCREATE VIEW v AS SELECT a FROM t;\nBEGIN;\nCOMMIT;\n[{\"n\":2}]\n"
     );
+}
+
+#[tokio::test]
+async fn the_views_are_listed_although_no_schema_has_them() {
+    let (out, result) = shell(".use _orion\n.tables\n").await;
+    result.expect("no error");
+    assert!(out.lines().any(|line| line == "raft_metrics"), "{out}");
 }
 
 #[tokio::test]

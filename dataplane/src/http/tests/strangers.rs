@@ -3,7 +3,7 @@
 use super::client::{Client, post};
 use super::fixture::{Server, closed, serve, serve_among, serve_these};
 use super::lost_replies::{OTHER, OtherLeads, group};
-use crate::auth::{Auth, Claims, Grant, SigningKey, StaticToken, Verifier};
+use crate::auth::{Auth, Claims, Grant, Right, SigningKey, StaticToken, Verifier};
 use crate::database::{self, Elsewhere};
 use crate::hrana::Databases;
 use crate::hrana::fake::Fake;
@@ -58,6 +58,29 @@ impl Setup {
         let body = closed(&["SELECT 1"]).to_string();
         self.server.send("POST", &path, &headers, body).await.status
     }
+}
+
+/// Its next request may begin a transaction.
+#[tokio::test]
+async fn a_stream_that_keeps_texts_is_the_leaders_also_if_it_only_reads() {
+    let key = SigningKey::generate().expect("randomness");
+    let verifier = Verifier {
+        keys: vec![key.public()],
+        tokens: Vec::new(),
+    };
+    let setup = beside_with(Auth::Enabled(verifier), "the leader has it").await;
+    let server = &setup.server;
+    server.http.databases.app().follow(Elsewhere::Leader(group()));
+    let reads = Claims {
+        a: Some(Right::Ro),
+        ..Claims::default()
+    };
+    let token = format!("Bearer {}", reads.sign(&key).expect("JSON"));
+    let body = r#"{"requests": [{"type": "store_sql", "sql_id": 1, "sql": "SELECT 1"}]}"#;
+    let reply = server
+        .send("POST", "/app/v2/pipeline", &[("authorization", &token)], body)
+        .await;
+    assert!(reply.body.contains("the leader has it"), "{}", reply.body);
 }
 
 #[tokio::test]

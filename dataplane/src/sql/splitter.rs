@@ -31,7 +31,7 @@ const NEXT: [[u8; 8]; 8] = [
 
 /// Lines of a statement that has not ended, and how far they are read: no line is read twice.
 #[derive(Default)]
-pub(super) struct Splitter {
+pub(crate) struct Splitter {
     text: String,
     /// Where the next token begins.
     at: usize,
@@ -42,7 +42,7 @@ pub(super) struct Splitter {
 
 impl Splitter {
     /// Takes a line, and gives the statements that end in it.
-    pub(super) fn line(&mut self, line: &str) -> Vec<String> {
+    pub(crate) fn line(&mut self, line: &str) -> Vec<String> {
         self.text.push_str(line);
         self.text.push('\n');
         let (mut statements, mut start) = (Vec::new(), 0);
@@ -63,19 +63,19 @@ impl Splitter {
     }
 
     /// Whether no statement has begun.
-    pub(super) fn is_blank(&self) -> bool {
+    pub(crate) fn is_blank(&self) -> bool {
         !self.has_words && self.at == self.text.len()
     }
 
     /// The statement that has begun, if one has. Nothing is left.
-    pub(super) fn take_rest(&mut self) -> Option<String> {
+    pub(crate) fn take_rest(&mut self) -> Option<String> {
         let rest = std::mem::take(self);
         (!rest.is_blank()).then(|| rest.text.trim().to_owned())
     }
 }
 
 /// The tokens of a statement, without space, comments and semicolons.
-pub(super) fn words(sql: &str) -> impl Iterator<Item = &str> {
+pub(crate) fn words(sql: &str) -> impl Iterator<Item = &str> {
     let mut rest = sql;
     let tokens = std::iter::from_fn(move || {
         let (token, length) = token(rest.as_bytes())?;
