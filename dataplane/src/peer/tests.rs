@@ -215,42 +215,93 @@ async fn only_nodes_of_the_same_authority_speak_with_each_other() {
     assert!(matches!(away, Err(Error::Call { .. })), "{away:?}");
 }
 
-/// Frames as in RFC 9113, 4.1 and 6: a client of the library would not send them in one piece.
+// Frames as in RFC 9113, 3.4, 4.1 and 6: the library would not send them in these orders.
+const PREFACE: &[u8; 24] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
+const HEADERS: u8 = 1;
+const RST_STREAM: u8 = 3;
+const SETTINGS: u8 = 4;
+const PING: u8 = 6;
+const GOAWAY: u8 = 7;
+const ACK: u8 = 1;
+const END_HEADERS: u8 = 4;
+const CANCEL: [u8; 4] = 8u32.to_be_bytes();
+
+fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
+    let head = [0, 0, payload.len() as u8, kind, flags];
+    [&head[..], &stream.to_be_bytes(), payload].concat()
+}
+
+/// Kind, flags, stream and payload of the next one, which must not end the connection.
+async fn next_frame(connection: &mut TcpStream) -> (u8, u8, u32, Vec<u8>) {
+    let head = connection.read_u32().await.expect("a frame");
+    let flags = connection.read_u8().await.expect("its flags");
+    let stream = connection.read_u32().await.expect("its stream");
+    let (kind, mut payload) = (head as u8, vec![0; head as usize >> 8]);
+    connection.read_exact(&mut payload).await.expect("its payload");
+    assert_ne!(kind, GOAWAY, "{}", payload.escape_ascii());
+    (kind, flags, stream, payload)
+}
+
 #[tokio::test]
 async fn calls_that_are_taken_back_end_no_connection() {
-    const HEADERS: u8 = 1;
-    const RST_STREAM: u8 = 3;
-    const SETTINGS: u8 = 4;
-    const GOAWAY: u8 = 7;
-    const END_HEADERS: u8 = 4;
-    const CANCEL: u32 = 8;
     // `POST`, `http` and `/` of the static table (RFC 7541, appendix A).
     const CALL: &[u8] = &[0x83, 0x86, 0x84];
-    let frame = |kind, flags, stream: u32, payload: &[u8]| {
-        let head = [0, 0, payload.len() as u8, kind, flags];
-        [&head[..], &stream.to_be_bytes(), payload].concat()
-    };
     let dir = tempfile::tempdir().expect("a folder");
     let (_one, at_one, _stop) = peer(1, dir.path(), None).await;
-    let mut sent = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".to_vec();
+    let mut sent = PREFACE.to_vec();
     sent.extend(frame(SETTINGS, 0, 0, &[]));
     let last: u32 = 401;
     for stream in (1..last).step_by(2) {
         sent.extend(frame(HEADERS, END_HEADERS, stream, CALL));
-        sent.extend(frame(RST_STREAM, 0, stream, &CANCEL.to_be_bytes()));
+        sent.extend(frame(RST_STREAM, 0, stream, &CANCEL));
     }
     sent.extend(frame(HEADERS, END_HEADERS, last, CALL));
     let mut connection = TcpStream::connect(at_one).await.expect("a connection");
     connection.write_all(&sent).await.expect("sent");
+    while !matches!(next_frame(&mut connection).await, (HEADERS, _, stream, _) if stream == last) {}
+}
+
+#[tokio::test]
+async fn answers_to_calls_that_were_taken_back_end_no_connection() {
+    const CALLS: u32 = 1500;
+    // Status 200 of the static table.
+    const ANSWER: &[u8] = &[0x88];
+    let dir = tempfile::tempdir().expect("a folder");
+    let (one, _, _stop) = peer(1, dir.path(), None).await;
+    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+    let address = listener.local_addr().expect("its address").to_string();
+    one.links.learn_from_itself(NodeId(2), &address);
+    let mut passed = tokio::task::JoinSet::new();
+    for _ in 0..CALLS {
+        let (link, request) = (one.links.to(NodeId(2)).expect("known"), http::Request::default());
+        passed.spawn(async move { super::pass_on(&link, request).await.map(drop) });
+    }
+    let (mut connection, _) = listener.accept().await.expect("it calls");
+    connection.read_exact(&mut PREFACE.clone()).await.expect("HTTP/2");
+    let (mut answer, mut open) = (frame(SETTINGS, 0, 0, &[]), 0);
     loop {
-        let mut head = [0; 9];
-        connection.read_exact(&mut head).await.expect("a frame");
-        assert_ne!(head[3], GOAWAY);
-        if head[3] == HEADERS && head[5..] == last.to_be_bytes() {
-            return;
-        }
-        let mut payload = vec![0; u32::from_be_bytes([0, head[0], head[1], head[2]]) as usize];
-        connection.read_exact(&mut payload).await.expect("its payload");
+        connection.write_all(&answer).await.expect("sent");
+        answer = match next_frame(&mut connection).await {
+            (HEADERS, ..) => {
+                open += 1;
+                if open == CALLS {
+                    passed.abort_all();
+                }
+                Vec::new()
+            }
+            (RST_STREAM, _, stream, why) if why == CANCEL => {
+                open -= 1;
+                let last = (open == 0).then(|| frame(PING, 0, 0, &[0; 8]));
+                [
+                    frame(HEADERS, END_HEADERS, stream, ANSWER),
+                    last.unwrap_or_default(),
+                ]
+                .concat()
+            }
+            (PING, ACK, ..) => return,
+            (PING, _, _, payload) => frame(PING, ACK, 0, &payload),
+            _ => Vec::new(),
+        };
     }
 }
 

@@ -123,6 +123,9 @@ impl Dial for Connections {
             .tcp_nodelay(true)
             .initial_stream_window_size(ANSWER_WINDOW)
             .initial_connection_window_size(WINDOW)
+            // Answers to calls that were taken back count as errors. By default 1,024 in a connection's life end it, with the writes of all
+            // clients who have not hung up. Tested by `answers_to_calls_that_were_taken_back_end_no_connection`.
+            .http2_max_local_error_reset_streams(None)
             .http2_keep_alive_interval(PROBE)
             .keep_alive_timeout(PROBE);
         let (threads, endpoint) = match traffic {
