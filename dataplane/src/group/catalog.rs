@@ -237,7 +237,11 @@ impl Database {
 
     /// Others sign its tokens from now on.
     pub(super) fn set_token_keys(&self, keys: Option<TokenKeys>) {
-        let keys = keys.filter(|keys| !keys.own.is_empty());
+        let mut keys = keys.filter(|keys| !keys.own.is_empty());
+        for key in keys.iter_mut().flat_map(|keys| &mut keys.own) {
+            // So that it does not hold the whole snapshot that it came in.
+            *key = bytes::Bytes::copy_from_slice(key);
+        }
         self.token_keys.store(keys.map(Arc::new));
     }
 

@@ -83,7 +83,8 @@ impl Objects {
                 let object = Object {
                     key: key.clone(),
                     version: index,
-                    json: set.object.clone(),
+                    // Copied, so that it does not hold all that came with its entry.
+                    json: Bytes::copy_from_slice(&set.object),
                 };
                 all.insert(key.clone(), Arc::new(object))
             }

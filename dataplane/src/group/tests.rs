@@ -38,6 +38,7 @@ pub(crate) fn round_trip(snapshot: &Snapshot) -> Snapshot {
         "app".parse().expect("a name"),
     ));
     database.published.store(Arc::new(snapshot.clone()));
+    database.set_token_keys(token_keys(snapshot.database, &[1, 2]).keys);
     let captured = Captured {
         last: None,
         membership: StoredMembership::default(),
@@ -59,6 +60,9 @@ pub(crate) fn round_trip(snapshot: &Snapshot) -> Snapshot {
     };
     let mut loaded = captured.write().expect("written").load().expect("loaded");
     assert_eq!(loaded.objects, captured.objects);
+    let keys = loaded.databases[0].token_keys.load_full().expect("its keys");
+    let mut kept = keys.own.iter().chain([&loaded.objects[0].json]);
+    assert!(kept.all(Bytes::is_unique), "they are pieces of the file");
     let restored = loaded.databases.remove(0).published.load_full();
     Snapshot::clone(&restored)
 }

@@ -106,6 +106,8 @@ impl SnapshotFile {
                 json,
             } = self.frame(&mut bytes)?;
             let key = ObjectKey { kind, name };
+            // Copied, so that it does not hold the whole file.
+            let json = Bytes::copy_from_slice(&json);
             objects.push(Arc::new(Object { key, version, json }));
         }
         if !bytes.is_empty() {
