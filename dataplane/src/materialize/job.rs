@@ -28,7 +28,7 @@ const FREED_PAGES_MIN: u32 = 256;
 pub(crate) struct OpenBase {
     pub(crate) writer: Writer,
     pub(crate) used: Instant,
-    /// By half or more, since that was last asked.
+    /// By half or more, or to half of what its tables have, since that was last asked.
     has_shrunk: bool,
 }
 
@@ -36,7 +36,7 @@ impl OpenBase {
     /// The merge that would pay now.
     ///
     /// LIMIT: the newest checkpoint holds the tables of before a merge, until the database is written to again.
-    pub(super) fn take_merge(&mut self) -> Option<Tables> {
+    pub(crate) fn take_merge(&mut self) -> Option<Tables> {
         match std::mem::take(&mut self.has_shrunk) {
             true => Some(Tables::All),
             false => self.writer.needs_compaction().then_some(Tables::Due),
@@ -122,7 +122,9 @@ async fn attempt(
     let freed = snapshot
         .base_page_count
         .saturating_sub(snapshot.extent.page_count);
-    base.has_shrunk |= freed >= snapshot.extent.page_count.max(FREED_PAGES_MIN);
+    let is_half =
+        freed >= snapshot.extent.page_count || base.writer.table_bytes() >= 2 * snapshot.extent.bytes();
+    base.has_shrunk |= freed >= FREED_PAGES_MIN && is_half;
     if let Some(before) = &snapshot.checkpoint {
         base.writer.replaced(before);
     }

@@ -1,9 +1,9 @@
 //! Merging the tables of bases, beside the materializations: a merge of several GiB takes minutes, in which the
 //! database's overlay would fill up, and its writers would be refused.
 
-use crate::base::Tables;
+use crate::base::{self, Bases, Tables};
 use crate::causes;
-use crate::group::Group;
+use crate::group::{Database, Group, State};
 use orion_api::DatabaseId;
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -79,12 +79,25 @@ impl Merges {
             self.under_way.push(id);
             let bases = self.group.pages.bases.clone();
             self.tasks.spawn(async move {
-                if let Err(error) = bases.merge(id, database.epoch, tables).await {
+                if let Err(error) = merge(&bases, &database, tables).await {
                     let error = causes::text(&error);
                     tracing::warn!(database = %id, error, "merging a base's tables did not get to its end; it goes on after the next materialization");
                 }
                 id
             });
         }
+    }
+}
+
+/// The next leader does not wait for it with a purge, and what it wrote after one nobody else would delete. Tested by
+/// `upkeep_that_comes_after_a_purge_leaves_no_object`.
+///
+/// LIMIT: a node that has not heard of the purge when its merge ends leaves that.
+pub(crate) async fn merge(bases: &Bases, database: &Database, tables: Tables) -> Result<(), base::Error> {
+    let merged = bases.merge(database.id, database.epoch, tables).await;
+    let is_purged = matches!(*database.state.read(), State::Purged { .. });
+    match is_purged {
+        true => bases.purge(database.id).await,
+        false => merged,
     }
 }

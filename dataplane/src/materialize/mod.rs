@@ -22,6 +22,8 @@ mod scheduler;
 pub(crate) use job::store;
 #[cfg(test)]
 pub(crate) use job::{materialize, tidy};
+#[cfg(test)]
+pub(crate) use merges::merge;
 pub(crate) use scheduler::{Options, Scheduler};
 
 /// Why a materialization did not get to its end. Nothing is lost by it; it is tried again.

@@ -294,6 +294,17 @@ async fn upkeep_that_comes_after_a_purge_leaves_no_object() {
     late.expect("nothing to do");
     let below = object_store::path::Path::from(format!("db/{}", database.id));
     assert_eq!(node.store().list(&below).await.expect("listed"), []);
+    // As a merge of the leader before writes them.
+    let bases = &group.pages.bases;
+    drop(
+        bases
+            .writer(database.id, database.epoch)
+            .await
+            .expect("a manifest"),
+    );
+    let merged = crate::materialize::merge(bases, &database, crate::base::Tables::Due).await;
+    merged.expect("it ends");
+    assert_eq!(node.store().list(&below).await.expect("listed"), []);
     node.stop().await;
 }
 
