@@ -5,7 +5,7 @@ use super::Error;
 use super::crowd::{self, Task};
 use super::queue::Queue;
 use super::settings::Quotas;
-use crate::overlay::{Patience, SnapshotView};
+use crate::overlay::{Footprint, Patience, SnapshotView};
 use crate::sql::{self, Connection};
 use crate::vfs::{Backend, Batch, ReadError, Refusal, View};
 use orion_api::Version;
@@ -35,7 +35,7 @@ pub(super) enum Began {
     /// None began in this unit.
     Nowhere,
     /// On a published version.
-    Published(Version),
+    Published(Version, Footprint),
     /// On the writer's newest step.
     Head { generation: u64, step: u64 },
 }
@@ -84,7 +84,15 @@ impl ConnectionBackend {
     /// The newest published version that the unit read, if it did not read the head.
     pub(super) fn read_version(&self) -> Option<Version> {
         match *self.began.lock() {
-            Began::Published(version) => Some(version),
+            Began::Published(version, _) => Some(version),
+            Began::Nowhere | Began::Head { .. } => None,
+        }
+    }
+
+    /// What that version keeps in memory.
+    pub(super) fn footprint(&self) -> Option<Footprint> {
+        match *self.began.lock() {
+            Began::Published(_, footprint) => Some(footprint),
             Began::Nowhere | Began::Head { .. } => None,
         }
     }
@@ -190,7 +198,7 @@ impl Backend for ConnectionBackend {
             return Ok(Arc::new(view));
         }
         let snapshot = self.queue.database.newest().ok_or(ReadError::Gone)?;
-        *self.began.lock() = Began::Published(snapshot.version);
+        *self.began.lock() = Began::Published(snapshot.version, snapshot.footprint());
         Ok(Arc::new(SnapshotView {
             snapshot,
             pages: Arc::clone(&self.queue.group.pages),

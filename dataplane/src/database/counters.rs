@@ -1,6 +1,7 @@
 //! What the databases of the node count, for metrics. Labels are bounded: never a database's name.
 
 use super::crowd::Crowd;
+use super::pins::Pins;
 use crate::sql::Statistics;
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
@@ -32,6 +33,8 @@ pub struct Counters {
     pub pauses_micros: AtomicU64,
     /// Whether large work is to rest.
     pub(crate) crowd: Arc<Crowd>,
+    /// What open transactions keep of old versions.
+    pub(super) pins: Arc<Pins>,
     /// Seconds from the proposal of an entry to its outcome.
     pub commit_seconds: Histogram,
     /// Requests merged into an entry.
@@ -109,6 +112,7 @@ impl Counters {
             small: AtomicU64::new(0),
             pauses_micros: AtomicU64::new(0),
             crowd,
+            pins: Arc::default(),
             // 50 µs to 26 s.
             commit_seconds: Histogram::new(exponential_buckets(0.000_05, 2.0, 20)),
             entry_requests: Histogram::new(exponential_buckets(1.0, 2.0, 10)),

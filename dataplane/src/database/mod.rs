@@ -20,6 +20,7 @@ mod idempotency;
 mod interrupt;
 mod line;
 mod options;
+mod pins;
 mod queue;
 mod request;
 mod session;

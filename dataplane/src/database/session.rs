@@ -5,6 +5,7 @@ use super::Error;
 use super::backend::ConnectionBackend;
 use super::counters::Counted;
 use super::handle::{Database, connect};
+use super::pins::Pin;
 use super::queue::Turn;
 use crate::entry::Limits;
 use crate::sql::Connection;
@@ -34,6 +35,8 @@ pub(super) struct Session {
     generation: u64,
     /// When the open transaction began.
     pub(super) began: Option<Instant>,
+    /// Of the version that it reads.
+    pub(super) pin: Option<Pin>,
     /// Those that it was opened with.
     limits: Limits,
     _counted: Counted,
@@ -59,6 +62,7 @@ impl Session {
             turn: None,
             generation,
             began: None,
+            pin: None,
             limits,
             _counted: Counted::new(&database.counters.writers),
         }))
@@ -106,5 +110,21 @@ impl Session {
         self.backend.set_turn(false);
         self.turn = None;
         self.began = None;
+        self.pin = None;
+    }
+
+    /// It is going to rest inside of a transaction, which may be another one than the last time.
+    pub(super) fn keep_transaction(&mut self, database: &Database) {
+        self.began.get_or_insert_with(Instant::now);
+        let version = self
+            .backend
+            .footprint()
+            .filter(|_| self.connection.has_begun_to_read());
+        let kept = self
+            .pin
+            .take()
+            .filter(|pin| version.is_some_and(|version| pin.is_of(version)));
+        let most = database.options.overlay_node_bytes;
+        self.pin = kept.or_else(|| Some(database.counters.pins.pin(&database.entry, version?, most)));
     }
 }

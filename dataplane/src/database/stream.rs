@@ -8,7 +8,7 @@
 //!
 //! # Time
 //! A transaction that waits too long for its next request, or is open for too long, is rolled back by a
-//! watchdog, which also gives the turn back. The next request of the stream learns it.
+//! watchdog, which also gives the turn back. The next request of the stream learns it. So is one that keeps too much in memory (`pins`).
 //!
 //! INVARIANT: whatever ran with the turn is answered when everything it could see is applied.
 
@@ -26,6 +26,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
+use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
 /// A client's own connection.
@@ -324,9 +325,10 @@ impl Stream {
         if is_autocommit {
             session.end_transaction();
         } else {
-            session.began.get_or_insert_with(Instant::now);
+            session.keep_transaction(&self.database);
         }
-        let began = session.began;
+        let revoked = session.pin.as_ref().map(|pin| pin.revoked.clone());
+        let watched = session.began.map(|began| (began, revoked.unwrap_or_default()));
         self.put_back(Some(session));
         if had_turn && !is_autocommit {
             // It keeps the turn, and what it committed before goes all the same.
@@ -335,10 +337,10 @@ impl Stream {
         let seen = if had_turn {
             let seen = self.visible(visible).await;
             // Only now its client can go on. One that leaves before ends the stream.
-            began.inspect(|began| self.watch(*began));
+            self.watch(watched);
             seen?
         } else {
-            began.inspect(|began| self.watch(*began));
+            self.watch(watched);
             let position = self.database.position();
             Position {
                 version: read.unwrap_or(position.version),
@@ -353,14 +355,19 @@ impl Stream {
         })
     }
 
-    /// Rolls the transaction back if its next request does not come in time.
-    fn watch(&self, began: Instant) {
+    /// Rolls back the transaction that began then, if there is one: if its next request does not come in time, or its pin is revoked.
+    fn watch(&self, transaction: Option<(Instant, CancellationToken)>) {
+        let Some((began, revoked)) = transaction else {
+            return;
+        };
         let options = &self.database.options;
         let deadline = (Instant::now() + options.transaction_idle).min(began + options.transaction_total);
         let (slot, units) = (Arc::clone(&self.slot), self.slot.lock().units);
         let database = Arc::clone(&self.database);
         let watchdog = self.database.tasks.spawn(async move {
-            tokio::time::sleep_until(deadline.into()).await;
+            revoked
+                .run_until_cancelled(tokio::time::sleep_until(deadline.into()))
+                .await;
             let session = {
                 let mut slot = slot.lock();
                 if slot.units != units || slot.is_running {

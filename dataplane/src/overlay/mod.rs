@@ -35,6 +35,6 @@ pub(crate) use cache::PageCache;
 pub(crate) use expiries::Expiries;
 pub(crate) use pages::{Pages, Patience, SnapshotView};
 pub(crate) use slot::{Content, Prior, Slot};
-pub(crate) use snapshot::{CHAIN_MAX, Snapshot, StoredRecord};
+pub(crate) use snapshot::{CHAIN_MAX, Footprint, Snapshot, StoredRecord};
 pub(crate) use sum::sum;
 pub(crate) use walk::{Walk, WalkError};

@@ -57,8 +57,27 @@ pub(crate) struct Snapshot {
     pub(crate) expiries: Expiries,
     /// Bytes of memory of the changes and records that are not in the base.
     pub(crate) overlay_bytes: u64,
-    /// When the oldest of them was applied here.
+    /// Bytes that have left the overlay, on this node.
+    left_bytes: u64,
+    /// When the oldest change that is not in the base was applied here.
     pub(crate) changed_since: Option<Instant>,
+}
+
+/// What a version keeps in memory. Those of one database are ordered by age.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Footprint {
+    /// What had left the overlay until then.
+    left_bytes: u64,
+    overlay_bytes: u64,
+}
+
+impl Footprint {
+    /// Bytes that it has and a later one has not, at most.
+    pub(crate) fn beside(self, later: Footprint) -> u64 {
+        // One that came in a snapshot from the leader counts anew, and shares nothing.
+        let left = later.left_bytes.checked_sub(self.left_bytes);
+        left.map_or(self.overlay_bytes, |left| left.min(self.overlay_bytes))
+    }
 }
 
 /// About a millisecond's work to go through.
@@ -84,6 +103,7 @@ impl Snapshot {
             records: OrdMap::new(),
             expiries: Expiries::default(),
             overlay_bytes: 0,
+            left_bytes: 0,
             changed_since: None,
         }
     }
@@ -120,6 +140,14 @@ impl Snapshot {
     /// It has so many slots and notes that going through all of them takes a millisecond or more.
     pub(crate) fn is_large(&self) -> bool {
         self.slots.len() + self.notes.len() >= LARGE_SLOTS
+    }
+
+    /// What whoever reads it keeps in memory.
+    pub(crate) fn footprint(&self) -> Footprint {
+        Footprint {
+            left_bytes: self.left_bytes,
+            overlay_bytes: self.overlay_bytes,
+        }
     }
 
     /// How many notes it has.
@@ -202,7 +230,7 @@ impl Snapshot {
             let is_image = matches!(slot.content, Content::Image(_));
             let ended = next.slots.insert(no, Arc::new(slot)).filter(|_| is_image);
             let gone = ended.map_or(0, |before| before.chain_bytes());
-            next.overlay_bytes = next.overlay_bytes.saturating_sub(gone);
+            next.let_go(gone);
         }
         if body.page_count < self.extent.page_count {
             next.cut(body.page_count);
@@ -218,10 +246,15 @@ impl Snapshot {
             };
             let replaced = next.records.insert(Bytes::copy_from_slice(&record.key), stored);
             let gone = replaced.map_or(0, |before| record.key.len() + before.value.len());
-            next.overlay_bytes = next.overlay_bytes.saturating_sub(gone as u64);
+            next.let_go(gone as u64);
         }
         next.changed_since.get_or_insert_with(Instant::now);
         Some(next)
+    }
+
+    fn let_go(&mut self, bytes: u64) {
+        self.overlay_bytes = self.overlay_bytes.saturating_sub(bytes);
+        self.left_bytes += bytes;
     }
 
     /// The database becomes `page_count` pages long. What was above is gone for good: if such a page exists
@@ -230,7 +263,7 @@ impl Snapshot {
         let removed = remove_above(&mut self.slots, page_count);
         let gone: u64 = removed.iter().map(|slot| slot.chain_bytes()).sum();
         remove_above(&mut self.notes, page_count);
-        self.overlay_bytes = self.overlay_bytes.saturating_sub(gone);
+        self.let_go(gone);
         self.base_limit = self.base_limit.min(page_count);
         self.shrinks = self
             .shrinks
@@ -296,6 +329,7 @@ impl Snapshot {
             .collect();
         next.checkpoint = Some(checkpoint);
         next.count_bytes();
+        next.left_bytes += self.overlay_bytes.saturating_sub(next.overlay_bytes);
         next.changed_since = (next.version > upto).then_some(Instant::now());
         next
     }

@@ -68,7 +68,7 @@ impl Queue {
         self.rebase(head);
         let is_newest = match began {
             Began::Nowhere => false,
-            Began::Published(version) => head.is_clean() && head.base.version == version,
+            Began::Published(version, _) => head.is_clean() && head.base.version == version,
             Began::Head { generation, step } => generation == head.generation && step == head.step,
         };
         if is_newest && head.failed.is_none() {

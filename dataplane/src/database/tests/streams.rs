@@ -134,6 +134,45 @@ async fn a_transaction_that_is_never_idle_ends_all_the_same() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn transactions_that_keep_too_much_of_old_versions_are_rolled_back() {
+    const REWRITE: &str = "REPLACE INTO t VALUES (1, randomblob(300000))";
+    for is_materialized in [false, true] {
+        let dir = tempfile::tempdir().expect("a folder");
+        let setup = Setup::start(dir.path(), |options| {
+            options.database.transaction_idle = Duration::from_secs(3600);
+            options.database.transaction_total = Duration::from_secs(3600);
+            options.database.overlay_node_bytes = 1_100_000;
+        })
+        .await;
+        // However many read one version, it is there once.
+        let mut versions = Vec::new();
+        for _ in 0..6 {
+            setup.run(&[REWRITE]).await[0].as_ref().expect("written");
+            let streams = [setup.stream(), setup.stream()];
+            for stream in &streams {
+                on(stream, &["BEGIN", COUNT]).await.expect("it runs");
+            }
+            versions.push(streams);
+            if is_materialized {
+                setup.materialize().await;
+            }
+        }
+        // Beside the newest there is room for three.
+        let (old, new) = versions.split_at(2);
+        for stream in old.iter().flatten() {
+            until("it is rolled back", || stream.is_autocommit()).await;
+            let results = on(stream, &[COUNT]).await.expect("the stream goes on");
+            let error = results[0].as_ref().expect_err("the transaction is gone");
+            assert_eq!(error.code().name(), "TRANSACTION_TIMEOUT");
+        }
+        for stream in new.iter().flatten() {
+            assert_eq!(number(&on(stream, &[COUNT]).await.expect("it runs")[0]), 1);
+        }
+        setup.node.stop().await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_transaction_that_has_read_an_older_version_cannot_write() {
     let dir = tempfile::tempdir().expect("a folder");
     let setup = Setup::start(dir.path(), |_| {}).await;
