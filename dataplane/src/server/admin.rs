@@ -394,7 +394,11 @@ impl Admin for NodeAdmin {
     async fn remove_member(&self, name: GroupName, member: NodeId) -> Result<Group, Error> {
         let hosted = self.hosted(&name)?;
         let group = &hosted.group;
-        if member == self.node.id() && group.hand_over().await {
+        let without_vote = [(member, Role::Learner)].into();
+        if member == self.node.id()
+            && group.check_roles(&without_vote).await.is_ok()
+            && group.hand_over().await
+        {
             return Err(error(&name, group::Error::NotLeader.into()));
         }
         let removed = group.remove_member(member).await;

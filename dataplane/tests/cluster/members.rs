@@ -351,6 +351,15 @@ async fn a_wrong_wish_moves_no_leader_and_a_dead_one_is_not_said_to_lead() {
         assert_eq!(after.term, before.term, "{why}");
     }
     cluster.nodes[third].kill();
+    let refused = client.remove_member(&name, id).await;
+    assert_eq!(
+        refused.expect_err("one of two would answer").code(),
+        Some(Code::MembershipConflict)
+    );
+    assert_eq!(
+        client.get_group(&name).await.expect("its group").term,
+        before.term
+    );
     cluster.nodes[leader].kill();
     let refused = cluster.nodes[stays].client().change_leader(&name, id).await;
     refused.expect_err("nobody leads");
