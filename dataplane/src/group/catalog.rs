@@ -53,6 +53,8 @@ pub(crate) struct Database {
     pub(crate) published: ArcSwap<Snapshot>,
     /// What it has in the object store is damaged or gone: nothing can be added to that. As the leader found it.
     pub(crate) is_stuck: AtomicBool,
+    /// The most that its base had since it last shrank by half.
+    pub(crate) most_pages: AtomicU32,
     /// The index behind the newest entry that says what the object store has of it; 0 where a snapshot has that entry.
     pub(crate) stored_below: AtomicU64,
     /// Parts of a transaction that has no commit yet.
@@ -173,6 +175,7 @@ impl Database {
             policy: ArcSwapOption::empty(),
             published: ArcSwap::from_pointee(Snapshot::empty(id, epoch)),
             is_stuck: AtomicBool::new(false),
+            most_pages: AtomicU32::new(0),
             stored_below: 0.into(),
             parts: Mutex::default(),
             writing_base: tokio::sync::Mutex::default(),

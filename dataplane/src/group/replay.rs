@@ -114,6 +114,7 @@ impl Database {
             policy: arc_swap::ArcSwapOption::from(self.policy.load_full()),
             published: arc_swap::ArcSwap::from_pointee(snapshot),
             is_stuck: AtomicBool::new(false),
+            most_pages: 0.into(),
             stored_below: 0.into(),
             parts: parking_lot::Mutex::default(),
             writing_base: tokio::sync::Mutex::default(),

@@ -28,7 +28,7 @@ const FREED_PAGES_MIN: u32 = 256;
 pub(crate) struct OpenBase {
     pub(crate) writer: Writer,
     pub(crate) used: Instant,
-    /// By half or more, or to half of what its tables have, since that was last asked.
+    /// By half or more, since that was last asked.
     has_shrunk: bool,
 }
 
@@ -119,17 +119,28 @@ async fn attempt(
     };
     group.write(Kind::Materialized(materialized)).await?;
     base.used = Instant::now();
-    let freed = snapshot
-        .base_page_count
-        .saturating_sub(snapshot.extent.page_count);
-    let is_half =
-        freed >= snapshot.extent.page_count || base.writer.table_bytes() >= 2 * snapshot.extent.bytes();
-    base.has_shrunk |= freed >= FREED_PAGES_MIN && is_half;
+    base.has_shrunk |= has_halved(database, &snapshot);
     if let Some(before) = &snapshot.checkpoint {
         base.writer.replaced(before);
     }
     give_up_outdated(group, database, &mut base.writer, &checkpoint).await?;
     Ok(snapshot.version)
+}
+
+/// Whether it has half of the most pages that its base had since this was last so.
+///
+/// LIMIT: as far as this node has materialized them, since its start.
+fn has_halved(database: &group::Database, snapshot: &Snapshot) -> bool {
+    let pages = snapshot.extent.page_count;
+    let most = database
+        .most_pages
+        .load(Ordering::Relaxed)
+        .max(snapshot.base_page_count);
+    let has_halved = most.saturating_sub(pages) >= pages.max(FREED_PAGES_MIN);
+    database
+        .most_pages
+        .store(if has_halved { pages } else { most }, Ordering::Relaxed);
+    has_halved
 }
 
 /// INVARIANT: a base that is gone is not opened, which would make an empty one. Its manifests, two more with each attempt, would hide

@@ -143,18 +143,18 @@ async fn a_database_that_shrank_gives_its_room_back() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_database_that_shrinks_in_steps_is_merged_when_half_of_its_tables_is_waste() {
+async fn a_database_that_shrinks_in_steps_is_merged_once_it_has_half_of_its_pages() {
     let dir = tempfile::tempdir().expect("a folder");
     let node = Node::start(options(dir.path())).await.expect("starts");
     with_table(&node, "app").await;
     run(&node, "app", &["PRAGMA auto_vacuum = FULL", "VACUUM"]).await;
     let (group, database) = node.groups.find("app").expect("there");
-    let fill =
-        "INSERT INTO t VALUES (1, randomblob(1300000)), (2, randomblob(1100000)), (3, randomblob(1100000))";
+    let fill = "INSERT INTO t VALUES (1, zeroblob(1300000)), (2, zeroblob(1100000)), (3, zeroblob(1100000))";
     for (sql, merge) in [
         (fill, None),
         ("DELETE FROM t WHERE id = 3", None),
         ("DELETE FROM t WHERE id = 2", Some(base::Tables::All)),
+        ("INSERT INTO t VALUES (2, 0)", None),
     ] {
         run(&node, "app", &[sql]).await[0].as_ref().expect(sql);
         let mut open = None;
