@@ -1,7 +1,7 @@
 //! What open transactions keep in memory. Each reads one version to its end, and so keeps that version's overlay, also the pages that were
 //! materialized or replaced since and count for no overlay's limit any more.
 //!
-//! INVARIANT: beside the overlays they keep no more than all overlays may have: else the oldest of the database that keeps the most are
+//! INVARIANT: beside the overlays they keep no more than all overlays may have: else old ones of the database that keeps the most are
 //! rolled back. Tested by `transactions_that_keep_too_much_of_old_versions_are_rolled_back`.
 //!
 //! LIMIT: that is looked at when one more rests, by going through all of them. A request that runs, and a transaction that began with the
@@ -74,7 +74,7 @@ impl Table {
     fn revoke_beyond(&mut self, most: u64) {
         while self.databases.values().map(Pinned::bytes).sum::<u64>() > most
             && let Some(pinned) = self.databases.values_mut().max_by_key(|pinned| pinned.bytes())
-            && let Some((_, revoked)) = pinned.all.pop_first()
+            && let Some(revoked) = pinned.take_oldest_large()
         {
             tracing::warn!(database = %pinned.database.id, "a transaction is rolled back: open ones keep too much of old versions in memory");
             revoked.cancel();
@@ -83,15 +83,23 @@ impl Table {
 }
 
 impl Pinned {
-    /// What they keep that the newest version has not, at most.
-    fn bytes(&self) -> u64 {
-        let versions = self.all.keys().map(|(version, _)| *version);
+    /// What each keeps that the next one, or the newest version, has not: at most, because pages that came and went between the two count too.
+    fn each(&self) -> impl Iterator<Item = (Key, u64)> {
         let newest = self.database.published.load().footprint();
-        let next = versions.clone().skip(1).chain([newest]);
-        versions
-            .zip(next)
-            .map(|(version, next)| version.beside(next))
-            .sum()
+        let next = self.all.keys().skip(1).map(|(version, _)| *version);
+        let pairs = self.all.keys().zip(next.chain([newest]));
+        pairs.map(|(key, next)| (*key, key.0.beside(next)))
+    }
+
+    fn bytes(&self) -> u64 {
+        self.each().map(|(_, bytes)| bytes).sum()
+    }
+
+    /// The oldest of those that keep at least half as much as any.
+    fn take_oldest_large(&mut self) -> Option<CancellationToken> {
+        let most = self.each().map(|(_, bytes)| bytes).max()?;
+        let (key, _) = self.each().find(|(_, bytes)| 2 * bytes >= most)?;
+        self.all.remove(&key)
     }
 }
 

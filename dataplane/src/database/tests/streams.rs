@@ -144,6 +144,8 @@ async fn transactions_that_keep_too_much_of_old_versions_are_rolled_back() {
             options.database.overlay_node_bytes = 1_100_000;
         })
         .await;
+        let keeps_little = setup.stream();
+        on(&keeps_little, &["BEGIN", COUNT]).await.expect("it runs");
         // However many read one version, it is there once.
         let mut versions = Vec::new();
         for _ in 0..6 {
@@ -168,6 +170,7 @@ async fn transactions_that_keep_too_much_of_old_versions_are_rolled_back() {
         for stream in new.iter().flatten() {
             assert_eq!(number(&on(stream, &[COUNT]).await.expect("it runs")[0]), 1);
         }
+        assert_eq!(number(&on(&keeps_little, &[COUNT]).await.expect("it runs")[0]), 0);
         setup.node.stop().await;
     }
 }
