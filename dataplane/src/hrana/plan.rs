@@ -140,7 +140,8 @@ impl Call {
         let beginning = &self.sql[..self.sql.floor_char_boundary(BEGINNING_BYTES)];
         let is_writing = |first: &str| WRITING.iter().any(|word| first.eq_ignore_ascii_case(word));
         // What ends with the beginning may be cut off.
-        let is_whole = |first: &&str| beginning.len() == self.sql.len() || !beginning.ends_with(first);
+        let end = |text: &str| text.as_bytes().as_ptr_range().end;
+        let is_whole = |first: &&str| beginning.len() == self.sql.len() || end(first) != end(beginning);
         words(beginning).next().filter(is_whole).is_none_or(is_writing)
     }
 }
@@ -217,6 +218,11 @@ mod tests {
             (&format!("SELECT 'a{}'", "é".repeat(BEGINNING_BYTES)), false),
             ("; /* select */ create table if not exists t (a)", true),
             ("VACUUM", true),
+            ("\u{feff} \x0bDROP TABLE IF EXISTS t", true),
+            (
+                &format!("SELECT{}", after(BEGINNING_BYTES - 13, "(SELECT 1)")),
+                false,
+            ),
             (&after(BEGINNING_BYTES - 2, "DROP TABLE t"), true),
             (&after(BEGINNING_BYTES, "DROP TABLE t"), true),
         ] {

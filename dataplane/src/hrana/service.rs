@@ -155,9 +155,10 @@ impl<T: Target> Service<T> {
         }
         let plan = Plan::new(request.requests, &mut stream.texts);
         let keeps_texts = !plan.closes && !stream.texts.is_empty();
-        // They would bind it to this node, where it could never write, nor have a transaction.
+        // They would bind it to this node, where it could never write, nor have a transaction. A reader of weaker policies needs no leader.
         if holds_nothing
             && keeps_texts
+            && (options.access == Access::Write || is_strong(options))
             && let Some(leader) = database.leader_elsewhere()
         {
             if let Some(lease) = lease {
@@ -403,14 +404,17 @@ type Lent<T> = (
     Stream<<T as Target>::Stream>,
 );
 
+fn is_strong(options: &RequestOptions) -> bool {
+    matches!(
+        options.read_policy,
+        ReadPolicy::Strong | ReadPolicy::RevocationSafe
+    )
+}
+
 /// INVARIANT: a read policy is for reads. On an old schema `CREATE TABLE IF NOT EXISTS` finds nothing to do, never asks for the writer's turn, and
 /// would be acknowledged. Tested by `a_copy_that_lags_acknowledges_no_write`.
 fn fresh_enough<'o>(options: &'o RequestOptions, plan: &Plan) -> Cow<'o, RequestOptions> {
-    let is_strong = matches!(
-        options.read_policy,
-        ReadPolicy::Strong | ReadPolicy::RevocationSafe
-    );
-    if is_strong || options.access == Access::Read || !plan.means_to_write() {
+    if is_strong(options) || options.access == Access::Read || !plan.means_to_write() {
         return Cow::Borrowed(options);
     }
     Cow::Owned(RequestOptions {

@@ -16,6 +16,8 @@ enum Token {
 
 const START: u8 = 1;
 
+const BOM: &[u8] = "\u{feff}".as_bytes();
+
 /// Next state by state and token; the rows are complete.c's INVALID, START, NORMAL, EXPLAIN, CREATE, TRIGGER,
 /// SEMI and END.
 const NEXT: [[u8; 8]; 8] = [
@@ -94,7 +96,9 @@ fn token(text: &[u8]) -> Option<(Token, usize)> {
     };
     Some(match *text.first()? {
         b';' => (Token::Semicolon, 1),
-        b' ' | b'\t' | b'\r' | b'\n' | 0x0c => (Token::Space, 1),
+        b' ' | b'\t' | b'\r' | b'\n' | 0x0b | 0x0c => (Token::Space, 1),
+        // As SQLite's tokenizer has it.
+        _ if text.starts_with(BOM) => (Token::Space, BOM.len()),
         b'/' if text.get(1) == Some(&b'*') => (Token::Space, until(b"*/", 2)?),
         b'-' if text.get(1) == Some(&b'-') => (Token::Space, until(b"\n", 2)?),
         b'[' => (Token::Other, until(b"]", 1)?),

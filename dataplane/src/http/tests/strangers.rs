@@ -62,7 +62,7 @@ impl Setup {
 
 /// Its next request may begin a transaction.
 #[tokio::test]
-async fn a_stream_that_keeps_texts_is_the_leaders_also_if_it_only_reads() {
+async fn a_stream_that_keeps_texts_is_the_leaders_unless_it_only_reads_weakly() {
     let key = SigningKey::generate().expect("randomness");
     let verifier = Verifier {
         keys: vec![key.public()],
@@ -81,6 +81,9 @@ async fn a_stream_that_keeps_texts_is_the_leaders_also_if_it_only_reads() {
         .send("POST", "/app/v2/pipeline", &[("authorization", &token)], body)
         .await;
     assert!(reply.body.contains("the leader has it"), "{}", reply.body);
+    let local = [("authorization", &*token), ("x-orion-read-policy", "local")];
+    let reply = server.send("POST", "/app/v2/pipeline", &local, body).await;
+    assert_eq!(reply.json()["results"][0]["type"], "ok", "it needs no leader");
 }
 
 #[tokio::test]
