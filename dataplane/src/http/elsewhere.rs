@@ -21,12 +21,14 @@ use async_trait::async_trait;
 use axum::Router;
 use axum::body::Body;
 use axum::response::{IntoResponse, Response};
+use futures::future::OptionFuture;
 use http::request::Parts;
 use http::{Request, StatusCode};
 use orion_api::{Code, GroupName, NodeId};
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+use tokio::sync::Semaphore;
 use tower::ServiceExt;
 
 /// How long a request waits for somebody who leads.
@@ -34,6 +36,10 @@ const PATIENCE: Duration = Duration::from_secs(3);
 
 /// How often it looks, besides when this node hears of a change.
 const LOOK: Duration = Duration::from_millis(25);
+
+/// LIMIT: requests that are passed on at a time although this node knows no database or no key for them. Their bodies count for nobody's
+/// half of the room, and are read until the refusal is back.
+pub(super) const STRANGERS_MAX: usize = 16;
 
 /// Who can answer what only the leader can.
 pub(crate) enum Leader {
@@ -68,6 +74,8 @@ pub(super) struct Here {
     pub(super) looks: Router,
     /// Room of bodies.
     pub(super) bodies: Arc<Room>,
+    /// [`STRANGERS_MAX`] permits.
+    pub(super) strangers: Semaphore,
 }
 
 /// What became of a request that was passed on.
@@ -168,7 +176,11 @@ async fn find(
             Elsewhere::AnyLeader => None,
         };
         if let Some(link) = link {
-            let Some(body) = replay.while_kept() else {
+            let is_strangers = is_unknown(&response) || response.status() == StatusCode::UNAUTHORIZED;
+            let permit =
+                is_strangers.then(|| tokio::time::timeout_at(until.into(), here.strangers.acquire()));
+            let permit = OptionFuture::from(permit).await.transpose();
+            let (Ok(_permit), Some(body)) = (permit, replay.while_kept()) else {
                 return no_room();
             };
             let passed = pass_on(&link, again(parts, body)).await;

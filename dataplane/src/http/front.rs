@@ -16,6 +16,7 @@ use axum::body::Body;
 use axum::response::{IntoResponse, Response};
 use http::{HeaderValue, Method, Request, header};
 use std::sync::Arc;
+use tokio::sync::Semaphore;
 
 /// Answers the requests of connections.
 pub(crate) struct Front<D: Databases> {
@@ -37,6 +38,7 @@ impl<D: Databases> Front<D> {
             routes: router,
             looks: looks(Arc::clone(&http)),
             bodies: Arc::clone(&http.bodies),
+            strangers: Semaphore::new(elsewhere::STRANGERS_MAX),
         };
         Arc::new(Front { http, here, leaders })
     }

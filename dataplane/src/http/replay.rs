@@ -47,7 +47,8 @@ impl Recording {
             self.small.extend_from_slice(piece);
         } else {
             self.join_small();
-            self.read.push(piece.clone());
+            // Copied: it may be a small part of the buffer that it was read into.
+            self.read.push(Bytes::copy_from_slice(piece));
         }
     }
 
@@ -173,6 +174,15 @@ mod tests {
             let body = axum::body::to_bytes(replay.while_kept().expect("not read yet"), usize::MAX).await;
             assert_eq!(body.expect("it ends").len(), passed);
         }
+    }
+
+    #[tokio::test]
+    async fn what_is_kept_holds_no_buffer_of_its_connection() {
+        let buffer = Bytes::from(vec![7; 16 * SMALL_BYTES]);
+        let replay = Replay::new(&Room::unlimited(), Body::from(buffer.slice(..SMALL_BYTES)));
+        let pieces = replay.body().expect("not read yet").into_data_stream();
+        assert_eq!(pieces.count().await, 1);
+        assert!(buffer.is_unique() && !replay.is_forgotten());
     }
 
     #[tokio::test]

@@ -109,6 +109,13 @@ pub(crate) async fn pass_on(link: &Link, request: Request<Body>) -> Result<Respo
     let head = Part {
         kind: Some(part::Kind::Request(head)),
     };
+    // INVARIANT: no route that only reads takes a body. Sent to one with a large reply that nobody reads, both ways would wait for their windows,
+    // and keep their room, for ever. Tested by `the_body_of_a_request_that_only_reads_is_not_passed_on`.
+    let body = if parts.method.is_safe() {
+        Body::empty()
+    } else {
+        body
+    };
     // A body that breaks off ends the stream; over there it is a body that is too short, which no reader takes.
     let body = body
         .into_data_stream()

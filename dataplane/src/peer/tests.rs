@@ -1,7 +1,7 @@
 //! Greetings, who is meant, and certificates.
 
 use super::wire::{FROM, Join, Joined, KnownGroup, OLDEST_PROTOCOL, PROTOCOL, ReadAt, ReadIndex, TO};
-use super::{Error, Gone, Member, Network, Peers, Threads, Tls, own};
+use super::{Error, Gone, Link, Member, Network, Peers, Threads, Tls, own};
 use crate::authority::{Authority, write};
 use crate::clock::Clock;
 use crate::owner::Incarnation;
@@ -24,14 +24,10 @@ use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
-use tokio_util::sync::CancellationToken;
+use tokio_util::sync::{CancellationToken, DropGuard};
 
 /// A node that answers until the token is dropped, and where.
-pub(crate) async fn peer(
-    node: u64,
-    dir: &Path,
-    tls: Option<Tls>,
-) -> (Arc<Peers>, String, tokio_util::sync::DropGuard) {
+pub(crate) async fn peer(node: u64, dir: &Path, tls: Option<Tls>) -> (Arc<Peers>, String, DropGuard) {
     peer_of(OLDEST_PROTOCOL..=PROTOCOL, node, dir, tls).await
 }
 
@@ -41,7 +37,7 @@ async fn peer_of(
     node: u64,
     dir: &Path,
     tls: Option<Tls>,
-) -> (Arc<Peers>, String, tokio_util::sync::DropGuard) {
+) -> (Arc<Peers>, String, DropGuard) {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let address = listener.local_addr().expect("its address").to_string();
     let mut own = own(NodeId(node), address.clone(), crate::entry::FORMAT_LEVEL);
@@ -153,7 +149,8 @@ async fn bodies_that_are_not_read_hold_up_no_other_request() {
     let (large, mut passed) = (Bytes::from(vec![b' '; 5 << 20]), tokio::task::JoinSet::new());
     for _ in 0..12 {
         let link = one.links.to(NodeId(2)).expect("known");
-        let request = http::Request::new(Body::from(large.clone()));
+        let request = http::Request::post("/").body(Body::from(large.clone()));
+        let request = request.expect("a request");
         passed.spawn(async move { super::pass_on(&link, request).await.map(drop) });
         let piece = tokio::time::timeout(Duration::from_secs(30), arrived.recv()).await;
         assert_eq!(piece.expect("it gets through"), Some(64 << 10));
@@ -163,17 +160,38 @@ async fn bodies_that_are_not_read_hold_up_no_other_request() {
 #[tokio::test]
 async fn a_request_is_passed_on_with_its_whole_target() {
     let dir = tempfile::tempdir().expect("a folder");
-    let (one, _, _stop) = peer(1, dir.path(), None).await;
-    let (two, at_two, _stop) = peer(2, dir.path(), None).await;
-    two.set_router(axum::Router::new().fallback(async |uri: http::Uri| uri.to_string()));
-    one.links.learn_from_itself(NodeId(2), &at_two);
-    let link = one.links.to(NodeId(2)).expect("known");
+    let echo = axum::Router::new().fallback(async |uri: http::Uri| uri.to_string());
+    let (link, _stop) = link_to(echo, dir.path()).await;
     for target in ["/v2/pipeline?a=b", "http://app.example.com/v2/pipeline"] {
         let request = http::Request::post(target).body(Body::empty());
-        let reply = super::pass_on(&link, request.expect("a request")).await;
-        let seen = axum::body::to_bytes(reply.expect("a reply").into_body(), 100).await;
-        assert_eq!(seen.expect("all of it"), target);
+        assert_eq!(passed_on(&link, request).await, target);
     }
+}
+
+#[tokio::test]
+async fn the_body_of_a_request_that_only_reads_is_not_passed_on() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let echo = axum::Router::new().fallback(async |body: Bytes| body);
+    let (link, _stop) = link_to(echo, dir.path()).await;
+    for (method, expected) in [("GET", ""), ("POST", "a body")] {
+        let request = http::Request::builder().method(method).body(Body::from("a body"));
+        assert_eq!(passed_on(&link, request).await, expected);
+    }
+}
+
+/// To a node that answers requests of clients so.
+async fn link_to(routes: axum::Router, dir: &Path) -> (Arc<Link>, [DropGuard; 2]) {
+    let (one, _, stop_one) = peer(1, dir, None).await;
+    let (two, at_two, stop_two) = peer(2, dir, None).await;
+    two.set_router(routes);
+    one.links.learn_from_itself(NodeId(2), &at_two);
+    (one.links.to(NodeId(2)).expect("known"), [stop_one, stop_two])
+}
+
+async fn passed_on(link: &Link, request: http::Result<http::Request<Body>>) -> Bytes {
+    let reply = super::pass_on(link, request.expect("a request")).await;
+    let body = axum::body::to_bytes(reply.expect("a reply").into_body(), usize::MAX).await;
+    body.expect("all of it")
 }
 
 /// An authority and a node's certificate of it.

@@ -7,15 +7,19 @@ use crate::auth::{Auth, Claims, Grant, Right, SigningKey, StaticToken, Verifier}
 use crate::database::{self, Elsewhere};
 use crate::hrana::Databases;
 use crate::hrana::fake::Fake;
+use crate::http::elsewhere::STRANGERS_MAX;
 use crate::http::{HttpError, HttpSettings};
 use crate::peer::tests::peer;
 use axum::Router;
 use axum::response::IntoResponse;
+use futures::StreamExt;
+use futures::stream::FuturesUnordered;
 use http::{HeaderMap, HeaderValue, header};
 use orion_api::Code;
 use std::sync::Arc;
+use std::time::Duration;
 use tempfile::TempDir;
-use tokio_util::sync::DropGuard;
+use tokio_util::sync::{CancellationToken, DropGuard};
 
 fn auth() -> Auth {
     Auth::Enabled(Verifier::default())
@@ -39,10 +43,14 @@ async fn beside<R: IntoResponse + Clone + Send + Sync + 'static>(answer: R) -> S
 }
 
 async fn beside_with<R: IntoResponse + Clone + Send + Sync + 'static>(auth: Auth, answer: R) -> Setup {
+    beside_routes(auth, Router::new().fallback(move || async move { answer })).await
+}
+
+async fn beside_routes(auth: Auth, routes: Router) -> Setup {
     let dir = tempfile::tempdir().expect("a folder");
     let (own, _, stop_own) = peer(1, dir.path(), None).await;
     let (other, address, stop_other) = peer(OTHER.0, dir.path(), None).await;
-    other.set_router(Router::new().fallback(move || async move { answer }));
+    other.set_router(routes);
     own.links.learn_from_itself(OTHER, &address);
     Setup {
         server: serve_among(Arc::new(OtherLeads(own)), auth).await,
@@ -106,6 +114,27 @@ async fn only_who_leads_a_database_refuses_a_stranger_for_good() {
             "no key would help: {nobodys:?}"
         );
     }
+}
+
+#[tokio::test]
+async fn only_a_few_strangers_are_passed_on_at_a_time() {
+    let answers = CancellationToken::new();
+    let waits = answers.clone();
+    let setup = beside_routes(auth(), Router::new().fallback(move || waits.cancelled_owned())).await;
+    setup
+        .server
+        .http
+        .databases
+        .app()
+        .follow(Elsewhere::Leader(group()));
+    let token = strangers();
+    let names = ["app", "nothing"].into_iter().cycle().take(STRANGERS_MAX + 1);
+    let mut asked: FuturesUnordered<_> = names.map(|name| setup.ask(name, &token)).collect();
+    let first = tokio::time::timeout(Duration::from_secs(30), asked.next()).await;
+    assert_eq!(first.expect("one is not passed on"), Some(503));
+    answers.cancel();
+    assert_eq!(asked.collect::<Vec<_>>().await, [200; STRANGERS_MAX]);
+    assert_eq!(setup.ask("app", &token).await, 200);
 }
 
 #[tokio::test]
