@@ -25,11 +25,7 @@ pub fn check() -> Result<(), CompileOptionsError> {
     if !vfs::start().map_err(CompileOptionsError::Broken)? {
         return Err(CompileOptionsError::StartedTooEarly);
     }
-    check_present(&present().map_err(CompileOptionsError::Broken)?)
-}
-
-fn check_present(present: &[String]) -> Result<(), CompileOptionsError> {
-    match missing(present) {
+    match missing(&present().map_err(CompileOptionsError::Broken)?) {
         Some(option) => Err(CompileOptionsError::Missing(option)),
         None => Ok(()),
     }
@@ -49,11 +45,11 @@ fn missing(present: &[String]) -> Option<&'static str> {
 
 #[cfg(test)]
 mod tests {
-    use super::{check_present, missing, present};
+    use super::{check, missing};
 
     #[test]
     fn this_build_is_compiled_as_it_must_be() {
-        check_present(&present().expect("SQLite starts")).expect("LIBSQLITE3_FLAGS of .cargo/config.toml");
+        check().expect("LIBSQLITE3_FLAGS of .cargo/config.toml");
     }
 
     #[test]

@@ -61,6 +61,7 @@ fn ours(memory: &Memory, sql: &str) -> Option<(Vec<String>, usize)> {
 fn every_pragma_answers_in_the_shape_of_stock_sqlite() {
     let dir = tempfile::tempdir().expect("a folder");
     let path = dir.path().join("stock.db");
+    crate::vfs::start().expect("SQLite starts");
     rusqlite::Connection::open(&path)
         .and_then(|connection| connection.execute_batch(SCHEMA))
         .expect("a stock database");
