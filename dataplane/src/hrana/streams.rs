@@ -65,7 +65,7 @@ pub struct StreamLimits {
 impl Default for StreamLimits {
     fn default() -> StreamLimits {
         StreamLimits {
-            // A connection costs 50 to 100 KiB: this many are some 200 MiB.
+            // A connection costs 50 to 100 KiB as a rule: this many are some 200 MiB.
             connected_per_node: 2048,
             connected_per_database: 256,
             // Clients that never close get one with each request.

@@ -34,6 +34,8 @@ pub struct Connection {
     pub(super) watch: Arc<Watch>,
     pub(super) options: Options,
     pub(super) facts: RefCell<HashMap<Box<str>, Facts, RandomState>>,
+    /// Its heap when its programs were last counted.
+    pub(super) counted_at_bytes: Cell<u64>,
     pub(super) marked: Cell<bool>,
     /// A transaction was rolled back for no reason of the client's, which does not know yet that it is over.
     pub(super) lost_transaction: RefCell<Option<Error>>,
@@ -88,6 +90,7 @@ impl Connection {
             watch: Watch::new(),
             options,
             facts: RefCell::default(),
+            counted_at_bytes: Cell::new(0),
             marked: Cell::new(false),
             lost_transaction: RefCell::default(),
             was_open: Cell::new(false),
@@ -566,6 +569,7 @@ impl Connection {
                 Err(error) => Err(error),
             };
             self.after_statement();
+            self.forget_large_programs();
             result
         })
     }

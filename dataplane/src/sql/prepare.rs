@@ -7,6 +7,7 @@ use super::connection::{BEGIN_READ_ONLY, Connection, is_begin_read_only};
 use super::facts::{Facts, Instead};
 use super::schema;
 use super::{Code, Error, Kind};
+use crate::vfs;
 use rusqlite::fallible_iterator::FallibleIterator;
 use rusqlite::{Batch, CachedStatement, Row, Statement};
 use std::ops::{Deref, DerefMut};
@@ -17,6 +18,13 @@ const KEPT_SQL_BYTES: usize = 16 << 10;
 /// LIMIT: of all texts that a connection keeps. They, and rusqlite's copies, count towards no quota, and a database may have hundreds of streams.
 /// Tested by `a_connection_keeps_few_long_texts`.
 const ALL_KEPT_SQL_BYTES: usize = 256 << 10;
+
+/// LIMIT: of all programs that it keeps. A text of a KiB can make one of megabytes, also later, when a view has changed; idle connections
+/// would so hold their database's half of the heap. Tested by `a_connection_keeps_few_large_programs`.
+const ALL_KEPT_PROGRAM_BYTES: u64 = 2 << 20;
+
+/// They are counted when the connection's heap has changed by so much.
+const COUNTED_AFTER_BYTES: u64 = 256 << 10;
 
 /// Why a statement is prepared.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -230,6 +238,17 @@ impl Connection {
         }
         known.insert(text.into(), facts);
         facts
+    }
+
+    /// After a call, when all statements are back in the cache.
+    pub(super) fn forget_large_programs(&self) {
+        if self.link.heap_used().abs_diff(self.counted_at_bytes.get()) < COUNTED_AFTER_BYTES {
+            return;
+        }
+        if vfs::statement_bytes(&self.inner) > ALL_KEPT_PROGRAM_BYTES {
+            self.inner.flush_prepared_statement_cache();
+        }
+        self.counted_at_bytes.set(self.link.heap_used());
     }
 
     /// rusqlite prepares what follows the first statement too; if that is what fails, there are several.

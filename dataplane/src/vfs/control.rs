@@ -37,6 +37,12 @@ pub fn memory_used(connection: &Connection) -> u64 {
     .sum()
 }
 
+/// Bytes of heap of its prepared statements. SQLite goes through all of them.
+pub fn statement_bytes(connection: &Connection) -> u64 {
+    // SAFETY: as above.
+    read_status(unsafe { connection.handle() }, ffi::SQLITE_DBSTATUS_STMT_USED)
+}
+
 /// Calls `handler` about every `operations` steps of SQLite's virtual machine with the bytes of the page
 /// cache; when it answers true, the running statement is interrupted.
 pub fn watch(

@@ -47,7 +47,7 @@ mod temp_file;
 mod tests;
 
 pub use backend::{Backend, Batch, ReadError, Refusal, View};
-pub use control::{memory_used, reset_cache, watch};
+pub use control::{memory_used, reset_cache, statement_bytes, watch};
 pub use counters::Counters;
 #[cfg(test)]
 pub(crate) use function::without_sqlites_chance;

@@ -595,3 +595,31 @@ fn a_connection_keeps_few_long_texts() {
         assert!(kept < 300_000, "{kept} bytes");
     }
 }
+
+#[test]
+fn a_connection_keeps_few_large_programs() {
+    let (_, mut connection) = writer();
+    let ask_all = |connection: &mut crate::sql::Connection| {
+        for number in 0..20 {
+            rows(connection, &format!("SELECT {number}, x FROM v LIMIT 0"));
+            let kept = connection.memory_used();
+            assert!(kept < 3 << 20, "{kept} bytes");
+        }
+    };
+    script(&mut connection, "CREATE VIEW v (x) AS SELECT 1");
+    ask_all(&mut connection);
+    // Each level has the one below twice.
+    let mut large = format!(
+        "c0 (x) AS NOT MATERIALIZED (SELECT 1 IN (random(){}))",
+        ", 1".repeat(200)
+    );
+    for level in 1..=5 {
+        let below = format!("(SELECT x FROM c{})", level - 1);
+        large += &format!(", c{level} (x) AS NOT MATERIALIZED (SELECT {below} + {below})");
+    }
+    script(
+        &mut connection,
+        &format!("DROP VIEW v; CREATE VIEW v AS WITH {large} SELECT x FROM c5"),
+    );
+    ask_all(&mut connection);
+}
