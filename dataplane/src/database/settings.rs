@@ -56,6 +56,8 @@ pub struct Options {
     pub temp_dir: PathBuf,
     /// Bytes of temporary files of the node.
     pub temp_quota: Arc<Quota>,
+    /// How many of them may be open.
+    pub temp_files: Arc<Quota>,
     /// Bytes of SQLite's heap of the node.
     pub heap_quota: Arc<Quota>,
 }
@@ -64,6 +66,7 @@ pub struct Options {
 #[derive(Debug)]
 pub(super) struct Quotas {
     temp: Arc<Quota>,
+    temp_files: Arc<Quota>,
     heap: Arc<Quota>,
 }
 
@@ -72,6 +75,7 @@ impl Quotas {
         let half = |of: &Arc<Quota>| Quota::new(of.limit() / 2, Some(Arc::clone(of)));
         Quotas {
             temp: half(&options.temp_quota),
+            temp_files: half(&options.temp_files),
             heap: half(&options.heap_quota),
         }
     }
@@ -106,6 +110,8 @@ impl Options {
             sql: sql::Limits::default(),
             temp_dir,
             temp_quota: Quota::new(4096 * MIB, None),
+            // A server goes by the descriptors that it has.
+            temp_files: Quota::new(2048, None),
             // A database's half has room for the largest transaction, and some for who reads beside it.
             heap_quota: Quota::new(2048 * MIB, None),
         }
@@ -126,6 +132,7 @@ impl Options {
             temp: TempSpace {
                 directory: self.temp_dir.clone(),
                 quota,
+                files: Arc::clone(&quotas.temp_files),
             },
             heap: Some(Arc::clone(&quotas.heap)),
             observer: None,

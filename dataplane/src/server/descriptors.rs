@@ -1,15 +1,16 @@
 //! File descriptors: as many as the system gives, and how many of them connections may have.
 //!
-//! INVARIANT: connections never take the last descriptor. The log makes segments, the base and the object store
-//! open files and sockets, statements open temporary files: where they find no descriptor writes are refused, which a
-//! stranger's half request must not bring about. Test: `connections_leave_descriptors_to_the_log`.
+//! INVARIANT: neither connections nor temporary files take the last descriptor. The log makes segments, the base and the object store
+//! open files and sockets: where they find no descriptor writes are refused or the node stops, which neither a stranger's half request nor
+//! a statement must bring about. Tests: `connections_leave_descriptors_to_the_log`, `temporary_files_leave_descriptors_to_the_log`.
 
 use super::Error;
 use crate::http::connections::Limits;
+use crate::vfs::Quota;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use std::sync::Arc;
 
-/// Descriptors that are not for connections: each stream with a temporary table has one, and two thousand streams
-/// are open at most.
+/// Descriptors that are not for connections. Half of them are for temporary files.
 const OTHERS: u64 = 4096;
 
 /// Raises the soft limit of descriptors to the hard one; answers what is in force. A system that says no leaves
@@ -31,7 +32,16 @@ pub(super) fn raise() -> u64 {
 
 /// Connections that `descriptors` have room for, besides everything else.
 fn room(descriptors: u64) -> usize {
-    Limits::most_within(descriptors - OTHERS.min(descriptors / 2))
+    Limits::most_within(descriptors - others(descriptors))
+}
+
+fn others(descriptors: u64) -> u64 {
+    OTHERS.min(descriptors / 2)
+}
+
+/// How many temporary files may be open.
+pub(super) fn temp_files(descriptors: u64) -> Arc<Quota> {
+    Quota::new(others(descriptors) / 2, None)
 }
 
 /// How many connections are taken: the wish, or as many as there is room for up to the default.

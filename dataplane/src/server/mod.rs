@@ -155,7 +155,8 @@ impl Server {
     /// Starts and listens.
     pub async fn start(config: Config, stop: CancellationToken) -> Result<Server, Error> {
         let address = config.listen;
-        let most = descriptors::connections(config.http.connections_max, descriptors::raise())?;
+        let descriptors = descriptors::raise();
+        let most = descriptors::connections(config.http.connections_max, descriptors)?;
         // First, so that a second server on the same address does not get as far as the data.
         let listener = TcpListener::bind(address)
             .await
@@ -164,7 +165,9 @@ impl Server {
             .local_addr()
             .map_err(|source| Error::Listen { address, source })?;
         let loops = Arc::new(Loops::start().map_err(Error::Threads)?);
-        let node = Node::start(config.node_options()).await?;
+        let mut options = config.node_options();
+        options.database.temp_files = descriptors::temp_files(descriptors);
+        let node = Node::start(options).await?;
         let default = config.default_database.as_ref().map(ToString::to_string);
         if node.peers().is_some() {
             // Whoever leads then makes it; the others have nothing to wait for.

@@ -302,7 +302,10 @@ fn of_fault(fault: &Fault) -> (Kind, Option<String>) {
             Kind::TooLarge,
             "the statement needs more memory than a connection, its database, or the node (limits.heap_bytes_total) has for it",
         ),
-        Fault::TempFull => with(Kind::TooLarge, "temporary files would exceed their limit"),
+        Fault::TempFull => with(
+            Kind::TooLarge,
+            "temporary files would exceed their limit of bytes or of number",
+        ),
         Fault::TempDisk(error) => (
             Kind::Unavailable,
             Some(format!("a temporary file failed: {error}")),

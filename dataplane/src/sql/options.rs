@@ -52,6 +52,7 @@ impl Options {
         let temp = TempSpace {
             directory: std::env::temp_dir(),
             quota: Quota::new(limits.temp_bytes, None),
+            files: Quota::new(u64::MAX, None),
         };
         Options {
             role,

@@ -1,11 +1,11 @@
-//! How many bytes temporary files, or SQLite's heap, may take: per connection, database and node, each a counter with a limit
+//! How many bytes temporary files, or SQLite's heap, may take, and how many such files there may be: per connection, database and node, each a counter with a limit
 //! and a parent that counts too.
 
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// A limit in bytes, counted here and in every parent.
+/// A limit, in bytes unless its owner says otherwise, counted here and in every parent.
 #[derive(Debug)]
 pub struct Quota {
     limit: u64,
@@ -66,4 +66,6 @@ pub struct TempSpace {
     pub directory: PathBuf,
     /// The connection's quota.
     pub quota: Arc<Quota>,
+    /// Of their number: each has a descriptor, and one statement can have thousands of sorters.
+    pub files: Arc<Quota>,
 }

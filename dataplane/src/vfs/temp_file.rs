@@ -29,9 +29,15 @@ impl TempFile {
         let Some(link) = Link::current() else {
             return Err(SQLITE_CANTOPEN);
         };
-        match unnamed(&link.settings().temp.directory) {
+        let temp = &link.settings().temp;
+        if !temp.files.grow(1) {
+            link.set_fault(Fault::TempFull);
+            return Err(SQLITE_FULL);
+        }
+        match unnamed(&temp.directory) {
             Ok(file) => Ok(TempFile { file, size: 0, link }),
             Err(error) => {
+                temp.files.shrink(1);
                 link.set_fault(Fault::TempDisk(error.to_string()));
                 Err(SQLITE_CANTOPEN)
             }
@@ -107,6 +113,7 @@ impl TempFile {
 impl Drop for TempFile {
     fn drop(&mut self) {
         self.quota().shrink(self.size);
+        self.link.settings().temp.files.shrink(1);
     }
 }
 

@@ -102,3 +102,27 @@ fn connections_leave_descriptors_to_the_log() {
     assert!(reply.contains(r#"[{"type":"integer","value":"6"}]"#), "{reply}");
     drop(strangers);
 }
+
+#[test]
+fn temporary_files_leave_descriptors_to_the_log() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let server = Server::start(dir.path(), 256);
+    let ask = |statements: &[&str]| {
+        let mut client = server.connect();
+        client.write_all(pipeline(statements).as_bytes()).expect("sent");
+        rest(client)
+    };
+    let rows = "WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 70) INSERT INTO t SELECT zeroblob(1000) FROM n";
+    ask(&["PRAGMA page_size = 512", "CREATE TABLE t(a)", rows]);
+    // Each sorter spills, and keeps its file until the statement ends.
+    let sort = |many| {
+        let sorters = vec!["SELECT count(*) FROM t GROUP BY hex(a)"; many];
+        ask(&["PRAGMA cache_size = 1", &sorters.join(" UNION ALL ")])
+    };
+    let refused = sort(100);
+    assert!(refused.contains("temporary files would exceed"), "{refused}");
+    for _ in 0..2 {
+        let reply = sort(30);
+        assert!(reply.contains(r#""value":"70""#), "{reply}");
+    }
+}
