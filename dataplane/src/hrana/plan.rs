@@ -10,9 +10,19 @@ use orion_api::Code;
 use orion_api::hrana::{Batch, Condition, Error, Outcome, Request, Response, Statement};
 use std::sync::Arc;
 
-/// What statements begin with that are meant to write (sqlite.org/lang.html).
-const WRITING: [&str; 10] = [
-    "ALTER", "ANALYZE", "CREATE", "DELETE", "DROP", "INSERT", "REINDEX", "REPLACE", "UPDATE", "VACUUM",
+/// What statements begin with that are not meant to write (sqlite.org/lang.html). Whatever is not understood here may be a write.
+const READING: [&str; 11] = [
+    "BEGIN",
+    "COMMIT",
+    "END",
+    "EXPLAIN",
+    "PRAGMA",
+    "RELEASE",
+    "ROLLBACK",
+    "SAVEPOINT",
+    "SELECT",
+    "VALUES",
+    "WITH",
 ];
 
 /// LIMIT: so far the first word is looked for. A small body can name a stored text of a MiB a hundred thousand times.
@@ -138,11 +148,8 @@ impl Plan {
 impl Call {
     fn means_to_write(&self) -> bool {
         let beginning = &self.sql[..self.sql.floor_char_boundary(BEGINNING_BYTES)];
-        let is_writing = |first: &str| WRITING.iter().any(|word| first.eq_ignore_ascii_case(word));
-        // What ends with the beginning may be cut off.
-        let end = |text: &str| text.as_bytes().as_ptr_range().end;
-        let is_whole = |first: &&str| beginning.len() == self.sql.len() || end(first) != end(beginning);
-        words(beginning).next().filter(is_whole).is_none_or(is_writing)
+        let first = words(beginning).next().unwrap_or_default();
+        !READING.iter().any(|word| first.eq_ignore_ascii_case(word))
     }
 }
 
@@ -218,7 +225,9 @@ mod tests {
             (&format!("SELECT 'a{}'", "é".repeat(BEGINNING_BYTES)), false),
             ("; /* select */ create table if not exists t (a)", true),
             ("VACUUM", true),
+            ("\u{feff} \x0bSELECT 1", false),
             ("\u{feff} \x0bDROP TABLE IF EXISTS t", true),
+            ("\u{a0}DROP TABLE IF EXISTS t", true),
             (
                 &format!("SELECT{}", after(BEGINNING_BYTES - 13, "(SELECT 1)")),
                 false,
