@@ -21,11 +21,11 @@ use async_trait::async_trait;
 use axum::Router;
 use axum::body::Body;
 use axum::response::{IntoResponse, Response};
-use futures::future::OptionFuture;
 use http::request::Parts;
 use http::{Request, StatusCode};
 use orion_api::{Code, GroupName, NodeId};
 use std::convert::Infallible;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::Semaphore;
@@ -40,6 +40,9 @@ const LOOK: Duration = Duration::from_millis(25);
 /// LIMIT: requests that are passed on at a time although this node knows no database or no key for them. Their bodies count for nobody's
 /// half of the room, and are read until the refusal is back.
 pub(super) const STRANGERS_MAX: usize = 16;
+
+/// A refusal is back by then. Who has none is no stranger there, and must not hold up others: it may wait for their COMMIT.
+pub(super) const REFUSED_WITHIN: Duration = Duration::from_millis(250);
 
 /// Who can answer what only the leader can.
 pub(crate) enum Leader {
@@ -109,6 +112,19 @@ async fn run(routes: &Router, parts: &Parts, replay: &Replay) -> Option<Response
 }
 
 impl Here {
+    /// Passes a request on when it is its turn among strangers. None: that was not until then.
+    async fn as_stranger<T>(&self, passing: impl Future<Output = T>, until: Instant) -> Option<T> {
+        let permit = tokio::time::timeout_at(until.into(), self.strangers.acquire())
+            .await
+            .ok()?;
+        let mut passing = pin!(passing);
+        if let Ok(passed) = tokio::time::timeout(REFUSED_WITHIN, &mut passing).await {
+            return Some(passed);
+        }
+        drop(permit);
+        Some(passing.await)
+    }
+
     /// What became of a request whose reply got lost.
     async fn after_loss(&self, parts: &Parts, replay: &Replay) -> Fate {
         if parts.method.is_safe() {
@@ -177,13 +193,17 @@ async fn find(
         };
         if let Some(link) = link {
             let is_strangers = is_unknown(&response) || response.status() == StatusCode::UNAUTHORIZED;
-            let permit =
-                is_strangers.then(|| tokio::time::timeout_at(until.into(), here.strangers.acquire()));
-            let permit = OptionFuture::from(permit).await.transpose();
-            let (Ok(_permit), Some(body)) = (permit, replay.while_kept()) else {
+            let Some(body) = replay.while_kept() else {
                 return no_room();
             };
-            let passed = pass_on(&link, again(parts, body)).await;
+            let passing = pass_on(&link, again(parts, body));
+            let passed = match is_strangers {
+                true => Box::pin(here.as_stranger(passing, until)).await,
+                false => Some(passing.await),
+            };
+            let Some(passed) = passed else {
+                return too_many_strangers();
+            };
             match passed.inspect_err(|error| tracing::debug!(%error, "a request was not passed on")) {
                 Ok(reply) if reply.status() == StatusCode::BAD_REQUEST && replay.is_forgotten() => {
                     return no_room();
@@ -290,6 +310,11 @@ fn unknown() -> Response {
 fn no_room() -> Response {
     let message =
         "this node has no room to keep the request until the node that leads takes it; nothing was done";
+    HttpError::new(Code::Overloaded, message).into_response()
+}
+
+fn too_many_strangers() -> Response {
+    let message = "this node knows no such key or database, and too many others wait for it to ask the node that leads; nothing was done";
     HttpError::new(Code::Overloaded, message).into_response()
 }
 

@@ -7,19 +7,18 @@ use crate::auth::{Auth, Claims, Grant, Right, SigningKey, StaticToken, Verifier}
 use crate::database::{self, Elsewhere};
 use crate::hrana::Databases;
 use crate::hrana::fake::Fake;
-use crate::http::elsewhere::STRANGERS_MAX;
+use crate::http::elsewhere::{REFUSED_WITHIN, STRANGERS_MAX};
 use crate::http::{HttpError, HttpSettings};
 use crate::peer::tests::peer;
 use axum::Router;
 use axum::response::IntoResponse;
-use futures::StreamExt;
-use futures::stream::FuturesUnordered;
 use http::{HeaderMap, HeaderValue, header};
 use orion_api::Code;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tempfile::TempDir;
-use tokio_util::sync::{CancellationToken, DropGuard};
+use tokio::sync::Barrier;
+use tokio_util::sync::DropGuard;
 
 fn auth() -> Auth {
     Auth::Enabled(Verifier::default())
@@ -60,6 +59,15 @@ async fn beside_routes(auth: Auth, routes: Router) -> Setup {
 }
 
 impl Setup {
+    /// The other node leads "app".
+    fn follow(&self) {
+        self.server
+            .http
+            .databases
+            .app()
+            .follow(Elsewhere::Leader(group()));
+    }
+
     async fn ask(&self, name: &str, token: &str) -> u16 {
         let headers = [("authorization", token)];
         let path = format!("/{name}/v2/pipeline");
@@ -78,7 +86,7 @@ async fn a_stream_that_keeps_texts_is_the_leaders_unless_it_only_reads_weakly() 
     };
     let setup = beside_with(Auth::Enabled(verifier), "the leader has it").await;
     let server = &setup.server;
-    server.http.databases.app().follow(Elsewhere::Leader(group()));
+    setup.follow();
     let reads = Claims {
         a: Some(Right::Ro),
         ..Claims::default()
@@ -98,12 +106,7 @@ async fn a_stream_that_keeps_texts_is_the_leaders_unless_it_only_reads_weakly() 
 async fn only_who_leads_a_database_refuses_a_stranger_for_good() {
     let setup = beside("it knows the key").await;
     let token = strangers();
-    setup
-        .server
-        .http
-        .databases
-        .app()
-        .follow(Elsewhere::Leader(group()));
+    setup.follow();
     assert_eq!(setup.ask("app", &token).await, 200, "another node leads it");
     assert_eq!(setup.ask("nothing", &token).await, 200, "it may be there");
     assert_eq!(setup.ask("other", &token).await, 401, "this node leads it");
@@ -117,24 +120,17 @@ async fn only_who_leads_a_database_refuses_a_stranger_for_good() {
 }
 
 #[tokio::test]
-async fn only_a_few_strangers_are_passed_on_at_a_time() {
-    let answers = CancellationToken::new();
-    let waits = answers.clone();
-    let setup = beside_routes(auth(), Router::new().fallback(move || waits.cancelled_owned())).await;
-    setup
-        .server
-        .http
-        .databases
-        .app()
-        .follow(Elsewhere::Leader(group()));
-    let token = strangers();
+async fn only_a_few_strangers_are_passed_on_at_a_time_and_none_waits_for_their_end() {
+    let all = Arc::new(Barrier::new(STRANGERS_MAX + 1));
+    let answers_all = async move || drop(all.wait().await);
+    let setup = beside_routes(auth(), Router::new().fallback(answers_all)).await;
+    setup.follow();
+    let (token, began) = (strangers(), Instant::now());
     let names = ["app", "nothing"].into_iter().cycle().take(STRANGERS_MAX + 1);
-    let mut asked: FuturesUnordered<_> = names.map(|name| setup.ask(name, &token)).collect();
-    let first = tokio::time::timeout(Duration::from_secs(30), asked.next()).await;
-    assert_eq!(first.expect("one is not passed on"), Some(503));
-    answers.cancel();
-    assert_eq!(asked.collect::<Vec<_>>().await, [200; STRANGERS_MAX]);
-    assert_eq!(setup.ask("app", &token).await, 200);
+    let asked = futures::future::join_all(names.map(|name| setup.ask(name, &token)));
+    let answered = tokio::time::timeout(Duration::from_secs(30), asked).await;
+    assert_eq!(answered.expect("all get there"), [200; STRANGERS_MAX + 1]);
+    assert!(began.elapsed() >= REFUSED_WITHIN, "the last one did not wait");
 }
 
 #[tokio::test]
@@ -150,12 +146,7 @@ async fn who_is_a_stranger_everywhere_is_refused() {
 #[tokio::test]
 async fn a_stranger_hears_the_same_whoever_refuses() {
     let setup = beside(HttpError::new(Code::AuthInvalid, "the leader's words")).await;
-    setup
-        .server
-        .http
-        .databases
-        .app()
-        .follow(Elsewhere::Leader(group()));
+    setup.follow();
     let token = strangers();
     let hears = async |name: &str| {
         let (path, headers) = (
