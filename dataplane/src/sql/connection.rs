@@ -569,7 +569,7 @@ impl Connection {
                 Err(error) => Err(error),
             };
             self.after_statement();
-            self.forget_large_programs();
+            self.trim_heap(result.is_err());
             result
         })
     }

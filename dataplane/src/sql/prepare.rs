@@ -240,10 +240,15 @@ impl Connection {
         facts
     }
 
-    /// After a call, when all statements are back in the cache.
-    pub(super) fn forget_large_programs(&self) {
+    /// After a call, when all statements are back in the cache: lets go of what is large and of no use to an idle connection.
+    pub(super) fn trim_heap(&self, has_failed: bool) {
         if self.link.heap_used().abs_diff(self.counted_at_bytes.get()) < COUNTED_AFTER_BYTES {
             return;
+        }
+        if has_failed {
+            // SQLite keeps the buffer of its longest message, which may quote a value, until an error of syntax brings its own. Tested by
+            // `a_connection_keeps_no_long_message`.
+            drop(self.inner.prepare("?"));
         }
         if vfs::statement_bytes(&self.inner) > ALL_KEPT_PROGRAM_BYTES {
             self.inner.flush_prepared_statement_cache();

@@ -623,3 +623,22 @@ fn a_connection_keeps_few_large_programs() {
     );
     ask_all(&mut connection);
 }
+
+#[test]
+fn a_connection_keeps_no_long_message() {
+    let (_, mut connection) = writer();
+    script(
+        &mut connection,
+        "CREATE TABLE t (a); BEGIN; INSERT INTO t VALUES (1)",
+    );
+    for _ in 0..2 {
+        error(
+            &mut connection,
+            "SELECT json_extract('{}', printf('%.*c', 3000000, 'x'))",
+        );
+        let kept = connection.memory_used();
+        assert!(kept < 1 << 20, "{kept} bytes");
+    }
+    script(&mut connection, "COMMIT");
+    assert_eq!(integer(&mut connection, "SELECT count(*) FROM t"), 1);
+}
