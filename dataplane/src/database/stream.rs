@@ -8,7 +8,7 @@
 //!
 //! # Time
 //! A transaction that waits too long for its next request, or is open for too long, is rolled back by a
-//! watchdog, which also gives the turn back. The next request of the stream learns it. So is one that keeps too much in memory (`pins`).
+//! watchdog, which also gives the turn back. So is one that keeps too much in memory (`pins`). The next request of the stream learns it.
 //!
 //! INVARIANT: whatever ran with the turn is answered when everything it could see is applied.
 

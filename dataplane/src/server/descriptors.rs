@@ -1,6 +1,6 @@
 //! File descriptors: as many as the system gives, and how many of them connections may have.
 //!
-//! INVARIANT: neither connections nor temporary files take the last descriptor. The log makes segments, the base and the object store
+//! INVARIANT: neither clients' connections nor temporary files take the last descriptor. The log makes segments, the base and the object store
 //! open files and sockets: where they find no descriptor writes are refused or the node stops, which neither a stranger's half request nor
 //! a statement must bring about. Tests: `connections_leave_descriptors_to_the_log`, `temporary_files_leave_descriptors_to_the_log`.
 
