@@ -122,7 +122,7 @@ async fn only_who_leads_a_database_refuses_a_stranger_for_good() {
 #[tokio::test]
 async fn only_a_few_strangers_are_passed_on_at_a_time_and_none_waits_for_their_end() {
     let all = Arc::new(Barrier::new(STRANGERS_MAX + 1));
-    let answers_all = async move || drop(all.wait().await);
+    let answers_all = async move || all.wait().await.is_leader().to_string();
     let setup = beside_routes(auth(), Router::new().fallback(answers_all)).await;
     setup.follow();
     let (token, began) = (strangers(), Instant::now());
