@@ -158,7 +158,7 @@ impl<T: Target> Service<T> {
         // They would bind it to this node, where it could never write, nor have a transaction. A reader of weaker policies needs no leader.
         if holds_nothing
             && keeps_texts
-            && (options.access == Access::Write || is_strong(options))
+            && (options.access == Access::Write || options.read_policy.is_linearizable())
             && let Some(leader) = database.leader_elsewhere()
         {
             if let Some(lease) = lease {
@@ -404,17 +404,10 @@ type Lent<T> = (
     Stream<<T as Target>::Stream>,
 );
 
-fn is_strong(options: &RequestOptions) -> bool {
-    matches!(
-        options.read_policy,
-        ReadPolicy::Strong | ReadPolicy::RevocationSafe
-    )
-}
-
 /// INVARIANT: a read policy is for reads. On an old schema `CREATE TABLE IF NOT EXISTS` finds nothing to do, never asks for the writer's turn, and
 /// would be acknowledged. Tested by `a_copy_that_lags_acknowledges_no_write`.
 fn fresh_enough<'o>(options: &'o RequestOptions, plan: &Plan) -> Cow<'o, RequestOptions> {
-    if is_strong(options) || options.access == Access::Read || !plan.means_to_write() {
+    if options.read_policy.is_linearizable() || options.access == Access::Read || !plan.means_to_write() {
         return Cow::Borrowed(options);
     }
     Cow::Owned(RequestOptions {

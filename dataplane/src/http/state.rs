@@ -300,7 +300,7 @@ impl<D: Databases> Http<D> {
     fn is_in_doubt(&self, meant: &Meant, found: &Found<D>, headers: &HeaderMap) -> bool {
         let needs_newest = |database: &D::Database| {
             let policy = headers::read_policy(headers, database.read_policy());
-            matches!(policy, Ok(ReadPolicy::Strong | ReadPolicy::RevocationSafe))
+            policy.is_ok_and(ReadPolicy::is_linearizable)
         };
         let names = meant.names();
         let missing = match found {

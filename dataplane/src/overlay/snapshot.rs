@@ -64,7 +64,7 @@ pub(crate) struct Snapshot {
 }
 
 /// What a version keeps in memory. Those of one database are ordered by age.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Footprint {
     /// What had left the overlay until then.
     left_bytes: u64,

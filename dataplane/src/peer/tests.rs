@@ -135,8 +135,6 @@ async fn a_call_for_another_node_is_refused() {
 #[tokio::test]
 async fn bodies_that_are_not_read_hold_up_no_other_request() {
     let dir = tempfile::tempdir().expect("a folder");
-    let (one, _, _stop) = peer(1, dir.path(), None).await;
-    let (two, at_two, _stop) = peer(2, dir.path(), None).await;
     let (arrives, mut arrived) = tokio::sync::mpsc::unbounded_channel();
     let reads_one_piece = async move |body: Body| {
         let mut pieces = body.into_data_stream();
@@ -144,11 +142,10 @@ async fn bodies_that_are_not_read_hold_up_no_other_request() {
         arrives.send(first.len()).expect("the test waits");
         std::future::pending::<()>().await;
     };
-    two.set_router(axum::Router::new().fallback(reads_one_piece));
-    one.links.learn_from_itself(NodeId(2), &at_two);
+    let (link, _stop) = link_to(axum::Router::new().fallback(reads_one_piece), dir.path()).await;
     let (large, mut passed) = (Bytes::from(vec![b' '; 5 << 20]), tokio::task::JoinSet::new());
     for _ in 0..12 {
-        let link = one.links.to(NodeId(2)).expect("known");
+        let link = Arc::clone(&link);
         let request = http::Request::post("/").body(Body::from(large.clone()));
         let request = request.expect("a request");
         passed.spawn(async move { super::pass_on(&link, request).await.map(drop) });

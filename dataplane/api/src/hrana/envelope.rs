@@ -29,6 +29,11 @@ impl ReadPolicy {
         *self == ReadPolicy::Strong
     }
 
+    /// Whether a read sees all that was acknowledged to anybody before it.
+    pub fn is_linearizable(self) -> bool {
+        matches!(self, ReadPolicy::Strong | ReadPolicy::RevocationSafe)
+    }
+
     /// The name in headers and replies.
     pub fn as_str(self) -> &'static str {
         match self {

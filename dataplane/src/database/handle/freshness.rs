@@ -16,9 +16,9 @@ impl Database {
         self.wait_for_confirmation(options).await?;
         self.wait_for_position(options).await?;
         self.check_admission(options)?;
-        Ok(match options.read_policy {
-            ReadPolicy::Strong | ReadPolicy::RevocationSafe => Duration::ZERO,
-            _ => self.group.staleness().unwrap_or(Duration::MAX),
+        Ok(match options.read_policy.is_linearizable() {
+            true => Duration::ZERO,
+            false => self.group.staleness().unwrap_or(Duration::MAX),
         })
     }
 
