@@ -44,6 +44,8 @@ mod writer;
 
 use crate::owner::{Incarnation, Owner, Recovered};
 use crate::store::Store;
+use crate::vfs::ReadError;
+use crate::{base, materialize};
 #[cfg(test)]
 pub(crate) use chain::Chain;
 #[cfg(test)]
@@ -113,15 +115,17 @@ pub enum Error {
     Owner(#[from] crate::owner::Error),
     /// A base.
     #[error("a base failed")]
-    Base(#[from] crate::base::Error),
+    Base(#[from] base::Error),
     /// Writing what the archive holds into a base.
     #[error("a database was not materialized")]
-    Materialize(#[from] crate::materialize::Error),
+    Materialize(#[from] materialize::Error),
     /// There never was such a group.
     #[error("no group {0} was ever begun in this object store")]
     NeverBegun(GroupName),
-    /// A group without an archive.
-    #[error("nothing of the group {0} is archived: there is nothing to begin from")]
+    /// A group without an archive, or without its beginning.
+    #[error(
+        "nothing of the group {0} is archived, or no snapshot of its archive is whole: there is nothing to begin from"
+    )]
     NothingArchived(GroupName),
     /// What was there is not there any more.
     #[error(
@@ -183,6 +187,18 @@ impl std::fmt::Display for Lost {
 }
 
 impl Error {
+    /// Whether pages are gone or damaged. That stays so; everything else may be otherwise at the next attempt.
+    fn is_loss(&self) -> bool {
+        match self {
+            Error::Base(error) | Error::Materialize(materialize::Error::Base(error)) => {
+                matches!(error.kind(), base::Kind::Corrupt | base::Kind::NotFound)
+            }
+            Error::Materialize(materialize::Error::Read(error)) => matches!(error, ReadError::Corrupt { .. }),
+            Error::BasesLost(_) => true,
+            _ => false,
+        }
+    }
+
     fn damaged(path: &Path, detail: &str) -> Error {
         Error::Damaged {
             path: path.clone(),
@@ -195,7 +211,7 @@ impl Error {
     }
 }
 
-/// Writes the seed of a recovered incarnation to `file`.
+/// Writes the seed of a recovered incarnation to `file`; where that is damaged, its copy.
 pub(crate) async fn fetch_seed(
     store: &Store,
     recovered: &Recovered,
@@ -204,7 +220,18 @@ pub(crate) async fn fetch_seed(
     let folder = Path::from(recovered.seed.as_str());
     let stored = snapshots::Stored::at(folder.clone()).filter(|stored| stored.index == recovered.index);
     let stored = stored.ok_or_else(|| Error::damaged(&folder, "it is no snapshot's folder"))?;
-    snapshots::download(store, &stored, file).await.map(drop)
+    let damage = match snapshots::download(store, &stored, file).await {
+        Err(damage @ Error::Damaged { .. }) => damage,
+        fetched => return fetched.map(drop),
+    };
+    let (group, incarnation) = (recovered.group.clone(), recovered.incarnation);
+    let all = snapshots::list(store, &object::Life { group, incarnation }).await?;
+    let mut copies = all.iter().filter(|other| **other != stored);
+    let Some(copy) = copies.rfind(|other| other.index == stored.index) else {
+        return Err(damage);
+    };
+    tracing::warn!(error = %damage, "the seed cannot be used; its copy is");
+    snapshots::download(store, copy, file).await.map(drop)
 }
 
 /// The index behind everything that is archived of an incarnation. Two or three lists and a read.

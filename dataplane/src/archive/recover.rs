@@ -9,7 +9,7 @@
 //!    which databases have none of these, and are given up because somebody said so.
 //! 4. Each database: its base is cloned at that checkpoint under the next epoch, which copies no page; what the replay has
 //!    on top is materialized; the owner chain gets the epoch.
-//! 5. The state with these databases becomes the first snapshot in the archive of n + 1: its seed.
+//! 5. The state with these databases becomes the first snapshot in the archive of n + 1: its seed, in two copies.
 //! 6. `groups/<group>/recovered/<n+1>`: from now on a node without data begins n + 1 with the seed.
 //!
 //! INVARIANT: a recovery changes and deletes nothing of incarnation n; its archive goes when the next one has been there for the
@@ -25,7 +25,7 @@ use super::chain::Chain;
 use super::object::Life;
 use super::replayed::{self, End, Replayed};
 use super::{Error, Lost, snapshots};
-use crate::base::{self, Bases, Checkpoint};
+use crate::base::{Bases, Checkpoint};
 use crate::clock::now_ms;
 use crate::group::Database;
 use crate::materialize;
@@ -276,24 +276,35 @@ impl Recovery {
         let snapshot = database.published.load_full();
         let named = snapshot.checkpoint.as_deref().copied();
         let lost = |version| Ok(Choice::Lost(lost(database, version)));
-        let there = match self.bases().checkpoints(database.id, database.epoch).await {
+        let there = self.bases().checkpoints(database.id, database.epoch).await;
+        let there = match there.map_err(Error::from) {
             Ok(there) => there,
-            Err(error) if is_loss(&error) => return lost(snapshot.version),
-            Err(error) => return Err(error.into()),
+            Err(error) if error.is_loss() => return lost(snapshot.version),
+            Err(error) => return Err(error),
         };
         let from = match starting_point(snapshot.version, named, &there) {
             Ok(Some(from)) => from,
             Ok(None) => return Ok(Choice::Nothing),
             Err(version) => return lost(version),
         };
-        match self.bases().header(&from).await {
-            Ok(_) => Ok(Choice::From(from)),
-            Err(error) if is_loss(&error) => {
+        match self.read_what_is_needed(&snapshot, from).await {
+            Ok(()) => Ok(Choice::From(from)),
+            Err(error) if error.is_loss() => {
                 self.bases().forget(&from);
                 lost(from.version)
             }
-            Err(error) => Err(error.into()),
+            Err(error) => Err(error),
         }
+    }
+
+    /// All that step 4 reads of a base: its header, and the pages of which the archive has only differences.
+    ///
+    /// INVARIANT: a base that lost a table keeps no other database from being recovered. Tested by
+    /// `a_database_that_lost_a_page_under_a_change_is_given_up_only_by_wish`.
+    async fn read_what_is_needed(&self, snapshot: &Arc<Snapshot>, from: Checkpoint) -> Result<(), Error> {
+        self.bases().header(&from).await?;
+        let snapshot = self.at_checkpoint(snapshot, Some(from)).await?;
+        Ok(materialize::check(&self.pages, &snapshot).await?)
     }
 
     /// Step 4 for all databases.
@@ -314,12 +325,35 @@ impl Recovery {
             async move {
                 match database.is_active() {
                     true if is_lost => self.give_up(&database, new, plan.operation).await,
-                    true => self.carry(&database, from, new, plan.operation).await,
+                    true => self.carry_or_give_up(&database, from, new, plan.operation).await,
                     false => Ok(database),
                 }
             }
         });
         carried.buffered(AT_ONCE).try_collect().await
+    }
+
+    /// Step 4 for a database that had its pages when the plan was made, and may have lost them since. Of an attempt that carries it and
+    /// one that gives it up the owner chain lets one win.
+    async fn carry_or_give_up(
+        &self,
+        database: &Arc<Database>,
+        from: Option<Checkpoint>,
+        new: Incarnation,
+        operation: Uuid,
+    ) -> Result<Arc<Database>, Error> {
+        match self.carry(database, from, new, operation).await {
+            Err(error) if error.is_loss() => {}
+            carried => return carried,
+        }
+        match self.choose(database).await? {
+            Choice::Lost(lost) if self.may_drop.contains(&lost.name) => {
+                self.give_up(database, new, operation).await
+            }
+            Choice::Lost(lost) => Err(Error::BasesLost(vec![lost])),
+            // SlateDB also calls it damage where another attempt was first to write a manifest.
+            Choice::From(_) | Choice::Nothing => self.carry(database, from, new, operation).await,
+        }
     }
 
     /// Step 4.
@@ -446,7 +480,8 @@ impl Recovery {
         }
         let mut next = Snapshot::clone(snapshot);
         next.epoch = epoch;
-        let stored = materialize::store(&self.pages, &Arc::new(next), &mut writer, now_ms()).await?;
+        // Records whose time is over are left to the new incarnation: to find them all tables would have to be whole.
+        let stored = materialize::store(&self.pages, &Arc::new(next), &mut writer, 0).await?;
         writer.close().await?;
         Ok(Some(stored))
     }
@@ -457,8 +492,7 @@ impl Recovery {
             return Ok(database.in_epoch(owner.epoch, Snapshot::empty(database.id, owner.epoch)));
         };
         let header = self.bases().header(&checkpoint).await?;
-        let mut expiries = database.published.load().expiries.clone();
-        expiries.forget(now_ms());
+        let expiries = database.published.load().expiries.clone();
         let snapshot = Snapshot::at_checkpoint(Arc::new(checkpoint), &header, expiries);
         Ok(database.in_epoch(owner.epoch, snapshot))
     }
@@ -478,9 +512,14 @@ impl Recovery {
         let index = replayed.next - 1;
         let file = self.dir.join("seed");
         replayed.state.write_seed(index, databases, &file)?;
-        let file = File::open(&file).map_err(Error::io("open the seed"))?;
-        let life = self.chain(new).life;
-        let seed = snapshots::upload(&self.store, &life, file, index, now_ms()).await?;
+        let (life, taken_at_ms) = (self.chain(new).life, now_ms());
+        let upload = async || {
+            let file = File::open(&file).map_err(Error::io("open the seed"))?;
+            snapshots::upload(&self.store, &life, file, index, taken_at_ms).await
+        };
+        // INVARIANT: twice, as two snapshots are kept: nothing of its incarnation is of use without it. Tested by
+        // `a_damaged_seed_loses_nothing`.
+        let (seed, _) = (upload().await?, upload().await?);
         fail::fail_point!("recover::after_seed");
         let recovered = Recovered {
             group: self.group.clone(),
@@ -540,11 +579,6 @@ fn lost(database: &Database, version: Version) -> Lost {
         name: database.name.clone(),
         version,
     }
-}
-
-/// What is gone or damaged stays so; everything else may be otherwise at the next attempt.
-fn is_loss(error: &base::Error) -> bool {
-    matches!(error.kind(), base::Kind::Corrupt | base::Kind::NotFound)
 }
 
 /// An earlier attempt did everything.

@@ -3,7 +3,7 @@
 //! ```text
 //! archive/<group>/<incarnation>/snapshots/<index>-<time>-<operation>/<part>    8 MiB of the file each, from 0
 //! archive/<group>/<incarnation>/snapshots/<index>-<time>-<operation>/head      what it is; written last
-//! head  "ORIONSNH" · format u32 · XXH3-64 of the rest · protobuf `Head`          (little-endian)
+//! head  "ORIONSNH" · format u32 · XXH3-64 of the rest, seeded with format - 1 · protobuf `Head`   (little-endian)
 //! ```
 //! The time is in the name, ms since 1970, so that what may go can be told from a list. The operation is a new one for each attempt: two leaders that write one for the same index never mix their parts.
 //!
@@ -21,7 +21,7 @@ use std::io::Write;
 use std::ops::Range;
 use std::sync::Arc;
 use uuid::Uuid;
-use xxhash_rust::xxh3::{Xxh3, xxh3_64};
+use xxhash_rust::xxh3::{Xxh3, xxh3_64_with_seed};
 
 const MAGIC: &[u8; 8] = b"ORIONSNH";
 const FORMAT: u32 = 1;
@@ -201,12 +201,17 @@ pub(crate) async fn older(store: &Store, life: &Life, index: u64) -> Result<Vec<
     Ok(all.filter(is_older).collect())
 }
 
+/// It covers the format too, so that a flipped bit there is not taken for a later release.
+fn sum(format: u32, content: &[u8]) -> [u8; 8] {
+    xxh3_64_with_seed(content, format.wrapping_sub(1).into()).to_le_bytes()
+}
+
 fn encode(head: &Head) -> Bytes {
     let content = head.encode_to_vec();
     let mut out = BytesMut::with_capacity(PREFIX + content.len());
     out.put_slice(MAGIC);
     out.put_u32_le(FORMAT);
-    out.put_u64_le(xxh3_64(&content));
+    out.put_slice(&sum(FORMAT, &content));
     out.put_slice(&content);
     out.freeze()
 }
@@ -216,15 +221,15 @@ fn decode(path: &Path, found: &Bytes) -> Result<Head, Error> {
         return Err(Error::damaged(path, "it is no head of a snapshot"));
     }
     let format = u32::from_le_bytes([found[8], found[9], found[10], found[11]]);
+    let content = found.slice(PREFIX..);
+    if found[12..PREFIX] != sum(format, &content) {
+        return Err(Error::damaged(path, "it does not have its checksum"));
+    }
     if format != FORMAT {
         return Err(Error::Format {
             path: path.clone(),
             format,
         });
-    }
-    let content = found.slice(PREFIX..);
-    if found[12..PREFIX] != xxh3_64(&content).to_le_bytes() {
-        return Err(Error::damaged(path, "it does not have its checksum"));
     }
     Head::decode(content).map_err(|_| Error::damaged(path, "it makes no sense"))
 }
@@ -267,7 +272,16 @@ mod tests {
         for bit in 0..whole.len() * 8 {
             let mut damaged = whole.to_vec();
             damaged[bit / 8] ^= 1 << (bit % 8);
-            assert!(decode(&path, &damaged.into()).is_err(), "bit {bit}");
+            let found = decode(&path, &damaged.into());
+            assert!(
+                matches!(found, Err(Error::Damaged { .. })),
+                "bit {bit}: {found:?}"
+            );
         }
+        let content = &whole[PREFIX..];
+        assert_eq!(sum(1, content), xxhash_rust::xxh3::xxh3_64(content).to_le_bytes());
+        let later = [MAGIC, &2u32.to_le_bytes()[..], &sum(2, content), content].concat();
+        let found = decode(&path, &later.into());
+        assert!(matches!(found, Err(Error::Format { format: 2, .. })), "{found:?}");
     }
 }

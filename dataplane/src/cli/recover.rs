@@ -184,8 +184,12 @@ async fn recover(config: &Config, options: &Options) -> anyhow::Result<Report> {
     let is_done = recovery.lost.is_some_and(|lost| lost < newest);
     if !options.force && !is_done {
         let replayed = recovery.look(newest).await?;
-        must_be_gone(config, &replayed, newest, options.gone_from_dns).await?;
         let is_taken = matches!(life, Life::BeingRecovered(_));
+        // Else no log is of use, and a server that was started too early has left an empty one.
+        if !is_taken && recovery.chains.founder(&config.group, newest).await?.is_some() {
+            must_have_no_log(config)?;
+        }
+        must_be_gone(config, &replayed, newest, options.gone_from_dns).await?;
         anyhow::ensure!(
             is_taken || !recovery.is_written(newest).await?,
             "the log archive of the group grows: a member of it is alive, wherever it is; stop it first (--force recovers all the same; what it acknowledges after that is lost)"
@@ -200,13 +204,7 @@ async fn recover(config: &Config, options: &Options) -> anyhow::Result<Report> {
     Ok(report)
 }
 
-/// Whatever can be asked: the old members, a server with this configuration, and this data directory.
-async fn must_be_gone(
-    config: &Config,
-    replayed: &Replayed,
-    old: Incarnation,
-    gone_from_dns: bool,
-) -> anyhow::Result<()> {
+fn must_have_no_log(config: &Config) -> anyhow::Result<()> {
     let log = config.data_dir.join("log");
     let has_log = std::fs::read_dir(&log).is_ok_and(|mut files| files.next().is_some());
     anyhow::ensure!(
@@ -214,6 +212,16 @@ async fn must_be_gone(
         "{} has a log: start the server with it, or, if it is not of this group's newest life or never joined the group, stop the server and use an empty data directory (--force recovers all the same; what only that disk has is lost then)",
         config.data_dir.display()
     );
+    Ok(())
+}
+
+/// Whoever can be asked: the old members, and a server with this configuration.
+async fn must_be_gone(
+    config: &Config,
+    replayed: &Replayed,
+    old: Incarnation,
+    gone_from_dns: bool,
+) -> anyhow::Result<()> {
     let url = config.client_url();
     let asked = Client::new(&url, None)?;
     let version = tokio::time::timeout(CONNECT, asked.text("/version")).await;

@@ -203,6 +203,14 @@ pub(crate) async fn store(
     Ok(writer.checkpoint(snapshot.version).await?)
 }
 
+/// Reads what [`store`] would read for the snapshot's pages, and writes nothing.
+pub(crate) async fn check(pages: &Arc<Pages>, snapshot: &Arc<Snapshot>) -> Result<(), Error> {
+    for part in changed(snapshot).chunks(PAGES_AT_ONCE) {
+        resolve(pages, snapshot, part.to_vec()).await?;
+    }
+    Ok(())
+}
+
 fn changed(snapshot: &Snapshot) -> Vec<(PageNo, Version)> {
     snapshot.slots().map(|(no, slot)| (no, slot.version)).collect()
 }

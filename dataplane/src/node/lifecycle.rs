@@ -93,6 +93,11 @@ pub enum LifecycleError {
     /// A database of this name exists.
     #[error("a database named {0} exists")]
     Exists(DatabaseName),
+    /// The key's database was made too late for the archive.
+    #[error(
+        "the database {0} of this idempotency key was made shortly before all disks were lost, and nothing of it was recovered; create it with another key, or delete its object and apply that again"
+    )]
+    Lost(DatabaseName),
     /// There is none.
     #[error("there is no database {0}")]
     NotFound(String),
@@ -149,7 +154,7 @@ impl LifecycleError {
     pub fn code(&self) -> Code {
         match self {
             LifecycleError::Name(_) => Code::InvalidRequest,
-            LifecycleError::Exists(_) => Code::DatabaseExists,
+            LifecycleError::Exists(_) | LifecycleError::Lost(_) => Code::DatabaseExists,
             LifecycleError::NotFound(_) => Code::DatabaseNotFound,
             LifecycleError::NoGroup(_) => Code::NotFound,
             LifecycleError::NotOwner(_) => Code::Fenced,
@@ -305,6 +310,7 @@ impl Hosted {
             Claim::Won => {}
             // The same operation may have made it in another group.
             Claim::AlreadyOurs(owner) if self.is_own(owner) => {}
+            Claim::AlreadyOurs(owner) if self.was_own(owner) => return Err(LifecycleError::Lost(name)),
             // Or another one completed it as its own, when only the name was there.
             Claim::AlreadyOurs(_) | Claim::Lost(_) => return Err(LifecycleError::Exists(name)),
         }
@@ -341,6 +347,11 @@ impl Hosted {
         (&owner.group, owner.incarnation) == (&self.group.name, self.group.incarnation)
     }
 
+    /// Whether an owner is this group in an earlier incarnation.
+    fn was_own(&self, owner: &Owner) -> bool {
+        owner.group == self.group.name && owner.incarnation < self.group.incarnation
+    }
+
     /// Whether the object store knows a group of this name and incarnation, and one of this group's members began it.
     pub(super) async fn store_knows_group(&self) -> Result<bool, LifecycleError> {
         let founder = self
@@ -375,8 +386,7 @@ impl Hosted {
             self.chains.release_name(name, holder, first.operation).await?;
             return Ok(true);
         }
-        let is_lost = is_ours && owner.cause == Cause::Created && owner.incarnation < self.group.incarnation;
-        if !is_lost {
+        if !self.was_own(&owner) || owner.cause != Cause::Created {
             return Ok(false);
         }
         tracing::warn!(%name, database = %holder, "a database of this name was made shortly before all disks were lost, and nothing of it was recovered; another one takes its name");

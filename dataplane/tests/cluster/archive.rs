@@ -277,7 +277,6 @@ async fn a_recovery_that_dies_anywhere_is_run_again() {
         if step == "recover::after_seal:1" {
             // Half recovered is not there to be served.
             cluster.nodes[0].refuses_to_start().await;
-            cluster.lose_disk(0);
         }
     }
     let report = recover(&cluster, &["--group-is-lost"], None).expect("a report");
