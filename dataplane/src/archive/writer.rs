@@ -17,6 +17,7 @@ use parking_lot::Mutex;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, Instant};
+use tokio::sync::SetOnce;
 use tokio_util::sync::CancellationToken;
 
 /// How a log is archived.
@@ -104,8 +105,31 @@ pub(crate) struct Archiver {
     lead: Option<Lead>,
     /// What was applied when this member, which does not lead, last saw something new, and when that was.
     follows: (u64, Instant),
+    doubt: Doubt,
     /// What was said of a failure that lasts.
     said: Option<String>,
+}
+
+/// Since when a member applies entries, and hears of no progress of the archive. They may lack for less: it hears each [`Options::tell`].
+#[derive(Debug, Default)]
+struct Doubt {
+    /// What it heard last, and what was applied then.
+    heard: (u64, u64),
+    since: Option<Instant>,
+}
+
+impl Doubt {
+    fn note(&mut self, archived_below: u64, applied: u64) {
+        if archived_below != self.heard.0 {
+            self.end(archived_below, applied);
+        } else if applied > self.heard.1 {
+            self.since.get_or_insert_with(Instant::now);
+        }
+    }
+
+    fn end(&mut self, archived_below: u64, applied: u64) {
+        (self.heard, self.since) = ((archived_below, applied), None);
+    }
 }
 
 /// What it knows while this node leads.
@@ -156,7 +180,39 @@ impl Archiver {
             counters,
             lead: None,
             follows: (0, Instant::now()),
+            doubt: Doubt::default(),
             said: None,
+        }
+    }
+
+    /// Until the store is `trusted` nothing is written, and only the loss window is kept; then it [runs](Archiver::run).
+    pub(crate) async fn run_when(mut self, trusted: Arc<SetOnce<()>>, stop: CancellationToken) {
+        while !trusted.initialized() {
+            if stop.is_cancelled() {
+                return self.keep_window(self.has_led());
+            }
+            self.keep_window(self.group.serves());
+            let trust = tokio::time::timeout(self.options.interval, trusted.wait());
+            stop.run_until_cancelled(trust).await;
+        }
+        self.run(stop).await;
+    }
+
+    fn has_led(&self) -> bool {
+        self.group.serves() || self.group.has_led_until_stop()
+    }
+
+    /// INVARIANT: the loss window opens before the store is asked, and not anew with each leader: one that was elected or started while
+    /// that is away would report none. Tested by `a_leader_that_never_reached_the_store_reports_its_loss_window`,
+    /// `a_store_that_is_not_trusted_yet_lacks_what_is_written` and `a_new_leader_reports_what_lacked_before_it_led`.
+    fn keep_window(&mut self, leads: bool) {
+        let (known, applied) = (self.group.archived_below(), self.group.applied_index().0);
+        self.doubt.note(known, applied);
+        let lacking = &mut *self.counters.lacking.lock();
+        if !leads || self.group.catalog.has_ended() {
+            *lacking = None;
+        } else if self.lead.is_none() && applied >= known {
+            lacking.get_or_insert_with(|| self.doubt.since.unwrap_or_else(Instant::now));
         }
     }
 
@@ -164,7 +220,7 @@ impl Archiver {
     ///
     /// INVARIANT: also by a leader that has handed over in order to stop: its successor may stop too. Tested by
     /// `a_leader_that_stops_archives_what_it_acknowledged`.
-    pub(crate) async fn run(mut self, stop: CancellationToken) {
+    async fn run(mut self, stop: CancellationToken) {
         let mut ticks = tokio::time::interval(self.options.interval);
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         self.group.assent.give_below(0);
@@ -183,8 +239,8 @@ impl Archiver {
                 stop.run_until_cancelled(tokio::time::sleep(RETRY_AFTER)).await;
             }
         }
-        let leads = self.group.serves() || self.group.has_led_until_stop();
-        let _ = tokio::time::timeout(LAST, self.look(leads)).await;
+        // What it does not get done stays in the loss window, which the node looks at when it has stopped.
+        let _ = tokio::time::timeout(LAST, self.look(self.has_led())).await;
         self.group.assent.give_below(u64::MAX);
     }
 
@@ -193,15 +249,15 @@ impl Archiver {
         self.look(self.group.serves()).await
     }
 
-    async fn look(&mut self, leads: bool) -> bool {
+    /// The same as one that `leads`, or does not.
+    pub(crate) async fn look(&mut self, leads: bool) -> bool {
+        self.keep_window(leads);
         if self.group.catalog.has_ended() {
             // What there is goes.
-            *self.counters.lacking.lock() = None;
             return true;
         }
         if !leads {
             self.lead = None;
-            *self.counters.lacking.lock() = None;
             self.follow().await;
             return true;
         }
@@ -243,14 +299,7 @@ impl Archiver {
     async fn step(&mut self) -> Result<(), Error> {
         let mut lead = match self.lead.take() {
             Some(lead) => lead,
-            None => {
-                // INVARIANT: the loss window opens before the store is asked: a leader that was elected while that is away would
-                // report none. Tested by `a_leader_that_never_reached_the_store_reports_its_loss_window`.
-                if self.group.applied_index().0 >= self.group.archived_below() {
-                    self.counters.lacking.lock().get_or_insert_with(Instant::now);
-                }
-                self.begin().await?
-            }
+            None => self.begin().await?,
         };
         let due = self.group.applied_index().0;
         let mut is_more = true;
@@ -432,7 +481,9 @@ impl Archiver {
         Ok(lead.next <= applied)
     }
 
-    fn complete(&self, lead: &mut Lead, when: Instant) {
+    fn complete(&mut self, lead: &mut Lead, when: Instant) {
+        self.doubt
+            .end(self.group.archived_below(), self.group.applied_index().0);
         lead.complete = when;
         *self.counters.lacking.lock() = None;
     }

@@ -133,7 +133,7 @@ impl Shared {
             let upkeep = archiver.upkeep.clone().run(stop.clone());
             tasks.spawn_on(own.track_future(snapshots), &self.upkeep);
             tasks.spawn_on(own.track_future(upkeep), &self.upkeep);
-            let archives = once(&trusted, stop, archiver.run(stop.clone()));
+            let archives = archiver.run_when(Arc::clone(&trusted), stop.clone());
             tasks.spawn_on(own.track_future(archives), &self.upkeep);
         }
         let hosted = Arc::new(Hosted {
@@ -220,6 +220,15 @@ impl Hosted {
         self.group.stop_campaigning();
         if self.group.serves() && self.group.hand_over().await {
             tracing::info!(group = %self.group.name, "another node leads now");
+        }
+    }
+
+    /// After the archiver's last look. Tested by `a_stop_without_the_object_store_says_what_only_the_disks_have`.
+    pub(super) fn tell_what_is_not_archived(&self) {
+        let window = self.archived.loss_window();
+        if !window.is_zero() && self.group.retired().is_none() {
+            let (from, to) = (self.group.archived_below(), self.group.applied_index().0);
+            tracing::error!(group = %self.group.name, from, to, ?window, "the log archive may lack the newest entries: keep the group's disks until a member has archived them");
         }
     }
 

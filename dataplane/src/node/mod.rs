@@ -377,6 +377,7 @@ impl Node {
             tracing::warn!("some tasks did not stop in time");
         }
         for hosted in &self.hosted {
+            hosted.tell_what_is_not_archived();
             // Where there are others, they wait for this leader to go.
             if self.peers().is_none() {
                 hosted.last_snapshot().await;

@@ -25,6 +25,7 @@ mod port;
 mod seed;
 mod server;
 mod stale;
+mod stops;
 
 use oracle::Oracle;
 use rand::RngExt;

@@ -160,6 +160,13 @@ impl Server {
         self.wait_until_stopped().await;
     }
 
+    /// SIGTERM, and waits for its end.
+    pub async fn terminate(&self) {
+        let pid = Pid::from_raw(self.child.id() as i32).expect("a process id");
+        kill_process(pid, Signal::TERM).expect("it is there");
+        self.wait_until_ended().await;
+    }
+
     /// SIGCONT.
     pub fn wake(&self) {
         let pid = Pid::from_raw(self.child.id() as i32).expect("a process id");

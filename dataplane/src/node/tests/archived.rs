@@ -10,7 +10,7 @@ use crate::base::{self, Bases};
 use crate::database::RequestOptions;
 use crate::entry::{Archived, FORMAT_LEVEL, Kind, Limits, Policy, TokenKeys};
 use crate::group::Database;
-use crate::node::{Error, Node};
+use crate::node::{Error, LifecycleError, Node};
 use crate::overlay::{self, PageCache, Pages};
 use crate::owner::{Chains, Incarnation, Plan, Taking};
 use crate::store::Store;
@@ -21,7 +21,9 @@ use rand::{RngExt, SeedableRng};
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
-use std::time::Duration;
+use std::time::{Duration, Instant};
+use tokio::sync::SetOnce;
+use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
 
 /// A node whose archive only the test writes.
@@ -409,7 +411,7 @@ async fn the_first_snapshot_is_due_however_often_leaders_change() {
         snapshot_age: Duration::from_millis(100),
         ..Options::default()
     };
-    let until = std::time::Instant::now() + super::PATIENCE;
+    let until = Instant::now() + super::PATIENCE;
     loop {
         run(&node, "app", &["INSERT INTO t VALUES (1)"]).await;
         let mut writer = Writer::new(&node, options.clone());
@@ -417,7 +419,7 @@ async fn the_first_snapshot_is_due_however_often_leaders_change() {
         if writer.counters.snapshots.load(Relaxed) > 0 {
             break;
         }
-        assert!(std::time::Instant::now() < until, "none was made");
+        assert!(Instant::now() < until, "none was made");
     }
     node.stop().await;
 }
@@ -522,6 +524,43 @@ async fn a_leader_that_never_reached_the_store_reports_its_loss_window() {
     std::fs::remove_file(&archive).expect("removed");
     writer.tick().await;
     assert_eq!(writer.counters.loss_window(), Duration::ZERO);
+    node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_store_that_is_not_trusted_yet_lacks_what_is_written() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let node = node(dir.path()).await;
+    create_with(&node, "app", &["CREATE TABLE t (v)"]).await;
+    let Writer { archiver, counters } = Writer::new(&node, Options::default());
+    let (trusted, stop) = (Arc::new(SetOnce::new()), CancellationToken::new());
+    let mut runs = std::pin::pin!(archiver.run_when(Arc::clone(&trusted), stop.clone()));
+    assert!(futures::poll!(&mut runs).is_pending());
+    assert!(counters.loss_window() > Duration::ZERO);
+    assert_eq!(counters.objects.load(Relaxed), 0);
+    trusted.set(()).expect("not before");
+    stop.cancel();
+    runs.await;
+    assert_eq!(counters.loss_window(), Duration::ZERO);
+    node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_new_leader_reports_what_lacked_before_it_led() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let node = node(dir.path()).await;
+    let mut writer = Writer::new(&node, Options::default());
+    writer.tick().await;
+    create_with(&node, "app", &["CREATE TABLE t (v)"]).await;
+    assert!(writer.archiver.look(false).await);
+    assert_eq!(writer.counters.loss_window(), Duration::ZERO, "it follows");
+    let followed = Instant::now();
+    run(&node, "app", &["INSERT INTO t VALUES (1)"]).await;
+    let archive = dir.path().join("objects/archive");
+    std::fs::remove_dir_all(&archive).expect("removed");
+    std::os::unix::fs::symlink(&archive, &archive).expect("a link");
+    assert!(!writer.archiver.look(true).await, "the store fails");
+    assert!(followed.elapsed() <= writer.counters.loss_window());
     node.stop().await;
 }
 
@@ -930,6 +969,108 @@ async fn a_database_that_lost_its_base_is_given_up_only_by_wish() {
         assert_ne!(anew.expect("created").id, before);
     }
     run(&node, "gone", &["CREATE TABLE t (v)"]).await;
+    node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_database_that_lost_a_page_under_a_change_is_given_up_only_by_wish() {
+    gives_up_what_lost_a_table(false).await;
+    gives_up_what_lost_a_table(true).await;
+}
+
+async fn gives_up_what_lost_a_table(was_planned: bool) {
+    let dir = tempfile::tempdir().expect("a folder");
+    let node = node(dir.path()).await;
+    let store = node.store().clone();
+    create_with(&node, "kept", &["CREATE TABLE t (v)"]).await;
+    let begin = [
+        "CREATE TABLE t (v, w)",
+        "INSERT INTO t VALUES (1, randomblob(2000))",
+        "CREATE TABLE u (v)",
+    ];
+    create_with(&node, "app", &begin).await;
+    super::materialize(&node, "app").await;
+    let app = node.home.group.catalog.find("app").expect("there");
+    let base = object_store::path::Path::from(format!("db/{}/{:020}", app.id, 1));
+    let mut first_tables = store.list(&base).await.expect("listed");
+    first_tables.retain(|path| path.extension() == Some("sst"));
+    // The header is in a newer table then, and the page of `t` is not.
+    run(&node, "app", &["INSERT INTO u VALUES (1)"]).await;
+    super::materialize(&node, "app").await;
+    run(&node, "app", &["UPDATE t SET v = 2"]).await;
+    Writer::new(&node, Options::default()).tick().await;
+    let (chains, group) = (Chains::new(store.clone()), node.home.group.name.clone());
+    if was_planned {
+        let taking = Taking {
+            group: group.clone(),
+            incarnation: Incarnation(1),
+            operation: Uuid::new_v4(),
+        };
+        let plan = Plan {
+            operation: taking.operation,
+            next: Some(node.home.group.archived_below()),
+            checkpoints: Vec::from_iter(app.published.load().checkpoint.as_deref().copied()),
+            dropped: Vec::new(),
+        };
+        chains.take(&taking).await.expect("taken");
+        chains.plan(&group, Incarnation(2), &plan).await.expect("planned");
+    }
+    node.stop().await;
+    drop((node, app));
+    store.delete_all(first_tables).await.expect("deleted");
+    let refused = recovery(&store, dir.path()).run().await.map(drop);
+    assert!(
+        matches!(&refused, Err(crate::archive::Error::BasesLost(lost)) if lost.len() == 1),
+        "{refused:?}"
+    );
+    let taken = chains.taken(&group, Incarnation(1)).await.expect("read");
+    assert_eq!(taken.is_some(), was_planned, "it has ended nothing");
+    let told = Recovery {
+        may_drop: ["app".parse().expect("a name")].into(),
+        ..recovery(&store, dir.path())
+    };
+    told.run().await.map(drop).expect("recovered");
+    let node = node_without_data(dir.path()).await.expect("begins");
+    let names = Vec::from_iter(node.list(false).iter().map(|info| info.name.to_string()));
+    assert_eq!(names, ["kept"]);
+    node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_damaged_seed_loses_nothing() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let node = Node::start(options(dir.path())).await.expect("starts");
+    create_with(&node, "app", &["CREATE TABLE t (v)", "INSERT INTO t VALUES (1)"]).await;
+    let store = node.store().clone();
+    stop_and_recover(node, dir.path()).await;
+    let recovered = recovery(&store, dir.path()).run().await.expect("done").recovered;
+    let part = format!("{}/{:020}", recovered.seed, 0).into();
+    store.objects().put(&part, "other".into()).await.expect("put");
+    let node = node_without_data(dir.path()).await.expect("begins");
+    run(&node, "app", &["INSERT INTO t VALUES (2)"]).await;
+    stop_and_recover(node, dir.path()).await;
+    let node = node_without_data(dir.path()).await.expect("begins again");
+    let rows = run(&node, "app", &["SELECT sum(v) FROM t"]).await;
+    assert_eq!(
+        format!("{:?}", rows[0].as_ref().expect("it reads").rows),
+        "[[Integer(3)]]"
+    );
+    node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_key_of_a_database_that_was_lost_hears_what_to_do() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let node = node(dir.path()).await;
+    Writer::new(&node, Options::default()).tick().await;
+    let create = async |node: &Node, key| node.create(None, "app", Limits::default(), Some(key)).await;
+    let key = Uuid::new_v4();
+    create(&node, key).await.expect("created");
+    stop_and_recover(node, dir.path()).await;
+    let node = node_without_data(dir.path()).await.expect("starts");
+    let refused = create(&node, key).await;
+    assert!(matches!(refused, Err(LifecycleError::Lost(_))), "{refused:?}");
+    create(&node, Uuid::new_v4()).await.expect("created");
     node.stop().await;
 }
 

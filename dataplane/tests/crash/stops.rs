@@ -1,0 +1,33 @@
+//! An orderly stop: the object store has all that was acknowledged, or the log says that it has not.
+
+use crate::server::{Life, Server};
+use orion_api::client::{Client, SqlOptions};
+use orion_api::hrana::Statement;
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_stop_without_the_object_store_says_what_only_the_disks_have() {
+    for is_away in [false, true] {
+        let dir = tempfile::tempdir().expect("a folder");
+        let log = dir.path().join("log");
+        let life = Life {
+            log: Some(&log),
+            ..Life::default()
+        };
+        let server = Server::live(dir.path(), life).await;
+        if is_away {
+            let objects = dir.path().join("objects");
+            std::fs::rename(&objects, dir.path().join("away")).expect("moved");
+            // A link to itself: whatever is asked below it fails.
+            std::os::unix::fs::symlink(&objects, &objects).expect("a link");
+        }
+        let client = Client::new(&server.url, None).expect("a client");
+        let table = Statement::new("CREATE TABLE t (v)");
+        client
+            .execute(table, &SqlOptions::default())
+            .await
+            .expect("written");
+        server.terminate().await;
+        let said = std::fs::read_to_string(&log).expect("its log");
+        assert_eq!(said.contains("keep the group's disks"), is_away, "{said}");
+    }
+}
