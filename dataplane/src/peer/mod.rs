@@ -11,6 +11,7 @@
 //! INVARIANT: members of different incarnations of a group refuse each other: to one that was recovered the old members are
 //! strangers. Tested by `a_call_of_another_incarnation_is_refused`.
 
+mod accept;
 mod counters;
 mod forward;
 mod generated;

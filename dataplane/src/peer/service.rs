@@ -8,7 +8,7 @@ use super::wire::{
     Append, Appended, Ballot, FROM, GROUP, Hello, INCARNATION, Join, Joined, Known, Malformed, PROTOCOLS,
     Part, ReadAt, ReadIndex, SnapshotPart, SnapshotTaken, Stored, TO, Transfer, Transferred, TryStore, Voted,
 };
-use super::{Peers, forward, tls};
+use super::{Peers, accept, forward, tls};
 use crate::raft::Types;
 use futures::stream::BoxStream;
 use futures::{FutureExt, StreamExt, future};
@@ -59,7 +59,9 @@ pub(super) async fn serve(
     let incoming = TcpIncoming::from(listener).with_nodelay(Some(true));
     let router = server.add_service(service);
     let serving = match tls {
-        None => router.serve_with_incoming(incoming).left_future(),
+        None => router
+            .serve_with_incoming(accept::in_the_clear(incoming))
+            .left_future(),
         Some(tls) => router
             .serve_with_incoming(tls::accepted(tls, incoming, handshakes))
             .right_future(),

@@ -1,17 +1,14 @@
 //! Connections that come in, once they speak TLS.
 
 use super::{Tls, server_name};
-use futures::future::AbortHandle;
-use futures::stream::FuturesUnordered;
-use futures::{FutureExt, Stream, StreamExt, future, stream};
+use crate::peer::accept::after_handshake;
+use futures::Stream;
 use rustls::client::verify_server_name;
 use rustls::pki_types::CertificateDer;
 use rustls::server::ParsedCertificate;
-use std::collections::BTreeMap;
 use std::io;
 use std::pin::Pin;
 use std::task::{Context, Poll};
-use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::runtime::Handle;
@@ -19,41 +16,28 @@ use tokio_rustls::server::TlsStream;
 use tokio_util::task::AbortOnDropHandle;
 use tonic::transport::server::{Connected, TcpIncoming};
 
-/// How long a handshake may take.
-const HANDSHAKE: Duration = Duration::from_secs(2);
-
-/// Handshakes at a time. With more the oldest is given up: strangers that say nothing keep no peer out.
-const HANDSHAKES_MAX: usize = 256;
-
 /// Those of `incoming` with a certificate that the authority signed. Strangers are dropped.
 pub(in crate::peer) fn accepted(
     tls: Tls,
     incoming: TcpIncoming,
     threads: Handle,
 ) -> impl Stream<Item = io::Result<Encrypted>> {
-    let handshakes = incoming.map(move |accepted| {
-        let (acceptor, threads) = (tls.acceptor(), threads.clone());
+    after_handshake(incoming, move |stream| {
+        let handshake = AbortOnDropHandle::new(threads.spawn(tls.acceptor().accept(stream)));
         async move {
-            let stream = match accepted {
-                Ok(stream) => stream,
-                Err(error) => return Some(Err(error)),
-            };
-            let handshake = AbortOnDropHandle::new(threads.spawn(acceptor.accept(stream)));
-            match tokio::time::timeout(HANDSHAKE, handshake).await.ok()? {
-                Ok(Ok(stream)) if is_of_node(&stream) => Some(Ok(Encrypted(stream))),
-                Ok(Ok(_)) => {
+            match handshake.await.ok()? {
+                Ok(stream) if is_of_node(&stream) => Some(Encrypted(stream)),
+                Ok(_) => {
                     tracing::debug!("a certificate of the authority that is no node's");
                     None
                 }
-                Ok(Err(error)) => {
+                Err(error) => {
                     tracing::debug!(%error, "a stranger, or a peer whose certificate is not good");
                     None
                 }
-                Err(_) => None,
             }
         }
-    });
-    newest(handshakes, HANDSHAKES_MAX).filter_map(future::ready)
+    })
 }
 
 /// INVARIANT: only who shows a certificate for the nodes' name is one: the authority may sign others' too. Tested by
@@ -66,36 +50,6 @@ fn is_of_node(stream: &TlsStream<TcpStream>) -> bool {
 fn is_for_nodes(certificate: &CertificateDer<'_>) -> bool {
     let parsed = ParsedCertificate::try_from(certificate);
     parsed.is_ok_and(|parsed| verify_server_name(&parsed, &server_name()).is_ok())
-}
-
-/// What comes of the newest `most` of these at a time, as it comes; older ones that are not done by then are dropped.
-fn newest<F: Future>(futures: impl Stream<Item = F>, most: usize) -> impl Stream<Item = F::Output> {
-    let numbered = Box::pin(futures.enumerate().fuse());
-    let state = (numbered, FuturesUnordered::new(), BTreeMap::new());
-    stream::unfold(
-        state,
-        move |(mut numbered, mut running, mut handles)| async move {
-            loop {
-                tokio::select! {
-                    Some((number, next)) = numbered.next() => {
-                        if handles.len() >= most && let Some((_, oldest)) = handles.pop_first() {
-                            AbortHandle::abort(&oldest);
-                        }
-                        let (next, handle) = future::abortable(next.map(move |done| (number, done)));
-                        running.push(next);
-                        handles.insert(number, handle);
-                    }
-                    Some(done) = running.next() => {
-                        if let Ok((number, done)) = done {
-                            handles.remove(&number);
-                            return Some((done, (numbered, running, handles)));
-                        }
-                    }
-                    else => return None,
-                }
-            }
-        },
-    )
 }
 
 /// A connection of a peer.
@@ -156,13 +110,5 @@ mod tests {
             let (certificate, _) = authority.certify(name, 3000);
             assert_eq!(is_for_nodes(certificate.der()), is_one, "{name}");
         }
-    }
-
-    #[tokio::test]
-    async fn those_that_say_nothing_keep_nobody_out() {
-        let silent = (0..1000).map(|_| future::pending::<u32>().boxed());
-        let all = silent.chain([future::ready(7).boxed()]);
-        let mut done = Box::pin(newest(stream::iter(all).chain(stream::pending()), 3));
-        assert_eq!(done.next().await, Some(7));
     }
 }
