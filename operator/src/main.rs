@@ -93,6 +93,8 @@ struct Run {
 async fn main() -> Result<()> {
     let arguments = Arguments::parse();
     let filter = EnvFilter::try_from_default_env().unwrap_or_else(|_| EnvFilter::new("info"));
+    // There kube warns with the whole text of an object that it cannot read, which may be a Secret.
+    let filter = filter.add_directive("kube_client::client=error".parse()?);
     let log = tracing_subscriber::fmt().with_env_filter(filter);
     match arguments.log_format {
         LogFormat::Json => log.json().init(),

@@ -7,7 +7,7 @@ use super::objects::by_us;
 use crate::cache::ObjectKey;
 use crate::metrics;
 use crate::names::{self, MemberName};
-use crate::plan::{Action, MemberSeen, Refusal, Restart, action_notice};
+use crate::plan::{Action, MemberSeen, Refusal, Restart, action_notice, is_to_run};
 use crate::render::{MemberTemplate, claim_growth, recovery_pod, statefulset};
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
@@ -71,8 +71,8 @@ impl Look<'_> {
                 member,
                 joins_as_voter,
             } => {
-                self.write_member(member, *joins_as_voter, !self.group.spec.hibernated, false)
-                    .await
+                let runs = is_to_run(&self.observed, member);
+                self.write_member(member, *joins_as_voter, runs, false).await
             }
             Action::UpdateMember {
                 member,

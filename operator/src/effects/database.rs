@@ -37,6 +37,15 @@ const AGAIN_FAR: Duration = Duration::from_secs(60);
 
 /// Looks, plans, does what is planned, and writes the status. Returns when to look again at the latest.
 pub async fn reconcile_database(shared: &Shared, database: &Database) -> Result<Duration, Error> {
+    let looked = reconcile(shared, database).await;
+    if let Err(Error::Kube(_) | Error::Json(_)) = looked {
+        let key = ObjectKey::of(&database.metadata);
+        shared.kept.failing.note(key.to_string(), Instant::now());
+    }
+    looked
+}
+
+async fn reconcile(shared: &Shared, database: &Database) -> Result<Duration, Error> {
     let api: Api<Database> =
         Api::namespaced(shared.client.clone(), &database.namespace().unwrap_or_default());
     let mut look = Look::new(shared, database).await?;
@@ -54,10 +63,16 @@ pub async fn reconcile_database(shared: &Shared, database: &Database) -> Result<
         }
         let notice = database_action_notice(&action);
         let is_vital = matches!(action, DatabaseAction::Create(_) | DatabaseAction::Drop(..));
+        let is_of_objects = action == DatabaseAction::ApplyObjects;
         match look.carry_out(&api, action).await {
             Err(Error::Node(error)) if is_vital => {
                 look.note_failure(&error);
                 failure = Some(Error::Node(error));
+                break;
+            }
+            // Its status follows its group all the same.
+            Err(error @ Error::Kube(_)) if is_of_objects => {
+                failure = Some(error);
                 break;
             }
             done => done?,

@@ -41,8 +41,9 @@ pub async fn reconcile_group(shared: &Shared, group: &ReplicationGroup) -> Resul
     let key = ObjectKey::of(&group.metadata);
     let mut look = Look::new(shared, group).await?;
     let mut plan = look.plan()?;
+    let mut applied = Ok(());
     if look.may_write() && !plan.may_go {
-        look.apply_objects(&plan).await?;
+        applied = look.apply_objects(&plan).await;
         // What is in the way is known now.
         plan = look.plan()?;
     }
@@ -66,11 +67,12 @@ pub async fn reconcile_group(shared: &Shared, group: &ReplicationGroup) -> Resul
     }
     look.wake_databases(&plan);
     if look.observed.is_held {
-        return Ok(AGAIN_REFUSED);
+        return applied.map(|()| AGAIN_REFUSED);
     }
     let refusals = look.carry_out_all(&plan.actions).await?;
     shared.kept.refusals.keep(key.clone(), refusals);
     let rotates = look.rotate().await?;
+    applied?;
     let ready = plan.status.conditions.first();
     let is_ready = ready.is_some_and(|ready| ready.status == Status::True);
     let is_only_refused =
@@ -298,6 +300,9 @@ impl<'a> Look<'a> {
     ///
     /// INVARIANT: nothing is written while a Secret of the group's is somebody else's, damaged, or gone: nodes whose configuration has no keys
     /// would let everybody in, and cert-manager would write over that Secret. Tested by `nothing_is_made_beside_a_foreign_secret`.
+    ///
+    /// INVARIANT: an object that fails keeps neither the others from being written, nor the status, nor members from being repaired where they
+    /// can do without it. Tested by `a_webhook_that_is_away_leaves_no_status_behind`.
     async fn apply_objects(&mut self, plan: &Plan) -> Result<(), Error> {
         // The Secret of keys is not made anew for a group that goes.
         let has_keys = self.group.spec.auth.mode != AuthMode::Token || !self.public_keys.is_empty();
@@ -305,7 +310,9 @@ impl<'a> Look<'a> {
             return Ok(());
         }
         let members = configured(&self.observed, &plan.actions);
-        let objects = group_objects(&self.context(), &members, voters_now(&self.observed));
+        let voters = voters_now(&self.observed, &plan.actions);
+        let objects = group_objects(&self.context(), &members, voters);
+        let mut applied = Ok(());
         for object in &objects.wanted {
             match self.objects().ensure(object).await {
                 Ok(Ensured::Right) => {}
@@ -313,16 +320,19 @@ impl<'a> Look<'a> {
                     self.observed.foreign.push(title(object));
                     self.observed.is_held |= self.is_needed(object);
                 }
-                Err(error) => match error.refusal().or_else(|| not_installed(object, &error)) {
-                    Some(why) => {
-                        self.observed.refused =
-                            Some(format!("the API server refuses {}: {why}", title(object)));
-                        self.observed.is_held |= self.is_needed(object);
+                Err(error) => {
+                    self.observed.is_held |= self.is_needed(object);
+                    match error.refusal().or_else(|| not_installed(object, &error)) {
+                        Some(why) => {
+                            self.observed.refused =
+                                Some(format!("the API server refuses {}: {why}", title(object)));
+                        }
+                        None => applied = Err(error),
                     }
-                    None => return Err(error),
-                },
+                }
             }
         }
+        applied?;
         for object in &objects.unwanted {
             if object["kind"] == "ServiceMonitor" {
                 self.objects().remove_unwatched(object).await?;

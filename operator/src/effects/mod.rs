@@ -18,6 +18,7 @@ mod nodes;
 mod objects;
 mod observe;
 mod pulse;
+mod recent;
 mod refusals;
 mod renewal;
 mod rotation;
@@ -114,6 +115,10 @@ pub(crate) struct Kept {
     pulses: pulse::Pulses,
     signing: signing::Turns,
     scripts: source::Running,
+    /// Databases whose script was refused, by identity and generation.
+    refused_scripts: recent::Recent<5>,
+    /// Databases whose look failed, and not because of their group. They are tried again within half a minute.
+    failing: recent::Recent<120>,
     refusals: refusals::Refusals,
 }
 

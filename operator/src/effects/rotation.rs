@@ -16,6 +16,7 @@ use orion_crds::database::{Phase, condition, reason};
 use orion_crds::group::AuthMode;
 use orion_crds::{Database, Duration, ReplicationGroup};
 use std::collections::BTreeMap;
+use std::time::Instant;
 
 /// Databases that are woken at a look, for tokens of another key: they have their turns, and the next look wakes the next ones.
 const WOKEN_MAX: usize = 200;
@@ -39,7 +40,7 @@ pub(super) fn look(
     let ring = ring.filter(|_| group.spec.auth.mode == AuthMode::Token)?;
     let (mut databases, old) = (Behind::default(), ring.old.as_ref().map(|(_, old)| *old));
     for (key, database) in unsigned(shared, group, ring) {
-        databases.add(serves(&database, old), key);
+        databases.add(is_waited_for(shared, &key, &database, old), key);
     }
     let next = ring.next.as_ref().map(|(next, since)| NextKey {
         since: *since,
@@ -90,6 +91,12 @@ fn unsigned(
         is_made && database.metadata.deletion_timestamp.is_none() && is_old
     });
     databases
+}
+
+/// INVARIANT: no tenant keeps the group's old key alive. One can make each look at its Database fail, whose status then says Ready for ever.
+/// Tested by `a_database_whose_looks_fail_keeps_no_key_alive`.
+fn is_waited_for(shared: &Shared, key: &ObjectKey, database: &Database, old: Option<OldKey>) -> bool {
+    serves(database, old) && !shared.kept.failing.has(&key.to_string(), Instant::now())
 }
 
 /// Whether it serves, or does not because of its group: then it gets its token as soon as the group is well, and is waited for.
@@ -145,9 +152,11 @@ impl Look<'_> {
             }
             return Ok(true);
         }
-        let is_replacing = seen.old.is_some() && seen.databases.first.is_some();
+        // Those that are broken come again by themselves, and may be so for the whole overlap.
+        let is_replacing = seen.old.is_some() && seen.databases.serving > 0;
         if is_replacing && let Some((ring, _)) = &self.ring {
-            let waiting = unsigned(shared, self.group, ring);
+            let mut waiting = unsigned(shared, self.group, ring);
+            waiting.retain(|(key, database)| is_waited_for(shared, key, database, seen.old));
             for (key, _) in waiting.into_iter().take(WOKEN_MAX) {
                 (shared.wake)(Target::Database(key));
             }

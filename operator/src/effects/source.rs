@@ -12,7 +12,7 @@ use orion_crds::database::SqlDump;
 use orion_crds::reference::KeyRef;
 use orion_plan::{Load, script_of};
 use std::sync::{Mutex, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// A script of the size that a ConfigMap may have takes seconds.
 const RUN: Duration = Duration::from_secs(60);
@@ -55,12 +55,28 @@ impl Drop for Place<'_> {
 }
 
 /// Runs the script of `database` in what was `made` for it, unless it must wait for others.
+///
+/// INVARIANT: not again at once. A script can fail with other words each time, and each other status brings another look. Tested by
+/// `a_script_that_was_refused_is_not_tried_again_at_once`.
 pub(super) async fn load(
     shared: &Shared,
     database: &Database,
     node: &Client,
     made: &Made,
 ) -> Result<SourceSeen, Error> {
+    let (refused, meta) = (&shared.kept.refused_scripts, &database.metadata);
+    let wish = format!("{:?} {:?}", meta.uid, meta.generation);
+    if refused.has(&wish, Instant::now()) {
+        return Ok(SourceSeen::Untried);
+    }
+    let seen = run(shared, database, node, made).await?;
+    if let SourceSeen::Refused(_) = seen {
+        refused.note(wish, Instant::now());
+    }
+    Ok(seen)
+}
+
+async fn run(shared: &Shared, database: &Database, node: &Client, made: &Made) -> Result<SourceSeen, Error> {
     let place = shared
         .kept
         .scripts

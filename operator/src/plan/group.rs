@@ -12,6 +12,7 @@ use super::view::is_of_store;
 use super::view::{Entry, Fate, entries, listed};
 use crate::names::{self, MemberName};
 use crate::render::{Context, MemberTemplate, template_hash};
+use orion_api::NodeId;
 use orion_crds::condition::find;
 use orion_crds::group::{Automation, ReplicationGroupStatus, Role, condition, reason};
 use orion_plan::Seen;
@@ -90,6 +91,12 @@ pub(super) fn annotation<'a>(observed: &'a Observed, name: &str) -> Option<&'a s
         .map(String::as_str)
 }
 
+/// Whether a member's StatefulSet is to have a pod.
+pub fn is_to_run(observed: &Observed, member: &MemberName) -> bool {
+    let group = observed.group.metadata.name.as_deref().unwrap_or_default();
+    !observed.group.spec.hibernated && !listed(observed, names::FENCE).contains(&member.pod(group))
+}
+
 /// INVARIANT: more than any number that a member has or had. The status says it; where that was lost, all that could
 /// still carry a number says it. Tested by `numbers_are_never_used_again`.
 fn next_member(observed: &Observed) -> u32 {
@@ -142,12 +149,12 @@ impl Planner<'_> {
             // Raft waits for the mark, which may be refused: a node that was removed without it would be taken for one that stays.
             let may_step = !self.choice_is_new;
             let step = membership::step(entries, membership, self.voters_wanted()).filter(|_| may_step);
+            self.label(entries, &joining(step.as_slice()).collect());
             match step {
                 Some(step) => self.actions.push(step),
                 None if has_begun && membership.leader.is_some() => self.take_down(entries),
                 None => {}
             }
-            self.label(entries);
         }
         self.grow_disks(entries);
         self.lead_as_asked(entries);
@@ -247,7 +254,6 @@ impl Planner<'_> {
 
     /// Templates, whether a pod is to run, and the mark of those that leave: before anything is done to them.
     fn update_members(&mut self, entries: &[Entry<'_>]) {
-        let fenced = listed(self.observed, names::FENCE);
         for entry in entries.iter().filter(|entry| entry.seen.has_statefulset) {
             // One that is remade under its pod is marked when it is back.
             let can_be_marked = !entry.seen.is_terminating || entry.has_pod();
@@ -255,8 +261,7 @@ impl Planner<'_> {
             if entry.seen.is_terminating {
                 continue;
             }
-            let is_fenced = fenced.contains(&entry.name.pod(self.context.name()));
-            let runs = !self.observed.group.spec.hibernated && !is_fenced;
+            let runs = is_to_run(self.observed, entry.name);
             // The mark is taken off only where somebody leads: others may not know yet that it is out of Raft.
             let leads = self.observed.membership.known().and_then(|known| known.leader);
             let is_leaving = entry.fate != Fate::Stays || (entry.seen.is_leaving && leads.is_none());
@@ -307,14 +312,19 @@ impl Planner<'_> {
         self.delete_disks();
     }
 
-    fn label(&mut self, entries: &[Entry<'_>]) {
+    /// INVARIANT: those that are `joining` the voters are labelled so before they vote: a disruption budget lets any number of others go.
+    /// Tested by `nobody_votes_whom_the_budget_does_not_count`.
+    fn label(&mut self, entries: &[Entry<'_>], joining: &BTreeSet<NodeId>) {
         let Some(membership) = self.observed.membership.known() else {
             return;
         };
         for entry in entries {
             let Some(pod) = &entry.seen.pod else { continue };
             // The disruption budget counts votes, and a pod whose node is out of Raft has none.
-            let role = match entry.node.map(|(_, node)| (node.votes, node.role)) {
+            let role = match entry
+                .node
+                .map(|(id, node)| (node.votes || joining.contains(&id), node.role))
+            {
                 None if membership.leader.is_none() || pod.role.is_none() => continue,
                 Some((true, _)) => Role::Voter,
                 Some((false, Role::ReadReplica)) => Role::ReadReplica,
@@ -456,11 +466,24 @@ pub(super) fn awaits_store(observed: &Observed) -> bool {
     is_at_stake && !observed.namespace_goes
 }
 
-/// How many vote now, as far as is known: what a disruption budget is counted from. Pods that are labelled as voters count too,
+/// Nodes that begin to vote by these actions.
+fn joining(actions: &[Action]) -> impl Iterator<Item = NodeId> {
+    let changes = actions.iter().filter_map(|action| match action {
+        Action::ChangeRoles { roles } => Some(roles),
+        _ => None,
+    });
+    let voting = changes.flatten().filter(|(_, role)| **role == Role::Voter);
+    voting.map(|(node, _)| *node)
+}
+
+/// How many vote now or by these actions, as far as is known: what a disruption budget is counted from. Pods that are labelled as voters count too,
 /// because the budget looks at the labels, and they follow Raft.
-pub fn voters_now(observed: &Observed) -> u32 {
+pub fn voters_now(observed: &Observed, actions: &[Action]) -> u32 {
     let in_raft = match &observed.membership {
-        Seen::Known(membership) => membership.members.values().filter(|node| node.votes).count(),
+        Seen::Known(membership) => {
+            let voting = membership.members.iter().filter(|(_, node)| node.votes);
+            BTreeSet::from_iter(voting.map(|(id, _)| *id).chain(joining(actions))).len()
+        }
         Seen::Unknown => {
             let written = observed.group.status.iter().flat_map(|status| &status.members);
             written.filter(|member| member.role == Some(Role::Voter)).count()

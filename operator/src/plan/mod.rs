@@ -33,7 +33,7 @@ mod view;
 pub use action::{Action, Restart};
 pub use belief::believed;
 pub use certificates::{Lives, PeersSeen, Roots, Shown, Span, Step, plan_certificates};
-pub use group::{Plan, configured, plan_group, voters_now};
+pub use group::{Plan, configured, is_to_run, plan_group, voters_now};
 pub use keys::{Behind, KeyStep, KeyTimes, KeysSeen, NextKey, OldKey, plan_keys};
 pub use lint::lint;
 pub use notices::{

@@ -2,6 +2,7 @@
 
 use crate::nodes::Mishap;
 use crate::stage::{Stage, until};
+use k8s_openapi::api::admissionregistration::v1::ValidatingWebhookConfiguration;
 use k8s_openapi::api::core::v1::{Pod, ResourceQuota, Secret, Service};
 use kube::api::{DeleteParams, ListParams, Patch, PatchParams, PostParams};
 use kube::{Api, ResourceExt};
@@ -349,6 +350,24 @@ async fn a_group_that_is_being_deleted_takes_no_database_and_says_so() {
     database_says(&stage, "late", "GroupClosed").await;
 }
 
+/// Waits until the API server answers so to a new Service.
+async fn until_services_get(stage: &Stage, code: u16) {
+    let services: Api<Service> = Api::namespaced(stage.client.clone(), &stage.namespace);
+    let service = json!({"metadata": {"name": "x"}, "spec": {"type": "ExternalName", "externalName": "x"}});
+    let service = serde_json::from_value(service).expect("a Service");
+    let dry = PostParams {
+        dry_run: true,
+        ..PostParams::default()
+    };
+    until("it is in force", || async {
+        match services.create(&dry, &service).await {
+            Err(kube::Error::Api(status)) if status.code == code => Ok(()),
+            other => Err(other.map(drop)),
+        }
+    })
+    .await;
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_service_that_the_api_server_refuses_is_said_and_mended() {
     let stage = Stage::new().await;
@@ -366,20 +385,7 @@ async fn a_service_that_the_api_server_refuses_is_said_and_mended() {
         .patch_status("few", &PatchParams::default(), &Patch::Merge(&counted))
         .await;
     counted.expect("it is taken");
-    let services: Api<Service> = Api::namespaced(stage.client.clone(), &stage.namespace);
-    let service = json!({"metadata": {"name": "x"}, "spec": {"type": "ExternalName", "externalName": "x"}});
-    let service = serde_json::from_value(service).expect("a Service");
-    let dry = PostParams {
-        dry_run: true,
-        ..PostParams::default()
-    };
-    until("the quota is in force", || async {
-        match services.create(&dry, &service).await {
-            Err(kube::Error::Api(status)) if status.is_forbidden() => Ok(()),
-            other => Err(other.map(drop)),
-        }
-    })
-    .await;
+    until_services_get(&stage, 403).await;
     stage.make_database("app", json!({})).await;
     database_says(&stage, "app", "Refused").await;
     let status = stage.databases().get("app").await.expect("it is there").status;
@@ -388,6 +394,40 @@ async fn a_service_that_the_api_server_refuses_is_said_and_mended() {
     let gone = quotas.delete("few", &DeleteParams::default()).await;
     gone.expect("it is there");
     database_says(&stage, "app", "AsWished").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_webhook_that_is_away_leaves_no_status_behind() {
+    let stage = Stage::new().await;
+    let _operator = stage.operator(Writes::limited(0));
+    stage.make_group(1).await;
+    stage.make_database("app", json!({})).await;
+    stage.group_is_ready(1).await;
+    database_says(&stage, "app", "AsWished").await;
+    let hook = json!({"metadata": {"name": "away"}, "webhooks": [{
+        "name": "away.example.com", "admissionReviewVersions": ["v1"], "sideEffects": "None", "failurePolicy": "Fail",
+        "clientConfig": {"url": "https://127.0.0.1:1/"},
+        "rules": [{"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": ["services"]}]
+    }]});
+    let hooks: Api<ValidatingWebhookConfiguration> = Api::all(stage.client.clone());
+    let hook = serde_json::from_value(hook).expect("a webhook");
+    hooks
+        .create(&PostParams::default(), &hook)
+        .await
+        .expect("it is taken");
+    until_services_get(&stage, 500).await;
+    for name in ["main-ro", "app"] {
+        let gone = stage.api("Service").delete(name, &DeleteParams::default()).await;
+        gone.expect("it is there");
+    }
+
+    stage.scale(3).await;
+    stage.group_is_ready(3).await;
+    stage.change_group(json!({"spec": {"hibernated": true}})).await;
+    stage.group_says(reason::HIBERNATED).await;
+    let (ready, waits) = (condition::READY, orion_crds::database::reason::GROUP_NOT_READY);
+    stage.database_has("app", ready, Status::False, waits).await;
+    assert!(stage.get("Service", "main-ro").await.is_none());
 }
 
 #[tokio::test(flavor = "multi_thread")]

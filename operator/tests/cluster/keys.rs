@@ -232,6 +232,45 @@ async fn another_key_signs_when_all_nodes_believe_it_and_the_old_one_goes_after_
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_database_whose_looks_fail_keeps_no_key_alive() {
+    let stage = Stage::new().await;
+    let _nodes = nodes_read(&stage, &Held::default());
+    let _operator = stage.operator(Writes::limited(0));
+    stage.make_group(1).await;
+    make_databases(&stage, &["app", "deep"]).await;
+    stage.group_is_ready(1).await;
+    let old = secret(&stage, "main-keys").await["token.pub"].clone();
+    is_signed(&stage, "app", &old).await;
+    is_signed(&stage, "deep", &old).await;
+    // The API server takes it, and no answer with this object can be read.
+    let deep = (0..200).fold(json!({}), |inner, _| json!({"f:a": inner}));
+    let managed = json!({"metadata": {"managedFields": [{
+        "manager": "tenant", "operation": "Update", "apiVersion": "orion-db.dev/v1alpha1", "fieldsType": "FieldsV1", "fieldsV1": deep
+    }]}});
+    let databases = stage.databases();
+    let patched = databases
+        .patch("deep", &PatchParams::default(), &Patch::Merge(managed))
+        .await;
+    assert!(matches!(patched, Err(kube::Error::SerdeError(_))), "{patched:?}");
+
+    overlap(&stage, "0s").await;
+    ask(&stage, "1").await;
+    let new = keys(&stage, "another one signs", |keys| keys["token.pub"] != old).await;
+    is_signed(&stage, "app", &new["token.pub"]).await;
+    // As after the ten minutes that who is broken is waited for.
+    let long_ago = Patch::Merge(json!({"stringData": {"token.since": "2026-01-01T00:00:00Z"}}));
+    let secrets = stage.api("Secret");
+    let patched = secrets
+        .patch("main-keys", &PatchParams::default(), &long_ago)
+        .await;
+    patched.expect("it is taken");
+    keys(&stage, "the old key is over", |keys| {
+        !keys.contains_key("old.pub")
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn an_operator_that_dies_at_each_step_changes_the_key_once() {
     let stage = Stage::new().await;
     let _nodes = nodes_read(&stage, &Held::default());

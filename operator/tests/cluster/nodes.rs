@@ -35,6 +35,8 @@ pub struct Shared {
     keys: BTreeMap<String, DatabaseId>,
     /// Scripts that ran, by their idempotency keys.
     pub scripts: BTreeMap<String, String>,
+    /// When others were tried.
+    pub refused_scripts: Vec<std::time::Instant>,
     /// How often a group was begun: never twice.
     pub begun: u32,
     pub violations: Vec<String>,
@@ -374,7 +376,7 @@ async fn drop_one(State(node): Own, Path(name): Path<String>) -> Answer {
     }
 }
 
-/// Runs scripts that create a table, and finds an error in all others.
+/// Runs scripts that create a table, and finds an error in all others, in other words each time.
 async fn run(State(node): Own, headers: HeaderMap, Json(pipeline): Json<Value>) -> Answer {
     let mut cluster = node.cluster.lock().expect("no panic");
     let key = headers["x-orion-idempotency-key"]
@@ -391,7 +393,8 @@ async fn run(State(node): Own, headers: HeaderMap, Json(pipeline): Json<Value>) 
             json!({"type": "ok", "response": {"type": "sequence"}})
         }
         false => {
-            json!({"type": "error", "error": {"message": "near \"x\": syntax error", "code": "SQLITE_ERROR"}})
+            cluster.refused_scripts.push(std::time::Instant::now());
+            json!({"type": "error", "error": {"message": format!("syntax error {}", cluster.refused_scripts.len()), "code": "SQLITE_ERROR"}})
         }
     };
     let autocommit = json!({"type": "ok", "response": {"type": "get_autocommit", "is_autocommit": true}});

@@ -288,6 +288,53 @@ async fn a_script_fills_a_database_before_anybody_gets_a_token() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_script_that_was_refused_is_not_tried_again_at_once() {
+    let stage = Stage::new().await;
+    let _operator = stage.operator(Writes::limited(0));
+    stage.make_group(1).await;
+    stage.group_is_ready(1).await;
+    let map = json!({"metadata": {"name": "seed"}, "data": {"schema.sql": "x"}});
+    let map: ConfigMap = serde_json::from_value(map).expect("a ConfigMap");
+    let maps: Api<ConfigMap> = Api::namespaced(stage.client.clone(), &stage.namespace);
+    maps.create(&PostParams::default(), &map)
+        .await
+        .expect("it is taken");
+    let source = json!({"sqlDump": {"configMap": {"name": "seed", "key": "schema.sql"}}});
+    stage.make_database("app", json!({ "source": source })).await;
+    let tries = until("it is tried again", || async {
+        let tries = stage.cluster.lock().expect("no panic").refused_scripts.clone();
+        if tries.len() > 1 { Ok(tries) } else { Err(tries) }
+    })
+    .await;
+    assert!(
+        tries[1] - tries[0] >= std::time::Duration::from_secs(5),
+        "{tries:?}"
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_fenced_member_is_not_started_by_a_new_statefulset() {
+    let stage = Stage::new().await;
+    let _operator = stage.operator(Writes::limited(0));
+    stage.make_group(3).await;
+    stage.group_is_ready(3).await;
+    let fence = json!({"metadata": {"annotations": {"orion-db.dev/fence": "main-a-2-0"}}});
+    stage.change_group(fence).await;
+    stage.is_gone("Pod", "main-a-2-0").await;
+    let gone = stage
+        .api("StatefulSet")
+        .delete("main-a-2", &Default::default())
+        .await;
+    gone.expect("it is there");
+    let set = until("it is made anew", || async {
+        stage.get("StatefulSet", "main-a-2").await.ok_or(())
+    })
+    .await;
+    let first = (set.metadata.generation, &set.data["spec"]["replicas"]);
+    assert_eq!(first, (Some(1), &json!(0)));
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_script_behind_a_url_is_read_where_that_is_allowed() {
     let routes = axum::Router::new().route("/far.sql", axum::routing::get(async || "CREATE TABLE far(v)"));
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0")

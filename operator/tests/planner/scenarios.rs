@@ -815,12 +815,37 @@ fn nobody_stops_voting_before_it_is_written_down_who_leaves() {
 #[test]
 fn a_budget_counts_who_votes_and_not_whose_pod_says_so() {
     let mut world = World::new(json!([voters("a", 3)]));
-    assert_eq!(voters_now(&world.observed()), 0, "nobody votes yet");
+    assert_eq!(voters_now(&world.observed(), &[]), 0, "nobody votes yet");
     world.settle(40);
     world.pods.remove(&member("a", 1));
-    assert_eq!(voters_now(&world.observed()), 3);
+    assert_eq!(voters_now(&world.observed(), &[]), 3);
     world.is_blind = true;
-    assert_eq!(voters_now(&world.observed()), 3, "as far as is known");
+    assert_eq!(voters_now(&world.observed(), &[]), 3, "as far as is known");
+}
+
+#[test]
+fn nobody_votes_whom_the_budget_does_not_count() {
+    for (sets, counted) in [(json!([voters("a", 5)]), 5), (json!([voters("b", 3)]), 6)] {
+        let mut world = settled(3);
+        world.change(sets);
+        let mut changes = 0;
+        for _ in 0..100 {
+            world.step();
+            let (observed, actions) = (world.observed(), world.plan().actions);
+            let change = |action: &Action| matches!(action, Action::ChangeRoles { .. });
+            let is_first = actions.iter().any(change) && changes == 0;
+            // The operator dies when it has changed the roles.
+            world.reconcile(actions.iter().position(change).map_or(usize::MAX, |at| at + 1));
+            if is_first {
+                changes += 1;
+                assert_eq!(voters_now(&observed, &actions), counted);
+                let labelled = world.pods.values().map(|pod| pod.labels.0.as_deref());
+                let labelled = labelled.filter(|role| *role == Some("voter")).count();
+                assert_eq!(labelled, counted as usize);
+            }
+        }
+        assert_eq!(changes, 1);
+    }
 }
 
 #[test]

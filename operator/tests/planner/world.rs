@@ -11,7 +11,7 @@ use orion_operator::names::{self, MemberName};
 use orion_operator::plan::{
     Action, Certificates, ClaimSeen, Credentials, DatabasesSeen, MemberSeen, Membership, Notice, Observed,
     Plan, PodSeen, PodTrouble, PodTroubleKind, RaftMember, RecoverySeen, Refusal, Seen, action_notice,
-    group_notices, lint, plan_group,
+    group_notices, is_to_run, lint, plan_group,
 };
 use orion_operator::render::{Context, MemberTemplate, TEMPLATE_REVISION, recovery_hash, template_hash};
 use serde_json::{Value, json};
@@ -386,7 +386,8 @@ impl World {
                         assert!(!was_removed, "{member} comes back and was removed from Raft");
                     }
                 }
-                self.put_set(member, *joins_as_voter, true, false, &image);
+                let runs = is_to_run(&self.observed(), member);
+                self.put_set(member, *joins_as_voter, runs, false, &image);
             }
             Action::UpdateMember {
                 member,
