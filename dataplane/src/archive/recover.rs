@@ -26,6 +26,7 @@ use super::object::Life;
 use super::replayed::{self, End, Replayed};
 use super::{Error, Lost, snapshots};
 use crate::base::{Bases, Checkpoint};
+use crate::causes;
 use crate::clock::now_ms;
 use crate::group::Database;
 use crate::materialize;
@@ -333,8 +334,10 @@ impl Recovery {
         carried.buffered(AT_ONCE).try_collect().await
     }
 
-    /// Step 4 for a database that had its pages when the plan was made, and may have lost them since. Of an attempt that carries it and
-    /// one that gives it up the owner chain lets one win.
+    /// Step 4 for a database that had its pages when the plan was made, and may have lost them since.
+    ///
+    /// INVARIANT: of an attempt that carries it and one that gives it up, which have one operation, each goes by what the owner chain has.
+    /// Tested by `a_database_that_is_given_up_while_it_is_carried_is_dropped` and `a_database_that_was_carried_and_lost_then_can_be_given_up`.
     async fn carry_or_give_up(
         &self,
         database: &Arc<Database>,
@@ -342,18 +345,24 @@ impl Recovery {
         new: Incarnation,
         operation: Uuid,
     ) -> Result<Arc<Database>, Error> {
-        match self.carry(database, from, new, operation).await {
-            Err(error) if error.is_loss() => {}
-            carried => return carried,
-        }
-        match self.choose(database).await? {
-            Choice::Lost(lost) if self.may_drop.contains(&lost.name) => {
-                self.give_up(database, new, operation).await
+        // Several times here too: SlateDB also calls it damage where another attempt was first to write a manifest.
+        for look in 0..LOOKS {
+            if look > 0 {
+                tokio::time::sleep(BETWEEN_LOOKS).await;
             }
-            Choice::Lost(lost) => Err(Error::BasesLost(vec![lost])),
-            // SlateDB also calls it damage where another attempt was first to write a manifest.
-            Choice::From(_) | Choice::Nothing => self.carry(database, from, new, operation).await,
+            match self.carry(database, from, new, operation).await {
+                Err(error) if error.is_loss() => {
+                    tracing::warn!(database = %database.name, error = causes::text(&error), "pages may be lost");
+                    from.inspect(|from| self.bases().forget(from));
+                }
+                carried => return carried,
+            }
         }
+        if !self.may_drop.contains(&database.name) {
+            let version = database.published.load().version;
+            return Err(Error::BasesLost(vec![lost(database, version)]));
+        }
+        self.give_up(database, new, operation).await
     }
 
     /// Step 4.
@@ -382,6 +391,9 @@ impl Recovery {
         fail::fail_point!("recover::late", database.name.as_str() == "late", |_| Err(
             Error::Stopped
         ));
+        fail::fail_point!("recover::raced", database.name.as_str() == "raced", |_| Err(
+            Error::Stopped
+        ));
         let snapshot = self.at_checkpoint(&database.published.load_full(), from).await?;
         let stored = self.store_in(epoch, &snapshot, from).await?;
         let next = Owner {
@@ -398,8 +410,10 @@ impl Recovery {
         fail::fail_point!("recover::before_claim");
         match self.chains.claim(&next).await? {
             Claim::Won => self.carried(database, &next).await,
+            Claim::AlreadyOurs(owner) | Claim::Lost(owner) if owner.is_dropped() => {
+                Ok(database.as_dropped(now_ms()))
+            }
             Claim::AlreadyOurs(owner) => self.carried(database, &owner).await,
-            Claim::Lost(owner) if owner.is_dropped() => Ok(database.as_dropped(now_ms())),
             Claim::Lost(owner) => Err(Error::Elsewhere(Box::new(owner))),
         }
     }
@@ -413,10 +427,14 @@ impl Recovery {
         operation: Uuid,
     ) -> Result<Arc<Database>, Error> {
         let tombstone = database.tombstone(&self.group, new, operation);
-        if let Claim::Lost(owner) = self.chains.bury(&tombstone).await?
-            && !owner.is_dropped()
-        {
-            return Err(Error::Elsewhere(Box::new(owner)));
+        match self.chains.bury(&tombstone).await? {
+            // It was carried, and may be served by now. If this attempt's seed counts, the new incarnation ends the drop as any other.
+            Claim::AlreadyOurs(owner) if !owner.is_dropped() => {
+                let carried = database.in_epoch(owner.epoch, Snapshot::empty(database.id, owner.epoch));
+                return Ok(carried.as_dropped(now_ms()));
+            }
+            Claim::Lost(owner) if !owner.is_dropped() => return Err(Error::Elsewhere(Box::new(owner))),
+            Claim::Won | Claim::AlreadyOurs(_) | Claim::Lost(_) => {}
         }
         fail::fail_point!("recover::before_release");
         self.chains
@@ -478,10 +496,8 @@ impl Recovery {
             writer.close().await?;
             return Ok(None);
         }
-        let mut next = Snapshot::clone(snapshot);
-        next.epoch = epoch;
         // Records whose time is over are left to the new incarnation: to find them all tables would have to be whole.
-        let stored = materialize::store(&self.pages, &Arc::new(next), &mut writer, 0).await?;
+        let stored = materialize::store(&self.pages, snapshot, &mut writer, 0).await?;
         writer.close().await?;
         Ok(Some(stored))
     }

@@ -121,7 +121,8 @@ struct Doubt {
 impl Doubt {
     fn note(&mut self, archived_below: u64, applied: u64) {
         if archived_below != self.heard.0 {
-            self.end(archived_below, applied);
+            // The note by which it heard may be the only entry that lacks, which nobody misses.
+            self.end(archived_below, applied.min(archived_below));
         } else if applied > self.heard.1 {
             self.since.get_or_insert_with(Instant::now);
         }

@@ -193,7 +193,8 @@ pub(crate) async fn store(
     write_records(snapshot, writer, now_ms).await?;
     let header = Header {
         database: snapshot.database,
-        epoch: snapshot.epoch,
+        // A recovery writes into the next one.
+        epoch: writer.epoch(),
         version: snapshot.version,
         extent: snapshot.extent,
         chain: snapshot.chain,

@@ -12,7 +12,7 @@ use crate::entry::{Archived, FORMAT_LEVEL, Kind, Limits, Policy, TokenKeys};
 use crate::group::Database;
 use crate::node::{Error, LifecycleError, Node};
 use crate::overlay::{self, PageCache, Pages};
-use crate::owner::{Chains, Incarnation, Plan, Taking};
+use crate::owner::{Chains, Incarnation, Owner, Plan, Taking};
 use crate::store::Store;
 use object_store::ObjectStoreExt;
 use orion_api::Code;
@@ -1034,6 +1034,73 @@ async fn gives_up_what_lost_a_table(was_planned: bool) {
     let names = Vec::from_iter(node.list(false).iter().map(|info| info.name.to_string()));
     assert_eq!(names, ["kept"]);
     node.stop().await;
+}
+
+/// A group whose recovery has carried its database "app" and got no further; that database, and its owner.
+async fn half_recovered(dir: &Path) -> (Store, Arc<Database>, Owner) {
+    let node = Node::start(options(dir)).await.expect("starts");
+    create_with(&node, "app", &["CREATE TABLE t (v)"]).await;
+    let app = node.home.group.catalog.find("app").expect("there");
+    let store = node.store().clone();
+    stop_and_recover(node, dir).await;
+    for later in ["groups/default/recovered", &format!("archive/default/{:020}", 2)] {
+        let all = store.list(&later.into()).await.expect("listed");
+        assert!(!all.is_empty(), "{later}");
+        store.delete_all(all).await.expect("deleted");
+    }
+    let owner = Chains::new(store.clone()).current(app.id).await.expect("read");
+    (store, app, owner.expect("it has one"))
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_database_that_was_carried_and_lost_then_can_be_given_up() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let (store, app, owner) = half_recovered(dir.path()).await;
+    let base = format!("db/{}/{:020}", app.id, owner.epoch.0);
+    let all = store.list(&base.into()).await.expect("listed");
+    store.delete_all(all).await.expect("deleted");
+    let told = Recovery {
+        may_drop: [app.name.clone()].into(),
+        ..recovery(&store, dir.path())
+    };
+    told.run().await.map(drop).expect("recovered");
+    let node = node_without_data(dir.path()).await.expect("begins");
+    assert!(node.list(false).is_empty());
+    let anew = node.create(None, "app", Limits::default(), None).await;
+    assert_ne!(anew.expect("created").id, app.id);
+    let last = Chains::new(store).current(app.id).await.expect("read");
+    assert!(last.is_some_and(|owner| owner.is_dropped()));
+    node.stop().await;
+}
+
+#[cfg(feature = "failpoints")]
+#[tokio::test(flavor = "multi_thread")]
+async fn a_database_that_is_given_up_while_it_is_carried_is_dropped() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let node = Node::start(options(dir.path())).await.expect("starts");
+    create_with(&node, "raced", &["CREATE TABLE t (v)"]).await;
+    let raced = node.home.group.catalog.find("raced").expect("there");
+    let (store, group) = (node.store().clone(), node.home.group.name.clone());
+    node.stop().await;
+    drop(node);
+    let chains = Chains::new(store.clone());
+    let taking = Taking {
+        group: group.clone(),
+        incarnation: Incarnation(1),
+        operation: Uuid::new_v4(),
+    };
+    chains.take(&taking).await.expect("taken");
+    let tombstone = raced.tombstone(&group, Incarnation(2), taking.operation);
+    let gives_up = move || {
+        let runtime = tokio::runtime::Handle::current();
+        let buried = tokio::task::block_in_place(|| runtime.block_on(chains.bury(&tombstone)));
+        buried.expect("buried");
+    };
+    fail::cfg_callback("recover::raced", gives_up).expect("a failpoint");
+    let outcome = recovery(&store, dir.path()).run().await;
+    fail::remove("recover::raced");
+    let databases = outcome.expect("recovered").databases;
+    assert!(matches!(&databases[..], [raced] if !raced.is_active()));
 }
 
 #[tokio::test(flavor = "multi_thread")]
