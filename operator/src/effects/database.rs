@@ -38,7 +38,7 @@ const AGAIN_FAR: Duration = Duration::from_secs(60);
 /// Looks, plans, does what is planned, and writes the status. Returns when to look again at the latest.
 pub async fn reconcile_database(shared: &Shared, database: &Database) -> Result<Duration, Error> {
     let looked = reconcile(shared, database).await;
-    if let Err(Error::Kube(_) | Error::Json(_)) = looked {
+    if looked.as_ref().is_err_and(Error::may_last) {
         let key = ObjectKey::of(&database.metadata);
         shared.kept.failing.note(key.to_string(), Instant::now());
     }
@@ -63,16 +63,10 @@ async fn reconcile(shared: &Shared, database: &Database) -> Result<Duration, Err
         }
         let notice = database_action_notice(&action);
         let is_vital = matches!(action, DatabaseAction::Create(_) | DatabaseAction::Drop(..));
-        let is_of_objects = action == DatabaseAction::ApplyObjects;
         match look.carry_out(&api, action).await {
             Err(Error::Node(error)) if is_vital => {
                 look.note_failure(&error);
                 failure = Some(Error::Node(error));
-                break;
-            }
-            // Its status follows its group all the same.
-            Err(error @ Error::Kube(_)) if is_of_objects => {
-                failure = Some(error);
                 break;
             }
             done => done?,
@@ -412,10 +406,10 @@ impl<'a> Look<'a> {
             match writer.ensure(object).await {
                 Ok(Ensured::Right) => {}
                 Ok(Ensured::Foreign) => foreign.push(title(object)),
-                Err(error) => match error.refusal() {
-                    Some(why) => refused = Some(format!("{}: {why}", title(object))),
-                    None => return Err(error),
-                },
+                Err(error) => {
+                    let title = title(object);
+                    refused = Some(format!("{title}: {}", error.into_reason(&title)?));
+                }
             }
         }
         // Where a name is somebody else's, applications still need what has the old one.

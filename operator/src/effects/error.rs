@@ -37,6 +37,28 @@ impl Error {
         }
     }
 
+    /// Whether the API server may well answer the same next time: it refuses, a webhook is away, or the answer cannot be read.
+    pub(super) fn may_last(&self) -> bool {
+        match self {
+            Error::Kube(kube::Error::Api(status)) => ![409, 429].contains(&status.code),
+            Error::Kube(kube::Error::SerdeError(_)) => true,
+            _ => false,
+        }
+    }
+
+    /// Why an object is not written, for a status; the error itself where the next attempt is all that it takes. Of a failure in
+    /// words that stay the same, because each other status brings another look.
+    pub(super) fn into_reason(self, object: &str) -> Result<String, Error> {
+        match self.refusal() {
+            Some(why) => Ok(why),
+            None if self.may_last() => {
+                tracing::warn!(error = %self, object, "not written; it is tried again");
+                Ok("it fails, as where an admission webhook is away; the operator's log says why".to_owned())
+            }
+            None => Err(self),
+        }
+    }
+
     /// Why a Secret of ours cannot be used or made, for people.
     pub(super) fn of_secrets(&self) -> Option<String> {
         match self {

@@ -41,9 +41,8 @@ pub async fn reconcile_group(shared: &Shared, group: &ReplicationGroup) -> Resul
     let key = ObjectKey::of(&group.metadata);
     let mut look = Look::new(shared, group).await?;
     let mut plan = look.plan()?;
-    let mut applied = Ok(());
     if look.may_write() && !plan.may_go {
-        applied = look.apply_objects(&plan).await;
+        look.apply_objects(&plan).await?;
         // What is in the way is known now.
         plan = look.plan()?;
     }
@@ -67,12 +66,11 @@ pub async fn reconcile_group(shared: &Shared, group: &ReplicationGroup) -> Resul
     }
     look.wake_databases(&plan);
     if look.observed.is_held {
-        return applied.map(|()| AGAIN_REFUSED);
+        return Ok(AGAIN_REFUSED);
     }
     let refusals = look.carry_out_all(&plan.actions).await?;
     shared.kept.refusals.keep(key.clone(), refusals);
     let rotates = look.rotate().await?;
-    applied?;
     let ready = plan.status.conditions.first();
     let is_ready = ready.is_some_and(|ready| ready.status == Status::True);
     let is_only_refused =
@@ -312,7 +310,6 @@ impl<'a> Look<'a> {
         let members = configured(&self.observed, &plan.actions);
         let voters = voters_now(&self.observed, &plan.actions);
         let objects = group_objects(&self.context(), &members, voters);
-        let mut applied = Ok(());
         for object in &objects.wanted {
             match self.objects().ensure(object).await {
                 Ok(Ensured::Right) => {}
@@ -321,25 +318,31 @@ impl<'a> Look<'a> {
                     self.observed.is_held |= self.is_needed(object);
                 }
                 Err(error) => {
-                    self.observed.is_held |= self.is_needed(object);
-                    match error.refusal().or_else(|| not_installed(object, &error)) {
-                        Some(why) => {
-                            self.observed.refused =
-                                Some(format!("the API server refuses {}: {why}", title(object)));
-                        }
-                        None => applied = Err(error),
-                    }
+                    // A budget that is left behind would let too many of the voters go that this plan adds.
+                    let is_behind = object["kind"] == "PodDisruptionBudget" && error.refusal().is_none();
+                    self.observed.is_held |= self.is_needed(object) || is_behind;
+                    self.note_refusal(object, error)?;
                 }
             }
         }
-        applied?;
         for object in &objects.unwanted {
-            if object["kind"] == "ServiceMonitor" {
-                self.objects().remove_unwatched(object).await?;
-            } else {
-                self.objects().remove(object, &DeleteParams::default()).await?;
-            }
+            let removed = match object["kind"] == "ServiceMonitor" {
+                true => self.objects().remove_unwatched(object).await.map(drop),
+                false => self
+                    .objects()
+                    .remove(object, &DeleteParams::default())
+                    .await
+                    .map(drop),
+            };
+            removed.or_else(|error| self.note_refusal(object, error))?;
         }
+        Ok(())
+    }
+
+    fn note_refusal(&mut self, object: &serde_json::Value, error: Error) -> Result<(), Error> {
+        let title = title(object);
+        let why = not_installed(object, &error).map_or_else(|| error.into_reason(&title), Ok)?;
+        self.observed.refused = Some(format!("the API server refuses {title}: {why}"));
         Ok(())
     }
 }

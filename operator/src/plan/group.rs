@@ -149,12 +149,18 @@ impl Planner<'_> {
             // Raft waits for the mark, which may be refused: a node that was removed without it would be taken for one that stays.
             let may_step = !self.choice_is_new;
             let step = membership::step(entries, membership, self.voters_wanted()).filter(|_| may_step);
-            self.label(entries, &joining(step.as_slice()).collect());
+            let joining: BTreeSet<NodeId> = joining(step.as_slice()).collect();
+            let joins = |entry: &&Entry<'_>| entry.node.is_some_and(|(id, _)| joining.contains(&id));
+            // INVARIANT: they are labelled as voters before they vote: a disruption budget lets any number of others go. Tested by
+            // `nobody_votes_whom_the_budget_does_not_count`.
+            self.label(entries.iter().filter(joins), true);
             match step {
                 Some(step) => self.actions.push(step),
                 None if has_begun && membership.leader.is_some() => self.take_down(entries),
                 None => {}
             }
+            // Afterwards: one that fails holds up no repair.
+            self.label(entries.iter().filter(|entry| !joins(entry)), false);
         }
         self.grow_disks(entries);
         self.lead_as_asked(entries);
@@ -312,19 +318,14 @@ impl Planner<'_> {
         self.delete_disks();
     }
 
-    /// INVARIANT: those that are `joining` the voters are labelled so before they vote: a disruption budget lets any number of others go.
-    /// Tested by `nobody_votes_whom_the_budget_does_not_count`.
-    fn label(&mut self, entries: &[Entry<'_>], joining: &BTreeSet<NodeId>) {
+    fn label<'e>(&mut self, entries: impl Iterator<Item = &'e Entry<'e>>, are_to_vote: bool) {
         let Some(membership) = self.observed.membership.known() else {
             return;
         };
         for entry in entries {
             let Some(pod) = &entry.seen.pod else { continue };
             // The disruption budget counts votes, and a pod whose node is out of Raft has none.
-            let role = match entry
-                .node
-                .map(|(id, node)| (node.votes || joining.contains(&id), node.role))
-            {
+            let role = match entry.node.map(|(_, node)| (node.votes || are_to_vote, node.role)) {
                 None if membership.leader.is_none() || pod.role.is_none() => continue,
                 Some((true, _)) => Role::Voter,
                 Some((false, Role::ReadReplica)) => Role::ReadReplica,

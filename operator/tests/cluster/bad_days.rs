@@ -421,8 +421,19 @@ async fn a_webhook_that_is_away_leaves_no_status_behind() {
         gone.expect("it is there");
     }
 
+    database_says(&stage, "app", "Refused").await;
     stage.scale(3).await;
-    stage.group_is_ready(3).await;
+    until("three are as wished, but for the Service", || async {
+        let status = stage.groups().get("main").await.expect("it is there").status;
+        let status = status.unwrap_or_default();
+        let is_said = status.conditions[0].message.contains("Service main-ro: it fails");
+        if is_said && status.members.len() == 3 {
+            Ok(())
+        } else {
+            Err(status)
+        }
+    })
+    .await;
     stage.change_group(json!({"spec": {"hibernated": true}})).await;
     stage.group_says(reason::HIBERNATED).await;
     let (ready, waits) = (condition::READY, orion_crds::database::reason::GROUP_NOT_READY);

@@ -13,7 +13,8 @@
 //!
 //! Who does not serve is waited for [`PATIENCE`], because a pod or a Database that is broken for good must not keep a key alive
 //! that somebody stole: kubelets bring a pod its files within two minutes, and a Database that serves again gets its token at once.
-//! A Database that does not serve because its whole group does not, or cannot be asked, is waited for without end.
+//! A Database that does not serve because its whole group does not, or cannot be asked, is waited for without end. One whose status
+//! cannot be written is taken for broken.
 //!
 //! A Database that asks for other tokens gets a key of its own by the same steps. Its group's key signs until the first one does, nodes have the
 //! public halves from the group's catalog instead of their configuration, and of Databases it is the only one that is waited for.
