@@ -61,6 +61,7 @@ impl Member for Group {
             leader: metrics.current_leader.unwrap_or(0),
             members: members.collect(),
             incarnation: self.incarnation.0,
+            has_ended: self.catalog.has_ended(),
         }
     }
 

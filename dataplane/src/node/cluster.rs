@@ -36,6 +36,8 @@ pub(super) struct Companion {
     pub(super) peers: Arc<Peers>,
     pub(super) chains: Chains,
     pub(super) cluster: Cluster,
+    /// The group is one of `more_groups`.
+    pub(super) is_further: bool,
     /// Where it is told why this node is not settled.
     pub(super) unsettled: Arc<Unsettled>,
 }
@@ -141,8 +143,8 @@ impl Companion {
         }
         let (known, refused) = self.greet().await;
         match (self.settle_among(known).await, refused) {
-            // That one may be the founder: nobody is to begin anew because of a certificate.
-            (Err(Error::Elsewhere(_)), Some(refused)) => Err(refused.into()),
+            // That one may be the founder, or lead: nobody is to begin anew, or look for a lost leader, because of a certificate.
+            (Err(Error::Elsewhere(_) | Error::NobodyLeads(_)), Some(refused)) => Err(refused.into()),
             (settled, _) => settled,
         }
     }
@@ -161,6 +163,11 @@ impl Companion {
             let founder = self.chains.founder(&founding.group, founding.incarnation).await?;
             match founder {
                 Some(founder) if founder != self.group.node => return self.join(&known, founder).await,
+                // INVARIANT: a further group that has ended keeps no node from serving the others. Tested by
+                // `a_node_with_a_new_disk_serves_beside_a_group_that_has_ended`.
+                None if self.is_further && self.has_ended(&known) => {
+                    return self.join(&known, self.group.node).await;
+                }
                 // Members are there only after somebody began it: the store has forgotten that at the group's end, or is another one.
                 None if self.is_left_over(&known) => return Err(Error::LeftOver),
                 // INVARIANT: who is only to join begins nothing. On a wrong store it would be a second group behind the same address. Tested by
@@ -183,6 +190,11 @@ impl Companion {
     fn is_left_over(&self, known: &[Known]) -> bool {
         let mut groups = known.iter().flat_map(|known| &known.groups);
         groups.any(|group| group.name == self.group.name.as_str() && !group.members.is_empty())
+    }
+
+    fn has_ended(&self, known: &[Known]) -> bool {
+        let mut groups = known.iter().flat_map(|known| &known.groups);
+        groups.any(|group| self.is_ours(group) && group.has_ended)
     }
 
     /// True if the group has this node where it is, and as it is to be, and somebody leads.

@@ -89,6 +89,7 @@ impl Shared {
                     peers: Arc::clone(peers),
                     chains: self.chains.clone(),
                     cluster: cluster.clone(),
+                    is_further: group.name != options.group,
                     unsettled: Arc::clone(&unsettled),
                 };
                 tasks.spawn(companion.run(stop.clone()));

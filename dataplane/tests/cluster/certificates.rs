@@ -136,6 +136,11 @@ async fn only_nodes_with_a_certificate_of_the_authority_are_heard() {
         cluster.nodes[3].client().text("/readyz").await.is_err(),
         "it has no group"
     );
+    // So says a member that comes back with the wrong ones.
+    cluster.nodes[2].kill();
+    configure(&theirs, dir.path(), 2);
+    cluster.nodes[2].start();
+    cluster.wait_for_trouble(2, "no TLS with").await;
 }
 
 /// Writes to any node, one after the other, until `stop`: how many were done, and what was not.

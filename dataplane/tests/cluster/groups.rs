@@ -224,3 +224,16 @@ async fn a_group_goes_on_while_another_changes_its_leader() {
     let nodes: Vec<String> = cluster.nodes.iter().map(|node| node.url.clone()).collect();
     same_everywhere::check_pages(&nodes).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_with_a_new_disk_serves_beside_a_group_that_has_ended() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let mut cluster = of_two(dir.path()).await;
+    let writes_ends = |group: &Group| group.format_level >= orion_api::admin::END_FORMAT;
+    wait_for(&cluster, 0, "it may end", writes_ends).await;
+    cluster.nodes[0].db(&["groups", "end", SECOND]).await;
+    cluster.nodes[2].kill();
+    cluster.lose_disk(2);
+    cluster.nodes[2].start();
+    cluster.wait_until_ready().await;
+}

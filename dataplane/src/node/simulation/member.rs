@@ -119,6 +119,7 @@ impl Member {
         })
         .await?;
         let companion = Companion {
+            is_further: false,
             group: Arc::clone(&group),
             peers,
             chains: world.chains.clone(),

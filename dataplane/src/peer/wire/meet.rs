@@ -68,6 +68,9 @@ pub(crate) struct KnownGroup {
     #[prost(uint64, tag = "4")]
     pub(crate) incarnation: u64,
     // Tag 5 was used.
+    /// It has no databases, and takes none any more.
+    #[prost(bool, tag = "6")]
+    pub(crate) has_ended: bool,
 }
 
 /// A member, and where its peers reach it.
