@@ -1,4 +1,4 @@
-//! When this node's own certificate ends. Whether another one's is good rustls decides.
+//! When this node's own certificate begins and ends. Whether another one's is good rustls decides.
 //!
 //! Source: RFC 5280, 4.1: `Certificate { TBSCertificate { [0] version?, serialNumber, signature, issuer, validity { notBefore,
 //! notAfter }, … } … }`, in DER (X.690): tag, length, content.
@@ -9,8 +9,20 @@ const VERSION: u8 = 0xa0;
 const UTC_TIME: u8 = 0x17;
 const GENERALIZED_TIME: u8 = 0x18;
 
-/// The last second in which it is good, since 1970; none where it does not say so as it should.
+/// The first second in which it is good, since 1970; none where it does not say so as it should.
+pub(super) fn not_before(certificate: &[u8]) -> Option<u64> {
+    let (tag, beginning, _) = element(validity(certificate)?)?;
+    seconds(tag, beginning)
+}
+
+/// The same of the last one.
 pub(super) fn not_after(certificate: &[u8]) -> Option<u64> {
+    let (_, _, rest) = element(validity(certificate)?)?;
+    let (tag, end, _) = element(rest)?;
+    seconds(tag, end)
+}
+
+fn validity(certificate: &[u8]) -> Option<&[u8]> {
     let (body, _) = value(certificate, SEQUENCE)?;
     let (mut fields, _) = value(body, SEQUENCE)?;
     if fields.first() == Some(&VERSION) {
@@ -20,10 +32,7 @@ pub(super) fn not_after(certificate: &[u8]) -> Option<u64> {
     for _ in 0..3 {
         fields = element(fields)?.2;
     }
-    let (validity, _) = value(fields, SEQUENCE)?;
-    let (_, _, rest) = element(validity)?;
-    let (tag, end, _) = element(rest)?;
-    seconds(tag, end)
+    Some(value(fields, SEQUENCE)?.0)
 }
 
 /// The first element: its tag, its content, and what follows.

@@ -33,6 +33,12 @@ pub enum FileError {
     /// It holds no certificate.
     #[error("{0} holds no certificate")]
     Empty(PathBuf),
+    /// Its time is past.
+    #[error("the certificate in {0} is over, and nobody accepts it: renew it")]
+    Over(PathBuf),
+    /// Its time has not come.
+    #[error("the certificate in {0} is not good yet, by this machine's clock")]
+    Early(PathBuf),
 }
 
 pub(crate) fn provider() -> Arc<CryptoProvider> {
@@ -60,6 +66,16 @@ pub(crate) fn chain(path: &Path, pem: &[u8]) -> Result<Vec<CertificateDer<'stati
 pub(crate) fn ends_in(chain: &[CertificateDer<'_>]) -> Option<Duration> {
     let end = ends::not_after(chain.first()?)?;
     Some(Duration::from_secs(end.saturating_sub(UnixTime::now().as_secs())))
+}
+
+/// Refuses a file whose first certificate is not good now.
+pub(crate) fn check_time(path: &Path, pem: &[u8]) -> Result<(), FileError> {
+    let (own, now) = (&chain(path, pem)?[0], UnixTime::now().as_secs());
+    match (ends::not_before(own), ends::not_after(own)) {
+        (_, Some(last)) if last < now => Err(FileError::Over(path.to_owned())),
+        (Some(first), _) if now < first => Err(FileError::Early(path.to_owned())),
+        _ => Ok(()),
+    }
 }
 
 /// The key of a file.

@@ -4,7 +4,7 @@
 //! anything: it ends after the idle time, and first of all when another one needs its place.
 //!
 //! INVARIANT: what does not serve does not take the place of what does: a file that is written in part, a key of another
-//! certificate, or one that is over. Tested by `files_that_do_not_serve_change_nothing`.
+//! certificate, or one that is over or not good yet. Tested by `files_that_do_not_serve_change_nothing`.
 
 use super::connections::Accept;
 use crate::certificates::{self, FileError};
@@ -33,9 +33,6 @@ pub enum CertificateError {
     /// The certificate and the key do not serve.
     #[error("the certificate or the key is not usable")]
     Unusable(#[from] rustls::Error),
-    /// No client would believe it.
-    #[error("the new certificate is over")]
-    Over,
 }
 
 /// The server's certificate, as its files have it now.
@@ -84,13 +81,10 @@ impl Certificate {
             current,
         } = &*self.0;
         let pems = [certificates::read(certificate)?, certificates::read(key)?];
+        // Also of the one that is served: nothing else says that it has ended.
+        certificates::check_time(certificate, &pems[0])?;
         if pems == current.load().pems {
             return Ok(false);
-        }
-        if certificates::ends_in(&certificates::chain(certificate, &pems[0])?)
-            .is_some_and(|left| left.is_zero())
-        {
-            return Err(CertificateError::Over);
         }
         current.store(Arc::new(Current::new(certificate, key, pems)?));
         Ok(true)
@@ -236,6 +230,14 @@ mod tests {
             Some(&ours.certify("db.example.com", 2001)),
         );
         served.look().expect_err("it is over");
+        let over = Certificate::read(&file("certificate"), &file("key")).expect("it may be renewed");
+        over.look().expect_err("it is said of the one that is served too");
+        let key = rcgen::KeyPair::generate().expect("a key");
+        let mut early = rcgen::CertificateParams::default();
+        early.not_before = rcgen::date_time_ymd(3000, 1, 1);
+        let early = (early.self_signed(&key).expect("signed"), key);
+        write(dir.path(), "web", None, Some(&early));
+        served.look().expect_err("it is not good yet");
         let another_key = (certify().0, certify().1);
         write(dir.path(), "web", None, Some(&another_key));
         served.look().expect_err("a key of another certificate");

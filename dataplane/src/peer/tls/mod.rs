@@ -141,6 +141,8 @@ impl Tls {
 
     fn renew(&self) -> Result<bool, TlsError> {
         let pems = self.0.files.read()?;
+        // Also of the one that is in use: connections that stand do not notice its end.
+        certificates::check_time(&self.0.files.certificate, &pems.certificate)?;
         if pems == self.0.current.load().pems {
             return Ok(false);
         }
