@@ -259,6 +259,10 @@ impl Admin for NodeAdmin {
     }
 
     async fn get_database(&self, name: DatabaseName) -> Result<Database, Error> {
+        if let Some(info) = self.find(&name, |_| true) {
+            return Ok(self.database(info));
+        }
+        self.look_in_all_groups(&name).await?;
         let info = self
             .find(&name, |_| true)
             .ok_or_else(|| self.error(&name, LifecycleError::NotFound(name.to_string())))?;
@@ -266,6 +270,7 @@ impl Admin for NodeAdmin {
     }
 
     async fn checksum(&self, name: DatabaseName) -> Result<DatabaseChecksum, Error> {
+        self.look_in_all_groups(&name).await?;
         let summed = self.node.checksum(name.as_str()).await.map_err(|error| {
             let code = if error.is_damage() {
                 Code::Corrupt

@@ -234,11 +234,21 @@ async fn a_name_is_missing_only_if_all_groups_say_so() {
             admin.drop_database(name(), None),
             admin.change_database(name(), None, ChangeDatabase::default()),
             admin.copy_database(name()),
+            admin.get_database(name()),
+            admin.checksum(name()),
         );
-        [answers.0.err(), answers.1.err(), answers.2.err()].map(|error| error.map(|error| error.code))
+        let (dropped, changed, copied, got, summed) = answers;
+        [
+            dropped.err(),
+            changed.err(),
+            copied.err(),
+            got.err(),
+            summed.err(),
+        ]
+        .map(|error| error.map(|error| error.code))
     };
-    assert_eq!(codes().await, [Some(Code::DatabaseNotFound); 3]);
+    assert_eq!(codes().await, [Some(Code::DatabaseNotFound); 5]);
     admin.hosted(&second).expect("there").group.stop().await;
-    assert_eq!(codes().await, [Some(Code::NotLeader); 3]);
+    assert_eq!(codes().await, [Some(Code::NotLeader); 5]);
     node.stop().await;
 }

@@ -251,6 +251,16 @@ impl Reconciler {
     /// What the group has under a name.
     async fn find(&self, hosted: &Hosted, name: &str) -> Result<Option<Made>, Error> {
         let Ok(name) = name.parse() else { return Ok(None) };
+        // To say that no group has it would need all their leaders.
+        if hosted
+            .group
+            .catalog
+            .all()
+            .iter()
+            .all(|database| database.name != name)
+        {
+            return Ok(None);
+        }
         match self.admin.get_database(name).await {
             // Another group's is in the way when it is to be made, and is neither adopted nor dropped from here.
             Ok(made) => Ok(Some(made).filter(|made| made.group == hosted.group.name)),
