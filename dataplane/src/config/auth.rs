@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use serde::{Deserialize, Deserializer};
 
 use super::Error;
+use super::raw::written;
 use crate::auth::{Auth, Grant, PublicKey, StaticToken, Verifier};
 use crate::database;
 
@@ -18,12 +19,6 @@ pub(super) struct RawAuth {
     #[serde(deserialize_with = "tokens")]
     tokens: Option<Vec<RawToken>>,
     metrics_public: Option<bool>,
-}
-
-/// A key without a value, as where the last line below it was deleted, is an empty list and not none.
-fn written<'de, D: Deserializer<'de>, T: Deserialize<'de>>(value: D) -> Result<Option<Vec<T>>, D::Error> {
-    let list = Option::<Vec<T>>::deserialize(value)?;
-    Ok(Some(list.unwrap_or_default()))
 }
 
 /// The parser's own errors quote what it did not expect, which may be a token: `{token:secret}` is a key.
@@ -66,12 +61,15 @@ impl RawAuth {
         self.metrics_public.unwrap_or(true)
     }
 
-    /// Takes the files of keys that are not there from the list, and answers them.
+    /// Takes the files of keys that are not there, or empty, from the list, and answers them.
     ///
     /// INVARIANT: in a server that runs, a key that is deleted is revoked, and keeps no other change from being taken. Tested by
     /// `a_key_whose_file_is_gone_is_none`.
     pub(super) fn take_missing_files(&mut self) -> Vec<PathBuf> {
-        let is_missing = |path: &mut PathBuf| matches!(path.try_exists(), Ok(false));
+        let is_missing = |path: &mut PathBuf| match std::fs::read(path) {
+            Ok(text) => text.trim_ascii().is_empty(),
+            Err(error) => error.kind() == std::io::ErrorKind::NotFound,
+        };
         let files = self.public_key_files.iter_mut();
         files.flat_map(|files| files.extract_if(.., is_missing)).collect()
     }

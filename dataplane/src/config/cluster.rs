@@ -38,7 +38,8 @@ impl RawCluster {
     /// None where the node is alone in its group.
     pub(super) fn check(self) -> Result<Option<Cluster>, Error> {
         let Some(listen) = self.listen else {
-            if self.advertise.is_some() || !self.peers.is_empty() || self.tls.is_some() {
+            let has_others = self.advertise.is_some() || !self.peers.is_empty() || self.tls.is_some();
+            if has_others || self.role != Role::Voter {
                 let message =
                     "is missing: without an address for the other nodes this one is alone in its group";
                 return Err(Error::value("cluster.listen", message));

@@ -1,6 +1,6 @@
 //! The `http` section, and the keys of `limits` that are of the node's connections: how many, how fast.
 
-use super::raw::{at_least, http_url, time};
+use super::raw::{at_least, http_url, time, written};
 use super::{Error, defaults};
 use crate::http::connections;
 use crate::http::{Certificate, HttpSettings, Pace};
@@ -59,10 +59,11 @@ pub(super) struct RawHttp {
     head_timeout_ms: Option<u64>,
     stall_timeout_ms: Option<u64>,
     bytes_per_second_min: Option<u64>,
+    #[serde(deserialize_with = "written")]
     tls: Option<RawTls>,
 }
 
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct RawTls {
     certificate: PathBuf,
@@ -73,6 +74,11 @@ impl RawHttp {
     /// What clients see, where HTTPS is served.
     pub(super) fn certificate(&self) -> Result<Option<Certificate>, Error> {
         let tls = self.tls.as_ref();
+        if tls.is_some_and(|tls| tls.certificate.as_os_str().is_empty()) {
+            let message =
+                "names no certificate: give `certificate` and `key`, or leave it out for plain HTTP";
+            return Err(Error::value("http.tls", message));
+        }
         let read = tls.map(|tls| Certificate::read(&tls.certificate, &tls.key));
         read.transpose()
             .map_err(|error| Error::value("http.tls", crate::causes::text(&error)))

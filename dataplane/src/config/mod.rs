@@ -84,7 +84,7 @@ pub struct Config {
 pub struct Live {
     /// Who may do what.
     pub auth: Auth,
-    /// Named and not there: their keys count no more.
+    /// Named, and not there or empty: their keys count no more.
     pub missing_key_files: Vec<PathBuf>,
     /// Databases of a group.
     pub databases: usize,

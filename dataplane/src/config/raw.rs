@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use orion_api::GroupName;
-use serde::Deserialize;
+use serde::{Deserialize, Deserializer};
 use url::Url;
 
 use super::http::NodeWide;
@@ -14,6 +14,15 @@ use crate::store;
 
 /// Each has heartbeats, a task that archives, one that materializes: more than this is a matter for more nodes.
 const GROUPS_MAX: usize = 64;
+
+/// A key without a value, as where the last line below it was deleted, is empty and not none.
+pub(super) fn written<'de, D, T>(value: D) -> Result<Option<T>, D::Error>
+where
+    D: Deserializer<'de>,
+    T: Deserialize<'de> + Default,
+{
+    Ok(Some(Option::deserialize(value)?.unwrap_or_default()))
+}
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]

@@ -26,6 +26,8 @@ fn every_commented_key_of_the_template_is_known() {
     let text: String = template()
         .lines()
         .map(|line| match line.trim_start().strip_prefix("# ") {
+            // It needs the files that the lines below it name.
+            Some(rest) if rest.starts_with("tls:") => String::new(),
             // `# key: value` is an example of a key; a sentence has a space before its colon.
             Some(rest)
                 if rest.split(':').next().is_some_and(|key| !key.contains(' ')) && rest.contains(": ") =>
@@ -107,6 +109,8 @@ fn values_that_cannot_be_used_are_refused_with_their_key() {
         ("limits: {body_bytes_total: 1000000}", "limits.body_bytes_total"),
         ("limits: {reply_bytes_total: 1000000}", "limits.reply_bytes_total"),
         ("limits: {heap_bytes_total: 1000000}", "limits.heap_bytes_total"),
+        ("cluster: {role: read_replica}", "cluster.listen"),
+        ("http:\n  tls:\n  # certificate: tls.crt\n", "http.tls"),
         ("http: {base_url: node1}", "http.base_url"),
         ("http: {base_url: 'ftp://node1/'}", "http.base_url"),
         ("http: {head_timeout_ms: 0}", "http.head_timeout_ms"),
@@ -205,12 +209,15 @@ fn an_empty_list_of_keys_lets_nobody_in() {
 
 #[test]
 fn a_key_whose_file_is_gone_is_none() {
-    let text = "auth: {public_key_files: [/no/such.pub]}";
+    let text = "auth: {public_key_files: [/no/such.pub, /dev/null]}";
     Config::parse(text).expect_err("at the start it is a mistake");
     let live = raw::Config::parse(text)
         .and_then(raw::Config::check_live)
         .expect("read");
-    assert_eq!(live.missing_key_files, [Path::new("/no/such.pub")]);
+    assert_eq!(
+        live.missing_key_files,
+        ["/no/such.pub", "/dev/null"].map(Path::new)
+    );
     assert!(matches!(live.auth, Auth::Enabled(verifier) if verifier.keys.is_empty()));
 }
 

@@ -96,7 +96,9 @@ impl Queue {
         }
         // LIMIT: what a request commits is one entry, however many transactions it makes: it has the limit of one. Others'
         // may be in it already.
-        let most = self.transaction_bytes_max() + self.options.entry_bytes;
+        let most = self
+            .transaction_bytes_max()
+            .saturating_add(self.options.entry_bytes);
         let fresh = head.bytes_with(&batch);
         // A stream's may be in several, and have that limit together.
         let own = state.commits.map_or(0, |commits| commits.bytes) + (fresh - head.fresh_bytes);

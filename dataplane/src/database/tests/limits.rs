@@ -89,6 +89,19 @@ async fn many_transactions_of_one_request_have_the_limit_of_one() {
     setup.node.stop().await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn the_largest_number_is_no_limit_of_a_transaction() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let setup = Setup::start(dir.path(), |options| {
+        options.database.sql.transaction_bytes = u64::MAX
+    })
+    .await;
+    setup.run(&[&many(1000, 4_000)]).await[0]
+        .as_ref()
+        .expect("inserted");
+    setup.node.stop().await;
+}
+
 /// Its overlay holds 64 KiB, and never becomes smaller.
 async fn without_object_store(dir: &Path) -> Setup {
     let setup = Setup::start(dir, |options| {
