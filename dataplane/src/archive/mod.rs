@@ -156,6 +156,11 @@ pub enum Error {
         .0.iter().map(Lost::to_string).collect::<Vec<_>>().join(", ")
     )]
     BasesLost(Vec<Lost>),
+    /// A base that nobody has claimed is damaged, and what it is made from is not.
+    #[error(
+        "what an earlier attempt left in {0} is damaged: see that no other recovery runs, delete that folder alone, and run this one again"
+    )]
+    Unfinished(Path, #[source] Box<Error>),
     /// A database belongs to somebody else by now.
     #[error("database {} is owned by group {}, incarnation {}, epoch {}", .0.database, .0.group, .0.incarnation.0, .0.epoch)]
     Elsewhere(Box<Owner>),

@@ -346,23 +346,47 @@ impl Recovery {
         operation: Uuid,
     ) -> Result<Arc<Database>, Error> {
         // Several times here too: SlateDB also calls it damage where another attempt was first to write a manifest.
-        for look in 0..LOOKS {
-            if look > 0 {
-                tokio::time::sleep(BETWEEN_LOOKS).await;
+        let mut carried = self.carry(database, from, new, operation).await;
+        for _ in 1..LOOKS {
+            if !carried.as_ref().is_err_and(Error::is_loss) {
+                break;
             }
-            match self.carry(database, from, new, operation).await {
-                Err(error) if error.is_loss() => {
-                    tracing::warn!(database = %database.name, error = causes::text(&error), "pages may be lost");
-                    from.inspect(|from| self.bases().forget(from));
-                }
-                carried => return carried,
-            }
+            tokio::time::sleep(BETWEEN_LOOKS).await;
+            from.inspect(|from| self.bases().forget(from));
+            carried = self.carry(database, from, new, operation).await;
         }
+        let error = match carried {
+            Err(error) if error.is_loss() => error,
+            carried => return carried,
+        };
+        if self.can_begin_anew(database, from).await? {
+            let folder = Bases::path(database.id, database.epoch.next());
+            return Err(Error::Unfinished(folder, Box::new(error)));
+        }
+        tracing::warn!(database = %database.name, error = causes::text(&error), "its pages are lost");
         if !self.may_drop.contains(&database.name) {
             let version = database.published.load().version;
             return Err(Error::BasesLost(vec![lost(database, version)]));
         }
         self.give_up(database, new, operation).await
+    }
+
+    /// Whether the next epoch is nobody's yet, and what it begins from is whole.
+    ///
+    /// INVARIANT: such a database is not given up. Tested by `damage_in_what_an_attempt_left_gives_no_database_up`.
+    async fn can_begin_anew(&self, database: &Database, from: Option<Checkpoint>) -> Result<bool, Error> {
+        let owner = self.chains.current(database.id).await?;
+        if owner.is_none_or(|owner| owner.epoch != database.epoch) {
+            return Ok(false);
+        }
+        let Some(from) = from else { return Ok(true) };
+        match self
+            .read_what_is_needed(&database.published.load_full(), from)
+            .await
+        {
+            Err(error) if error.is_loss() => Ok(false),
+            read => read.map(|()| true),
+        }
     }
 
     /// Step 4.

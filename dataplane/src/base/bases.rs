@@ -241,7 +241,7 @@ impl Bases {
     }
 
     /// Where the objects of a base are, below the root.
-    pub(super) fn path(database: DatabaseId, epoch: Epoch) -> Path {
+    pub(crate) fn path(database: DatabaseId, epoch: Epoch) -> Path {
         Path::from(format!("db/{database}/{:020}", epoch.0))
     }
 

@@ -1073,6 +1073,35 @@ async fn a_database_that_was_carried_and_lost_then_can_be_given_up() {
     node.stop().await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn damage_in_what_an_attempt_left_gives_no_database_up() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let (store, app, owner) = half_recovered(dir.path()).await;
+    let mut owners = store
+        .list(&format!("db/{}/owner", app.id).into())
+        .await
+        .expect("listed");
+    owners.sort();
+    store.delete_all(owners.split_off(1)).await.expect("deleted");
+    let base = Bases::path(app.id, owner.epoch);
+    for path in store.list(&base).await.expect("listed") {
+        store.objects().put(&path, "other".into()).await.expect("put");
+    }
+    let told = Recovery {
+        may_drop: [app.name.clone()].into(),
+        ..recovery(&store, dir.path())
+    };
+    let refused = told.run().await.map(drop);
+    assert!(
+        matches!(&refused, Err(crate::archive::Error::Unfinished(folder, _)) if *folder == base),
+        "{refused:?}"
+    );
+    let left = store.list(&base).await.expect("listed");
+    store.delete_all(left).await.expect("deleted");
+    let databases = told.run().await.expect("recovered").databases;
+    assert!(matches!(&databases[..], [app] if app.is_active()));
+}
+
 #[cfg(feature = "failpoints")]
 #[tokio::test(flavor = "multi_thread")]
 async fn a_database_that_is_given_up_while_it_is_carried_is_dropped() {
