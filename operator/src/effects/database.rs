@@ -38,7 +38,7 @@ const AGAIN_FAR: Duration = Duration::from_secs(60);
 /// Looks, plans, does what is planned, and writes the status. Returns when to look again at the latest.
 pub async fn reconcile_database(shared: &Shared, database: &Database) -> Result<Duration, Error> {
     let looked = reconcile(shared, database).await;
-    if looked.as_ref().is_err_and(Error::may_last) {
+    if let Err(Error::Kube(_)) = looked {
         let key = ObjectKey::of(&database.metadata);
         shared.kept.failing.note(key.to_string(), Instant::now());
     }
@@ -413,10 +413,14 @@ impl<'a> Look<'a> {
             }
         }
         // Where a name is somebody else's, applications still need what has the old one.
-        let are_right = foreign.is_empty() && refused.is_none();
-        if are_right {
-            self.remove_unwanted().await?;
+        if foreign.is_empty()
+            && refused.is_none()
+            && let Err(error) = self.remove_unwanted().await
+        {
+            let title = "what the spec does not name any more";
+            refused = Some(format!("to delete {title}: {}", error.into_reason(title)?));
         }
+        let are_right = foreign.is_empty() && refused.is_none();
         let seen = self.observed.objects.get_or_insert_default();
         (seen.are_right, seen.foreign, seen.refused) = (are_right, foreign, refused);
         seen.is_service_at_fault = are_secrets_right && !are_right;

@@ -38,7 +38,7 @@ impl Error {
     }
 
     /// Whether the API server may well answer the same next time: it refuses, a webhook is away, or the answer cannot be read.
-    pub(super) fn may_last(&self) -> bool {
+    fn may_last(&self) -> bool {
         match self {
             Error::Kube(kube::Error::Api(status)) => ![409, 429].contains(&status.code),
             Error::Kube(kube::Error::SerdeError(_)) => true,

@@ -319,7 +319,8 @@ impl<'a> Look<'a> {
                 }
                 Err(error) => {
                     // A budget that is left behind would let too many of the voters go that this plan adds.
-                    let is_behind = object["kind"] == "PodDisruptionBudget" && error.refusal().is_none();
+                    let is_budget = object["kind"] == "PodDisruptionBudget" && error.refusal().is_none();
+                    let is_behind = is_budget && voters > voters_now(&self.observed, &[]);
                     self.observed.is_held |= self.is_needed(object) || is_behind;
                     self.note_refusal(object, error)?;
                 }

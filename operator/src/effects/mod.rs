@@ -117,7 +117,7 @@ pub(crate) struct Kept {
     scripts: source::Running,
     /// Databases whose script was refused, by identity and generation.
     refused_scripts: recent::Recent<5>,
-    /// Databases whose look failed in a way that may last, and could not say so in their status. They are tried again within half a minute.
+    /// Databases whose look failed at the API server, and could not say so in their status. They are tried again within half a minute.
     failing: recent::Recent<120>,
     refusals: refusals::Refusals,
 }
