@@ -26,6 +26,7 @@ use orion_api::hrana::{
     BatchResult, Condition, DescribeResult, Error, Outcome, Response, StatementResult, write_outcomes,
 };
 use std::sync::Arc;
+use std::time::Duration;
 
 /// What a result costs besides what its statement gives: about its length as JSON, with a short error's text.
 pub(super) const RESULT_BYTES: u64 = 256;
@@ -290,7 +291,10 @@ impl Unit {
         let budget = self.budget(connection);
         let class = match connection.classify(sql, budget) {
             Ok(class) => class,
-            Err(error) => return self.turn_or(&error, connection).map(Err),
+            Err(error) => {
+                connection.ended(sql, Duration::ZERO, Err(&error));
+                return self.turn_or(&error, connection).map(Err);
+            }
         };
         if self.access == Access::Read && class.writes {
             return Ok(Err(read_only()));

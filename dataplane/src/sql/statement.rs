@@ -121,7 +121,11 @@ impl Connection {
         self.was_open.set(!self.inner.is_autocommit());
         if result.is_ok() && statement.is_explain() == 0 {
             self.announce_statistics(facts.analyzes || seen.analyzes);
+            self.has_written
+                .update(|has| has || (writes && facts.transaction.is_none()));
             if facts.transaction.is_some() {
+                self.has_undone
+                    .update(|has| has || facts.transaction == Some(TransactionStep::Rollback));
                 self.note_opening(statement, was_open);
                 if was_open {
                     self.savepoints.borrow_mut().follow(facts);
@@ -216,6 +220,8 @@ impl Connection {
         budget: &mut Budget,
     ) -> rusqlite::Result<Option<Rows>> {
         statement.reset_status(StatementStatus::Run);
+        // Of a run that failed, which may have been another client's.
+        statement.reset_status(StatementStatus::FullscanStep);
         let stepped = match statement.readonly() {
             true => self.despite_migrations(|| self.step(statement, wanted, budget)),
             // A write of rows has the turn by now, and nobody overtakes it.

@@ -50,6 +50,16 @@ async fn metrics_follow_what_the_node_does() {
     ] {
         assert!(sum(&after, name) > sum(&before, name), "{name} in\n{after}");
     }
+    // As clients ask that leave their stream open.
+    let open = serde_json::json!({"requests": [{"type": "execute", "stmt": {"sql": "SELEC 1"}}]});
+    let open = serde_json::from_value(open).expect("a pipeline");
+    let app = node.client.with_database("app");
+    app.pipeline(&open, &Default::default()).await.expect("answered");
+    let (last, errors) = (
+        node.client.text("/metrics").await,
+        "orion_statement_errors_total{code=",
+    );
+    assert_eq!(sum(&last.expect("metrics"), errors), sum(&after, errors) + 1.0);
     node.stop().await;
 }
 

@@ -8,10 +8,12 @@ use crate::database::idempotency;
 use crate::database::request::Erased;
 use crate::database::{Error, IdempotencyKey, Recorded};
 use crate::overlay::Snapshot;
+use crate::vfs::Batch;
 use bytes::Bytes;
 use orion_api::Code;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Instant;
 
 /// The key of a request that joins the line.
 pub(in crate::database) struct Key {
@@ -100,6 +102,23 @@ impl Queue {
             "{kept} idempotency keys of this database are kept already; no more are taken until some are over"
         );
         Err(Error::new(Code::Quota, message))
+    }
+
+    /// A step without pages, where a request that wrote has made none: it set a value to what it was, or found no row.
+    ///
+    /// INVARIANT: its key is kept too. A twin that comes late would overwrite what others have written since. Tested by
+    /// `a_write_that_changes_no_page_is_not_done_again`.
+    pub(super) fn step_for_a_record(&self, step_before: u64) {
+        let state = &mut *self.state.lock();
+        let extent = state.head.extent();
+        if let Some(page_size) = extent.page_size.filter(|_| state.head.step == step_before) {
+            state.head.step(Batch {
+                page_count: extent.page_count,
+                page_size,
+                pages: Vec::new(),
+            });
+            state.first_fresh.get_or_insert_with(Instant::now);
+        }
     }
 
     /// Keeps the reply with the request's commits, if it committed anything.

@@ -172,6 +172,13 @@ impl Queue {
                 self.answer_when_visible(Holder::Request, answer);
                 return Ran::Done;
             }
+            // INVARIANT: not before the record that it conflicts with is durable. Tested by `a_conflict_waits_for_the_first_request`.
+            Err(error) if error.code == Code::IdempotencyConflict => {
+                request.keep();
+                let answer = Box::new(move |at: Result<_, _>| request.reply(at.and(Err(error)), None));
+                self.answer_when_visible(Holder::Request, answer);
+                return Ran::Done;
+            }
             Err(error) => {
                 request.reply(Err(error), None);
                 return Ran::Done;
@@ -205,6 +212,9 @@ impl Queue {
             self.counters.given_up.fetch_add(1, Ordering::Relaxed);
             self.undo(before);
             return Ran::Undone(None);
+        }
+        if key.is_some() && writer.connection.has_written_all() {
+            self.step_for_a_record(before.step);
         }
         // INVARIANT: what was committed under a key stands on the state in which the key was looked for: another leader may have
         // committed the same since. Tested by `a_key_that_another_leader_used_meanwhile_is_not_used_again`.

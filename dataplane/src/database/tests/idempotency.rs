@@ -138,6 +138,20 @@ async fn a_request_that_changed_nothing_is_not_remembered() {
         .await
         .expect("it runs");
     assert_eq!(failed.idempotency, Some(Recorded::Nothing));
+    let without_effect: [&[&str]; 4] = [
+        &["BEGIN IMMEDIATE", "SELECT * FROM t", "COMMIT"],
+        &["DELETE FROM t WHERE 0", "INSERT INTO nowhere VALUES (1)"],
+        &["DELETE FROM t WHERE 0", "BEGIN", INSERT],
+        &["BEGIN", INSERT, "ROLLBACK"],
+    ];
+    for statements in without_effect {
+        let ran = keyed_work(&setup.database, "k", 1, Keyed(Script::new(statements), 0)).await;
+        assert_eq!(
+            ran.expect("it runs").idempotency,
+            Some(Recorded::Nothing),
+            "{statements:?}"
+        );
+    }
     let second = keyed(&setup.database, "k", 2, INSERT).await.expect("it runs");
     assert_eq!(second.idempotency, Some(Recorded::Stored));
     setup.node.stop().await;
@@ -204,6 +218,53 @@ async fn a_key_whose_time_is_over_is_free_and_its_record_goes_from_the_base() {
     setup.materialize().await;
     assert!(!in_the_base(&setup).await, "what is over is gone from the base");
     assert_eq!(setup.number("SELECT count(*) FROM t").await, 4);
+    setup.node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_write_that_changes_no_page_is_not_done_again() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let setup = Setup::start(dir.path(), |_| {}).await;
+    setup.run(&[INSERT]).await;
+    let writes = ["UPDATE t SET v = 1", "DELETE FROM t WHERE v = 2"];
+    for sql in writes {
+        let first = keyed(&setup.database, sql, 1, sql).await.expect("it runs");
+        assert_eq!(first.idempotency, Some(Recorded::Stored), "{sql}");
+        // The second time there is nothing but the record to be stored.
+        setup.materialize().await;
+    }
+    setup.run(&["UPDATE t SET v = 2"]).await;
+    for sql in writes {
+        let twin = keyed(&setup.database, sql, 1, sql).await.expect("it runs");
+        assert!(matches!(twin.idempotency, Some(Recorded::Replayed(_))), "{sql}");
+    }
+    assert_eq!(setup.number("SELECT sum(v) FROM t").await, 2);
+    setup.node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_conflict_waits_for_the_first_request() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let setup = Setup::start(dir.path(), |_| {}).await;
+    for round in 1..=20 {
+        let before = setup.database.queue.turn().await.expect("the turn");
+        let version = setup.database.position().version;
+        let [first, other] = [1, 2].map(|hash| {
+            let database = Arc::clone(&setup.database);
+            async move {
+                let ran = keyed(&database, &round.to_string(), hash, INSERT).await;
+                (ran.err().map(|error| error.code), database.position().version)
+            }
+        });
+        let first = tokio::spawn(first);
+        setup.until_waiting(1).await;
+        let other = tokio::spawn(other);
+        setup.until_waiting(2).await;
+        drop(before);
+        let conflict = (Some(Code::IdempotencyConflict), version.next());
+        assert_eq!(other.await.expect("no panic"), conflict);
+        assert_eq!(first.await.expect("no panic").0, None);
+    }
     setup.node.stop().await;
 }
 

@@ -72,6 +72,19 @@ fn counts_are_of_this_statement_only() {
 }
 
 #[test]
+fn rows_that_a_failed_run_has_read_count_for_no_other() {
+    let (_, mut connection) = writer();
+    script(
+        &mut connection,
+        "CREATE TABLE t(a); INSERT INTO t VALUES (1), (2), ('{')",
+    );
+    let sql = "SELECT json(a) FROM t";
+    run(&mut connection, sql).expect_err("the last is no JSON");
+    script(&mut connection, "DELETE FROM t");
+    assert_eq!(run(&mut connection, sql).expect("runs").rows_read, 0);
+}
+
+#[test]
 fn rows_not_wanted_are_dropped_but_the_statement_runs() {
     let (_, mut connection) = writer();
     script(&mut connection, "CREATE TABLE t(a)");
