@@ -158,6 +158,12 @@ impl Disk {
         })
     }
 
+    /// Whether a directory certainly has nothing that anybody may miss, and no process uses it.
+    pub(crate) fn is_unused(dir: &Path) -> bool {
+        let is_empty = |_lock| recovery::recover(dir).is_ok_and(|found| !found.is_begun());
+        !dir.exists() || lock(dir).is_ok_and(is_empty)
+    }
+
     /// The groups whose logs were found, and not asked for yet.
     pub(crate) fn unclaimed(&self) -> Vec<String> {
         let found = self.found.lock();

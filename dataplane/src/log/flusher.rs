@@ -502,6 +502,7 @@ impl Flusher {
             .files
             .lock()
             .insert(next.sequence, Arc::clone(&next.file));
+        self.mark_as_continued();
         self.direct = Direct::open(&next.path, next.len);
         self.segments.push_back(next);
         self.end = HEADER as u64;
@@ -510,6 +511,18 @@ impl Flusher {
         // Even if the disk has no room for the one after it, this one is there to be filled.
         self.note_room(bytes);
         Ok(())
+    }
+
+    fn mark_as_continued(&self) {
+        let Some(segment) = self.segments.back() else {
+            return;
+        };
+        let mark = segment.continued();
+        if self.left() >= mark.len() as u64
+            && let Err(error) = segment.file.write_all_at(&mark, self.end)
+        {
+            tracing::warn!(path = %segment.path.display(), %error, "a log segment does not say that there is a next one");
+        }
     }
 
     /// Whether the segment holds the reserve after `bytes` more, and how soon the next one is needed.

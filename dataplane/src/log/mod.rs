@@ -8,8 +8,9 @@
 //! # Format
 //! ```text
 //! segment  <sequence as 16 hex digits>.seg, zero-filled to its full length when it is made
-//!   header   "ORIONLOG" · format u32 · 0 u32 · sequence u64 · salt u64 · XXH3-64 of the 32 bytes before
+//!   header   "ORIONLOG" · format u32 · length u32, or 0 · sequence u64 · salt u64 · XXH3-64 of the 32 bytes before
 //!   frame*   8-byte aligned: magic u32 · length u32 · number u64 · XXH3-64(salt, number, payload) · payload
+//!   mark?    salt XOR "CONTINUE", where there is a next segment
 //!   zeros, or old frames with another salt (segments are used again)
 //! payload  record*: kind u8 · group u32 · index u64 · length u32 · bytes      (all little-endian)
 //! ```

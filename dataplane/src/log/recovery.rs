@@ -150,7 +150,8 @@ fn segment_paths(dir: &Path) -> Result<Vec<PathBuf>, Error> {
     for entry in std::fs::read_dir(dir).map_err(Error::io("list", dir))? {
         let path = entry.map_err(Error::io("list", dir))?.path();
         match path.extension().and_then(|extension| extension.to_str()) {
-            Some("seg") => paths.push(path),
+            // Not what a copy may have put beside them, such as `._<name>`.
+            Some("seg") if is_numbered(&path) => paths.push(path),
             Some("blank") => std::fs::remove_file(&path).map_err(Error::io("remove", &path))?,
             _ => {}
         }
@@ -159,7 +160,20 @@ fn segment_paths(dir: &Path) -> Result<Vec<PathBuf>, Error> {
     Ok(paths)
 }
 
+fn is_numbered(path: &Path) -> bool {
+    let stem = path.file_stem().and_then(|stem| stem.to_str());
+    stem.is_some_and(|stem| u64::from_str_radix(stem, 16).is_ok())
+}
+
 impl Recovered {
+    /// Whether any group has voted, or has ever had an entry.
+    pub(super) fn is_begun(&self) -> bool {
+        let is_begun = |found: &Found| {
+            found.meta.vote.is_some() || found.meta.purged.is_some() || !found.positions.is_empty()
+        };
+        self.groups.values().any(is_begun)
+    }
+
     fn read_segment(
         &mut self,
         segment: &mut Segment,
@@ -201,6 +215,13 @@ impl Recovered {
         }
         if !is_last && frames == 0 {
             return Err(corrupt(segment, at, "a segment before the last holds nothing"));
+        }
+        if is_last
+            && bytes
+                .get(at..)
+                .is_some_and(|rest| rest.starts_with(&segment.continued()))
+        {
+            return Err(corrupt(segment, at, "the segment after it is missing"));
         }
         if is_last && frame::claim(bytes, at).is_some_and(|claim| claim.number == self.next_frame) {
             tracing::warn!(

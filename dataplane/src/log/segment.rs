@@ -48,13 +48,13 @@ impl Segment {
             .write(true)
             .open(blank)
             .map_err(Error::io("open", blank))?;
-        file.write_all_at(&header(sequence, salt), 0)
+        let len = file.metadata().map_err(Error::io("stat", blank))?.len();
+        file.write_all_at(&header(sequence, salt, len), 0)
             .map_err(Error::io_or_full("write", blank))?;
         file.sync_all().map_err(Error::io("sync", blank))?;
         let path = blank.with_file_name(file_name(sequence));
         std::fs::rename(blank, &path).map_err(Error::io_or_full("rename", blank))?;
         sync_parent(&path)?;
-        let len = file.metadata().map_err(Error::io("stat", &path))?.len();
         Ok(Segment {
             sequence,
             salt,
@@ -63,6 +63,14 @@ impl Segment {
             path,
             newest: HashMap::new(),
         })
+    }
+
+    /// What stands behind its last frame once the next segment is there.
+    ///
+    /// INVARIANT: a log whose newest segment is gone is not taken for one that ends here. Tested by `a_missing_segment_is_corruption`.
+    /// LIMIT: it is not waited for, so a power failure may take it.
+    pub(super) fn continued(&self) -> [u8; 8] {
+        (self.salt ^ u64::from_le_bytes(*b"CONTINUE")).to_le_bytes()
     }
 
     /// Entries of the group from `from` on are void: what is purged need not reach them for the segment to go.
@@ -102,6 +110,11 @@ impl Segment {
                     format,
                 });
             }
+        }
+        // INVARIANT: no crash makes it shorter, and what is cut off is not taken for a torn write. Tested by `a_segment_that_was_cut_is_corruption`.
+        let whole = u32_at(&bytes, 12);
+        if len < u64::from(whole) {
+            return Err(corrupt(&format!("it has {len} of its {whole} bytes")));
         }
         let (sequence, salt) = (u64_at(&bytes, 16), u64_at(&bytes, 24));
         if path.file_name() != Some(file_name(sequence).as_ref()) {
@@ -186,10 +199,11 @@ fn file_name(sequence: u64) -> String {
     format!("{sequence:016x}.seg")
 }
 
-fn header(sequence: u64, salt: u64) -> [u8; HEADER] {
+fn header(sequence: u64, salt: u64, len: u64) -> [u8; HEADER] {
     let mut bytes = [0; HEADER];
     bytes[..8].copy_from_slice(MAGIC);
     bytes[8..12].copy_from_slice(&FORMAT.to_le_bytes());
+    bytes[12..16].copy_from_slice(&u32::try_from(len).unwrap_or(0).to_le_bytes());
     bytes[16..24].copy_from_slice(&sequence.to_le_bytes());
     bytes[24..32].copy_from_slice(&salt.to_le_bytes());
     let sum = xxh3_64(&bytes[..32]);

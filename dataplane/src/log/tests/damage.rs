@@ -137,7 +137,6 @@ async fn what_a_crash_left_unsealed_is_sealed_without_a_further_write() {
 
 /// Ways in which a crash can leave the last frame.
 enum Torn {
-    Cut,
     Zeroed,
     Garbled,
 }
@@ -145,7 +144,7 @@ enum Torn {
 #[tokio::test]
 async fn a_torn_last_frame_costs_only_itself() {
     let mut random = StdRng::seed_from_u64(crate::seed::seed());
-    for how in [Torn::Cut, Torn::Zeroed, Torn::Garbled] {
+    for how in [Torn::Zeroed, Torn::Garbled] {
         let dir = tempfile::tempdir().expect("a folder");
         filled(dir.path()).await;
         let path = segments(dir.path()).pop().expect("a segment");
@@ -156,7 +155,6 @@ async fn a_torn_last_frame_costs_only_itself() {
         let mut bytes = std::fs::read(&path).expect("it reads");
         bytes[seal..].fill(0);
         match how {
-            Torn::Cut => bytes.truncate(torn_at),
             Torn::Zeroed => bytes[torn_at..seal].fill(0),
             Torn::Garbled => random.fill(&mut bytes[torn_at..seal]),
         }
@@ -178,16 +176,42 @@ async fn a_torn_last_frame_costs_only_itself() {
 
 #[tokio::test]
 async fn a_missing_segment_is_corruption() {
-    for missing in [0, 1] {
+    for missing in [0, 1, usize::MAX] {
         let dir = tempfile::tempdir().expect("a folder");
         filled(dir.path()).await;
-        std::fs::remove_file(&segments(dir.path())[missing]).expect("removed");
+        let all = segments(dir.path());
+        std::fs::remove_file(&all[missing.min(all.len() - 1)]).expect("removed");
         let result = Disk::open(dir.path(), small());
         assert!(
             matches!(result, Err(Error::CorruptSegment { .. })),
             "segment {missing}: {result:?}"
         );
     }
+}
+
+#[tokio::test]
+async fn a_segment_that_was_cut_is_corruption() {
+    let dir = tempfile::tempdir().expect("a folder");
+    filled(dir.path()).await;
+    let path = segments(dir.path()).pop().expect("a segment");
+    let file = std::fs::File::options().write(true).open(&path).expect("there");
+    for (at, _) in frames(&path).into_iter().rev() {
+        file.set_len(at as u64).expect("cut");
+        let found = fingerprint(dir.path());
+        assert!(
+            matches!(found, Err(Error::CorruptSegment { .. })),
+            "at {at}: {found:?}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn a_file_beside_the_segments_is_none_of_them() {
+    let dir = tempfile::tempdir().expect("a folder");
+    filled(dir.path()).await;
+    let before = fingerprint(dir.path()).expect("whole");
+    std::fs::write(dir.path().join("._0000000000000001.seg"), "attributes").expect("written");
+    assert_eq!(fingerprint(dir.path()).expect("whole"), before);
 }
 
 #[tokio::test]
