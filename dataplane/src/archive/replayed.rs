@@ -311,6 +311,7 @@ pub(super) mod tests {
         let chain = archived(&store, dir.path()).await;
         for path in store.list(&chain.life.path()).await.expect("listed") {
             let garbled = Garbled {
+                overwrites: false,
                 inner: store.objects(),
                 next: Mutex::new(vec![path.clone()]),
             };

@@ -204,6 +204,17 @@ impl Config {
     }
 }
 
+/// A password would be printed, and of `bucket/a#b` only `bucket/a` be used.
+fn plain_url(key: &'static str, url: Url) -> Result<Url, Error> {
+    match url.password().or(url.query()).or(url.fragment()) {
+        Some(_) => Err(Error::value(
+            key,
+            "must have no password, `?` or `#`; credentials come from credentials_dir or the environment",
+        )),
+        None => Ok(url),
+    }
+}
+
 impl ObjectStore {
     fn check(self, data_dir: &std::path::Path) -> Result<store::Config, Error> {
         let url = match &self.url {
@@ -215,9 +226,10 @@ impl ObjectStore {
                     .map_err(|()| Error::value("data_dir", "it is no path of a file:// URL"))?
             }
         };
-        let mut config = store::Config::new(url);
+        let mut config = store::Config::new(plain_url("object_store.url", url)?);
         if let Some(endpoint) = &self.endpoint {
-            let is_plain = http_url("object_store.endpoint", endpoint)?.scheme() == "http";
+            let endpoint = http_url("object_store.endpoint", endpoint)?;
+            let is_plain = plain_url("object_store.endpoint", endpoint)?.scheme() == "http";
             let is_asked = !matches!(config.url.scheme(), "file" | "memory");
             if is_plain && is_asked && self.allow_http != Some(true) {
                 let reason = "must be true for an endpoint that begins with http://, which has no TLS";

@@ -82,6 +82,12 @@ fn values_that_cannot_be_used_are_refused_with_their_key() {
             "object_store: {url: 's3://b', endpoint: 'http://minio:9000'}",
             "object_store.allow_http",
         ),
+        ("object_store: {url: 's3://id:secret@b'}", "object_store.url"),
+        ("object_store: {url: 's3://b/a#b'}", "object_store.url"),
+        (
+            "object_store: {endpoint: 'https://id:secret@s3'}",
+            "object_store.endpoint",
+        ),
         ("listen: nowhere", "listen"),
         ("group: Not Valid", "group"),
         ("more_groups: [Not Valid]", "more_groups"),

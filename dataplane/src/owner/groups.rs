@@ -161,7 +161,16 @@ impl Chains {
                 return Err(Error::Leftover { path });
             }
         }
-        self.found(first).await
+        let founded = self.found(first).await?;
+        // INVARIANT: no group is begun on a store that overwrites where it must refuse: every claim would win there. Tested by
+        // `no_group_begins_on_a_store_without_conditions`.
+        let begun: Sequence<'_, Founding> = self.group(&first.group, "begun");
+        if matches!(founded, Founded::Ours)
+            && matches!(begun.add(first.incarnation.0, first).await?, Added::Now)
+        {
+            return Err(Error::Unconditional);
+        }
+        Ok(founded)
     }
 
     /// Of the object that says who began an incarnation.

@@ -81,6 +81,11 @@ pub enum Error {
         /// One of its objects.
         path: Path,
     },
+    /// The store has no put-if-absent, and does not say so.
+    #[error(
+        "the object store overwrites objects where it is told not to (`If-None-Match: *`); use one that has conditional writes"
+    )]
+    Unconditional,
     /// Others kept extending the chain of a name while we tried to.
     #[error("the chain {path} changes too fast")]
     Contended {
@@ -97,7 +102,7 @@ impl Error {
             Error::Damaged { .. } => store::Kind::Corrupt,
             Error::Format { .. } => store::Kind::Unsupported,
             Error::Gap { .. } => store::Kind::NotFound,
-            Error::Leftover { .. } => store::Kind::Unsupported,
+            Error::Leftover { .. } | Error::Unconditional => store::Kind::Unsupported,
             Error::Contended { .. } => store::Kind::Unavailable,
         }
     }

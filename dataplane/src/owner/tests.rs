@@ -189,3 +189,18 @@ async fn any_flipped_bit_in_an_entry_is_found() {
     }
     assert!(record::decode::<Owner>(&Path::from("db/x/owner/2"), &text).is_err());
 }
+
+#[tokio::test]
+async fn no_group_begins_on_a_store_without_conditions() {
+    let careless = crate::store::Garbled {
+        inner: Store::memory().objects(),
+        next: Default::default(),
+        overwrites: true,
+    };
+    let chains = Chains::new(Store::wrap(std::sync::Arc::new(careless)));
+    let first = Founding::first("default".parse().expect("a name"), orion_api::NodeId(1));
+    for _ in 0..2 {
+        let begun = chains.begin(&first).await;
+        assert!(matches!(begun, Err(Error::Unconditional)), "{begun:?}");
+    }
+}

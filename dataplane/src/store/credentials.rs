@@ -40,10 +40,22 @@ pub enum CredentialsError {
 
 pub(super) fn s3(directory: &Path) -> Result<AwsCredentialProvider, CredentialsError> {
     Ok(Arc::new(Reloading::new(directory, |directory| {
+        // INVARIANT: the client gets nothing that is no header's value, at which it panics. Tested by `what_is_no_credential_changes_nothing`.
+        let one_line = |name: &str, text: String| match text.is_empty() || text.contains(char::is_control) {
+            true => Err(CredentialsError::Malformed {
+                directory: directory.to_owned(),
+                source: format!("{name} must be one line, and not an empty one").into(),
+            }),
+            false => Ok(text),
+        };
+        let required = |name| one_line(name, read(directory, name)?);
+        let token = read_optional(directory, "AWS_SESSION_TOKEN")?.filter(|token| !token.is_empty());
         Ok(AwsCredential {
-            key_id: read(directory, "AWS_ACCESS_KEY_ID")?,
-            secret_key: read(directory, "AWS_SECRET_ACCESS_KEY")?,
-            token: read_optional(directory, "AWS_SESSION_TOKEN")?,
+            key_id: required("AWS_ACCESS_KEY_ID")?,
+            secret_key: required("AWS_SECRET_ACCESS_KEY")?,
+            token: token
+                .map(|token| one_line("AWS_SESSION_TOKEN", token))
+                .transpose()?,
         })
     })?))
 }
@@ -104,7 +116,10 @@ impl<T> Reloading<T> {
         match fresh {
             Ok(Some(fresh)) => *loaded = fresh,
             Ok(None) => {}
-            Err(error) => tracing::warn!(%error, "object store credentials stay as they were"),
+            Err(error) => tracing::warn!(
+                error = crate::causes::text(&error),
+                "object store credentials stay as they were"
+            ),
         }
         loaded.1.clone()
     }
@@ -174,5 +189,26 @@ fn malformed(directory: &Path, source: object_store::Error) -> CredentialsError 
     CredentialsError::Malformed {
         directory: directory.to_owned(),
         source: Box::new(source),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn what_is_no_credential_changes_nothing() {
+        let dir = tempfile::tempdir().expect("a folder");
+        let write = |name: &str, text: &str| std::fs::write(dir.path().join(name), text).expect("written");
+        write("AWS_ACCESS_KEY_ID", "id\n");
+        write("AWS_SECRET_ACCESS_KEY", "secret");
+        let provider = s3(dir.path()).expect("good");
+        let good = provider.get_credential().await.expect("there");
+        for (id, token) in [("", ""), ("id", "wrapped\ntoken")] {
+            write("AWS_ACCESS_KEY_ID", id);
+            write("AWS_SESSION_TOKEN", token);
+            assert_eq!(provider.get_credential().await.expect("there"), good);
+            assert!(s3(dir.path()).is_err(), "{id:?} {token:?}");
+        }
     }
 }

@@ -18,6 +18,8 @@ use std::sync::Arc;
 pub(crate) struct Garbled {
     pub(crate) inner: Arc<dyn ObjectStore>,
     pub(crate) next: Mutex<Vec<Path>>,
+    /// Conditions of writes get lost.
+    pub(crate) overwrites: bool,
 }
 
 impl Garbled {
@@ -37,6 +39,11 @@ impl fmt::Display for Garbled {
 #[async_trait]
 impl ObjectStore for Garbled {
     async fn put_opts(&self, path: &Path, payload: PutPayload, options: PutOptions) -> Result<PutResult> {
+        let options = if self.overwrites {
+            PutOptions::default()
+        } else {
+            options
+        };
         self.inner.put_opts(path, payload, options).await
     }
 
