@@ -24,6 +24,7 @@ use crate::clock::now_ms;
 use crate::config::{Config, Overrides};
 use crate::entry::FORMAT_LEVEL;
 use crate::group::Database;
+use crate::log::Disk;
 use crate::overlay::{PageCache, Pages};
 use crate::owner::{Chains, Incarnation, Life};
 use crate::peer::wire::KnownGroup;
@@ -184,12 +185,9 @@ async fn recover(config: &Config, options: &Options) -> anyhow::Result<Report> {
     let is_done = recovery.lost.is_some_and(|lost| lost < newest);
     if !options.force && !is_done {
         let replayed = recovery.look(newest).await?;
-        let is_taken = matches!(life, Life::BeingRecovered(_));
-        // Else no log is of use, and a server that was started too early has left an empty one.
-        if !is_taken && recovery.chains.founder(&config.group, newest).await?.is_some() {
-            must_have_no_log(config)?;
-        }
+        must_have_no_log(config)?;
         must_be_gone(config, &replayed, newest, options.gone_from_dns).await?;
+        let is_taken = matches!(life, Life::BeingRecovered(_));
         anyhow::ensure!(
             is_taken || !recovery.is_written(newest).await?,
             "the log archive of the group grows: a member of it is alive, wherever it is; stop it first (--force recovers all the same; what it acknowledges after that is lost)"
@@ -204,12 +202,11 @@ async fn recover(config: &Config, options: &Options) -> anyhow::Result<Report> {
     Ok(report)
 }
 
+/// A server that did not start leaves one without entries, which does not count.
 fn must_have_no_log(config: &Config) -> anyhow::Result<()> {
-    let log = config.data_dir.join("log");
-    let has_log = std::fs::read_dir(&log).is_ok_and(|mut files| files.next().is_some());
     anyhow::ensure!(
-        !has_log,
-        "{} has a log: start the server with it, or, if it is not of this group's newest life or never joined the group, stop the server and use an empty data directory (--force recovers all the same; what only that disk has is lost then)",
+        Disk::is_unused(&config.data_dir.join("log")),
+        "{} has a log: start the server with it, or, if it is not of this group's newest life or never joined the group, stop the server and use an empty data directory, in which `objects` stays if that is the object store (--force recovers all the same; what only that disk has is lost then)",
         config.data_dir.display()
     );
     Ok(())

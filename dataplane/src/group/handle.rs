@@ -197,18 +197,23 @@ impl Group {
                 tasks.scope(raft).await
             }
         };
-        let raft = raft.map_err(|error| stopped(&error))?;
+        let state = log.get_log_state().await.map_err(|error| stopped(&error))?;
+        let raft = match raft {
+            Err(_) if !snapshot_path.exists() && state.last_purged_log_id.is_some() => {
+                let (path, detail) = (
+                    snapshot_path,
+                    "it is gone, and the log begins behind it".to_owned(),
+                );
+                return Err(Error::CorruptSnapshot { path, detail });
+            }
+            raft => raft.map_err(|error| stopped(&error))?,
+        };
         let watch = async { Leadership::watch(&raft, lease, retired, peers.clone()) };
         let leadership = tasks.scope(watch).await;
         let is_known = raft.is_initialized().await.map_err(|error| stopped(&error))?;
         // INVARIANT: who joins and has a vote but no membership yet is not the only voter. Tested by `who_lacks_what_is_archived_starts_and_votes_only_for_who_has_it`.
         let others = !raft.voter_ids().eq([node.0]);
-        let newest = log
-            .get_log_state()
-            .await
-            .map_err(|error| stopped(&error))?
-            .last_log_id;
-        let is_behind = lacks(newest.map(|id| id.index), committed_below);
+        let is_behind = lacks(state.last_log_id.map(|id| id.index), committed_below);
         let votes_from = Instant::now()
             + if is_known && others && !lapse::made(Lapse::PromiseIsForgotten) {
                 FORGOTTEN_VOTE

@@ -78,7 +78,7 @@ pub enum Error {
     },
     /// The object store has more of the log than this member.
     #[error(
-        "the log archive in the object store is newer than this data directory; a leader sends the rest, but if all members were restored from a backup, run `orion recover` and start with empty directories; if object_store.url was changed, change it back"
+        "the log archive in the object store is newer than this data directory; a leader sends the rest, but if all members were restored from a backup, run `orion recover` and start with empty directories, in which `objects` stays if that is the object store; if object_store.url was changed, change it back"
     )]
     Behind,
     /// It has no way to the others.

@@ -15,7 +15,9 @@ use crate::overlay::Pages;
 use crate::owner::{Chains, Founded, Founding, Incarnation};
 use crate::peer::Peers;
 use crate::store::Store;
+use futures::FutureExt;
 use orion_api::{DatabaseName, GroupName, NodeId};
+use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize};
 use std::time::Duration;
@@ -120,7 +122,8 @@ impl Shared {
             Arc::clone(&self.groups),
             options.materialize(),
         );
-        tasks.spawn_on(once(&trusted, stop, scheduler.run(stop.clone())), &self.upkeep);
+        let materializes = vital(&group, "the materializer", scheduler.run(stop.clone()));
+        tasks.spawn_on(once(&trusted, stop, materializes), &self.upkeep);
         let archived = Arc::<archive::Counters>::default();
         let archivers = Archivers {
             stop: stop.child_token(),
@@ -132,10 +135,11 @@ impl Shared {
             let (stop, own) = (&archivers.stop, &archivers.tasks);
             let snapshots = archiver.snapshotter.clone().run(stop.clone());
             let upkeep = archiver.upkeep.clone().run(stop.clone());
-            tasks.spawn_on(own.track_future(snapshots), &self.upkeep);
-            tasks.spawn_on(own.track_future(upkeep), &self.upkeep);
             let archives = archiver.run_when(Arc::clone(&trusted), stop.clone());
-            tasks.spawn_on(own.track_future(archives), &self.upkeep);
+            for work in [snapshots.boxed(), upkeep.boxed(), archives.boxed()] {
+                let work = vital(&group, "the log archive", work);
+                tasks.spawn_on(own.track_future(work), &self.upkeep);
+            }
         }
         let hosted = Arc::new(Hosted {
             group,
@@ -211,6 +215,22 @@ fn once<W: Future<Output = ()>>(
             biased;
             _ = trusted.wait() => work.await,
             () = stop.cancelled() => {}
+        }
+    }
+}
+
+/// `work`, without which nothing reaches the object store.
+///
+/// INVARIANT: a node does not go on as if all were well after it has panicked. Tested by `a_panic_of_upkeep_stops_the_node`.
+pub(super) fn vital<W: Future<Output = ()>>(
+    group: &Arc<Group>,
+    what: &'static str,
+    work: W,
+) -> impl Future<Output = ()> + use<W> {
+    let group = Arc::clone(group);
+    async move {
+        if AssertUnwindSafe(work).catch_unwind().await.is_err() {
+            group.fail(&format!("{what} has panicked"));
         }
     }
 }

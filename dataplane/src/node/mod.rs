@@ -91,7 +91,7 @@ pub enum Error {
     },
     /// The node's identity file is damaged.
     #[error(
-        "{0} is damaged and does not say which node this is; restore the file from a copy, or start as a new node with an empty data directory: what only this disk holds is lost then"
+        "{0} is missing or damaged, and does not say which node this is; restore the file from a copy, or start as a new node with an empty data directory, in which `objects` stays if that is the object store: what only the log holds is lost then, and a group that has no other member comes back by `orion recover`"
     )]
     Identity(std::path::PathBuf),
     /// SQLite was built without what the service needs.
@@ -146,7 +146,7 @@ pub enum Error {
     },
     /// The group was recovered without this disk.
     #[error(
-        "the group {group} was recovered, and this data directory is of its incarnation {incarnation}, which is over; start with an empty data directory. What was acknowledged and is not in the archive is in this one alone: keep it as long as anybody may miss it"
+        "the group {group} was recovered, and this data directory is of its incarnation {incarnation}, which is over; start with an empty data directory, in which `objects` stays if that is the object store. What was acknowledged and is not in the archive is in this one alone: keep it as long as anybody may miss it"
     )]
     Over {
         /// The group.
@@ -196,6 +196,10 @@ impl Node {
         };
         let disk = Disk::open(&dir.join("log"), log)?;
         check_groups(&disk, &options)?;
+        // Alone, another id would never lead what the log has.
+        if is_new && options.cluster.is_none() && !disk.unclaimed().is_empty() {
+            return Err(Error::Identity(id_path));
+        }
         let id = identity::load_or_make(&id_path)?;
         let temp_dir = options.database.temp_dir.clone();
         std::fs::create_dir_all(&temp_dir).map_err(io("create", &temp_dir))?;

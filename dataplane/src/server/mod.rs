@@ -107,8 +107,16 @@ where
     L: Fn() -> Result<Live, config::Error> + Clone + Send + 'static,
 {
     let stop = CancellationToken::new();
-    let signals = Signals::catch().map_err(Error::Signals)?;
-    let server = Server::start(config, stop.clone()).await?;
+    let mut signal = std::pin::pin!(Signals::catch().map_err(Error::Signals)?.first());
+    // A start may wait long for the object store, and is safe to end anywhere. Tested by `a_start_that_waits_is_ended_by_a_signal`.
+    let server = tokio::select! {
+        biased;
+        started = Server::start(config, stop.clone()) => started?,
+        signal = &mut signal => {
+            tracing::info!("{signal}: the start is given up");
+            return Ok(());
+        }
+    };
     server.announce();
     let node = Arc::clone(&server.node);
     let (auth, takes) = (server.auth.clone(), Arc::clone(&node));
@@ -119,7 +127,7 @@ where
     };
     tokio::spawn(live::keep(take, load, stop.clone()));
     let ended = tokio::select! {
-        signal = signals.first() => Ok(signal),
+        signal = signal => Ok(signal),
         error = node.failed() => Err(Error::Node(error)),
     };
     if let Ok(signal) = ended {

@@ -12,6 +12,15 @@ use std::time::{Duration, Instant};
 
 /// Runs a server until it ends by itself.
 async fn end_of(dir: &Path, more: &str) -> Output {
+    let mut command = server(dir, more);
+    let run = tokio::task::spawn_blocking(move || command.output().expect("it runs"));
+    tokio::time::timeout(PATIENCE, run)
+        .await
+        .expect("it ends")
+        .expect("no panic")
+}
+
+fn server(dir: &Path, more: &str) -> Command {
     let text = format!(
         "data_dir: {}\nlisten: 127.0.0.1:0\n{more}",
         dir.join("data").display()
@@ -20,11 +29,7 @@ async fn end_of(dir: &Path, more: &str) -> Output {
     std::fs::write(&file, text).expect("written");
     let mut command = Command::new(env!("CARGO_BIN_EXE_orion"));
     command.args(["server", "--config"]).arg(file);
-    let run = tokio::task::spawn_blocking(move || command.output().expect("it runs"));
-    tokio::time::timeout(PATIENCE, run)
-        .await
-        .expect("it ends")
-        .expect("no panic")
+    command
 }
 
 fn on_s3(endpoint: &str, credentials: &Path, keys: &[(&str, &str)]) -> String {
@@ -79,6 +84,23 @@ async fn a_start_that_is_not_possible_says_why_by_its_number() {
     let other = tempfile::tempdir().expect("a folder");
     let ended = end_of(other.path(), &objects_in(dir.path())).await;
     assert_ended(&ended, exit::GROUP_ELSEWHERE, "was begun by node");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_start_that_waits_is_ended_by_a_signal() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let mute = tokio::net::TcpListener::bind("127.0.0.1:0")
+        .await
+        .expect("a port");
+    let endpoint = format!("http://{}", mute.local_addr().expect("an address"));
+    let keys = [("AWS_ACCESS_KEY_ID", KEY_ID), ("AWS_SECRET_ACCESS_KEY", SECRET)];
+    let store = on_s3(&endpoint, &dir.path().join("credentials"), &keys);
+    let mut child = server(dir.path(), &store).spawn().expect("it runs");
+    let asks = tokio::time::timeout(PATIENCE, mute.accept()).await;
+    let pid = rustix::process::Pid::from_child(&child);
+    rustix::process::kill_process(pid, rustix::process::Signal::TERM).expect("it is there");
+    let ended = tokio::task::block_in_place(|| child.wait()).expect("its end");
+    assert!(asks.is_ok() && ended.success(), "{ended}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

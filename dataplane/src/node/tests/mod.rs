@@ -435,6 +435,41 @@ async fn a_node_whose_log_is_gone_does_not_start() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_file_that_is_gone_is_named_and_can_be_brought_back() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let node = Node::start(options(dir.path())).await.expect("starts");
+    with_table(&node, "app").await;
+    node.home.group.snapshot().await.expect("taken");
+    node.home.group.let_all_go().await;
+    node.stop().await;
+    drop(node);
+    for name in ["node-id", "groups/default/snapshot"] {
+        let (path, aside) = (dir.path().join("data").join(name), dir.path().join("aside"));
+        std::fs::rename(&path, &aside).expect("moved");
+        let refused = Node::start(options(dir.path())).await.map(drop);
+        let error = refused.expect_err(name).to_string();
+        assert!(error.contains(name), "{error}");
+        std::fs::rename(&aside, &path).expect("moved");
+    }
+    Node::start(options(dir.path()))
+        .await
+        .expect("starts")
+        .stop()
+        .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_panic_of_upkeep_stops_the_node() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let node = Node::start(options(dir.path())).await.expect("starts");
+    super::hosted::vital(&node.home.group, "the test", async { panic!("as ordered") }).await;
+    let failed = tokio::time::timeout(Duration::from_secs(30), node.failed()).await;
+    let error = crate::causes::text(&failed.expect("it fails"));
+    assert!(error.contains("the test has panicked"), "{error}");
+    node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn the_tables_of_a_busy_database_are_merged() {
     let dir = tempfile::tempdir().expect("a folder");
     let mut options = options(dir.path());
