@@ -44,10 +44,10 @@ pub struct Connection {
     pub(super) savepoints: RefCell<Savepoints>,
     /// The open transaction has changed the statistics of the query planner.
     pub(super) has_analyzed: Cell<bool>,
-    /// In this unit a statement that writes has succeeded.
+    /// A statement that writes has succeeded in the open transaction.
+    pub(super) is_to_write: Cell<bool>,
+    /// Such a transaction was committed in this unit.
     pub(super) has_written: Cell<bool>,
-    /// In this unit a statement has failed, or a transaction was rolled back.
-    pub(super) has_undone: Cell<bool>,
     pub(super) opening: RefCell<Opening>,
     in_doubt: RefCell<Option<Error>>,
     /// FTS5's functions of ours are on it.
@@ -101,7 +101,7 @@ impl Connection {
             savepoints: RefCell::default(),
             has_analyzed: Cell::new(false),
             has_written: Cell::new(false),
-            has_undone: Cell::new(false),
+            is_to_write: Cell::new(false),
             opening: RefCell::default(),
             in_doubt: RefCell::default(),
             has_auxiliaries: Cell::new(false),
@@ -224,7 +224,6 @@ impl Connection {
 
     /// Counts what ended. What will go on elsewhere has not.
     pub fn ended(&self, sql: &str, took: Duration, outcome: Result<u64, &Error>) {
-        self.has_undone.update(|has| has || outcome.is_err());
         let goes_on = |error: &Error| error.kind() == Kind::NeedsTurn || self.link.wants_patience();
         if let Some(observer) = &self.options.observer
             && !outcome.is_err_and(goes_on)
@@ -372,12 +371,11 @@ impl Connection {
         self.link.set_busy_timeout_ms(0);
         self.lost_transaction.replace(None);
         self.has_written.set(false);
-        self.has_undone.set(false);
     }
 
-    /// Whether the unit has statements that write, and all of it took effect. No page need have changed by that.
-    pub fn has_written_all(&self) -> bool {
-        self.has_written.get() && !self.has_undone.get() && self.is_autocommit()
+    /// Whether the unit has committed a statement that writes. No page need have changed by that.
+    pub fn has_written(&self) -> bool {
+        self.has_written.get()
     }
 
     /// The client had a transaction on another connection, which was open for too long. It hears so until it ends that one, or begins
@@ -505,7 +503,6 @@ impl Connection {
     pub(super) fn undo_transaction(&self) {
         self.policy.begin_internal();
         self.watch.disarm();
-        self.has_undone.update(|has| has || !self.is_autocommit());
         if !self.inner.is_autocommit() && self.inner.execute_batch("ROLLBACK").is_err() {
             // Only a statement that still runs can be in the way, and none outlives a call.
             self.inner.flush_prepared_statement_cache();

@@ -89,6 +89,7 @@ impl Connection {
         let was_open = !self.inner.is_autocommit();
         if !was_open {
             self.has_analyzed.set(false);
+            self.is_to_write.set(false);
             self.savepoints.borrow_mut().begin(facts);
         }
         let may_commit = facts.transaction == Some(TransactionStep::Release) && self.is_writing();
@@ -121,11 +122,8 @@ impl Connection {
         self.was_open.set(!self.inner.is_autocommit());
         if result.is_ok() && statement.is_explain() == 0 {
             self.announce_statistics(facts.analyzes || seen.analyzes);
-            self.has_written
-                .update(|has| has || (writes && facts.transaction.is_none()));
+            self.note_write(writes, facts);
             if facts.transaction.is_some() {
-                self.has_undone
-                    .update(|has| has || facts.transaction == Some(TransactionStep::Rollback));
                 self.note_opening(statement, was_open);
                 if was_open {
                     self.savepoints.borrow_mut().follow(facts);
@@ -151,6 +149,18 @@ impl Connection {
             rows_written: written,
             duration: began.elapsed(),
         })
+    }
+
+    /// After a statement that succeeded. SQLite says of some pragmas that only answer, and of BEGIN IMMEDIATE, that they write.
+    fn note_write(&self, writes: bool, facts: Facts) {
+        let is_write = writes && facts.transaction.is_none() && !facts.is_pragma;
+        self.is_to_write.update(|is| is || is_write);
+        if self.is_to_write.get()
+            && self.is_autocommit()
+            && facts.transaction != Some(TransactionStep::Rollback)
+        {
+            self.has_written.set(true);
+        }
     }
 
     /// Ends the transaction of a statement that failed, where SQLite leaves that half done. Answers which step the client meant.

@@ -108,6 +108,7 @@ impl Queue {
     ///
     /// INVARIANT: its key is kept too. A twin that comes late would overwrite what others have written since. Tested by
     /// `a_write_that_changes_no_page_is_not_done_again`.
+    /// LIMIT: not in a database without pages, which has no page size yet.
     pub(super) fn step_for_a_record(&self, step_before: u64) {
         let state = &mut *self.state.lock();
         let extent = state.head.extent();

@@ -213,7 +213,7 @@ impl Queue {
             self.undo(before);
             return Ran::Undone(None);
         }
-        if key.is_some() && writer.connection.has_written_all() {
+        if key.is_some() && writer.connection.has_written() {
             self.step_for_a_record(before.step);
         }
         // INVARIANT: what was committed under a key stands on the state in which the key was looked for: another leader may have

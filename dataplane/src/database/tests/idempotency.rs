@@ -140,9 +140,9 @@ async fn a_request_that_changed_nothing_is_not_remembered() {
     assert_eq!(failed.idempotency, Some(Recorded::Nothing));
     let without_effect: [&[&str]; 4] = [
         &["BEGIN IMMEDIATE", "SELECT * FROM t", "COMMIT"],
-        &["DELETE FROM t WHERE 0", "INSERT INTO nowhere VALUES (1)"],
-        &["DELETE FROM t WHERE 0", "BEGIN", INSERT],
-        &["BEGIN", INSERT, "ROLLBACK"],
+        &["PRAGMA journal_mode"],
+        &["BEGIN", INSERT],
+        &["BEGIN", INSERT, "ROLLBACK", "SELECT 1"],
     ];
     for statements in without_effect {
         let ran = keyed_work(&setup.database, "k", 1, Keyed(Script::new(statements), 0)).await;
@@ -226,17 +226,32 @@ async fn a_write_that_changes_no_page_is_not_done_again() {
     let dir = tempfile::tempdir().expect("a folder");
     let setup = Setup::start(dir.path(), |_| {}).await;
     setup.run(&[INSERT]).await;
-    let writes = ["UPDATE t SET v = 1", "DELETE FROM t WHERE v = 2"];
-    for sql in writes {
-        let first = keyed(&setup.database, sql, 1, sql).await.expect("it runs");
-        assert_eq!(first.idempotency, Some(Recorded::Stored), "{sql}");
-        // The second time there is nothing but the record to be stored.
+    let writes: [&[&str]; 3] = [
+        &["UPDATE t SET v = 1"],
+        &["DELETE FROM t WHERE v = 2", "INSERT INTO nowhere VALUES (1)"],
+        &[
+            "BEGIN",
+            "UPDATE t SET v = 1",
+            "COMMIT",
+            "BEGIN",
+            INSERT,
+            "ROLLBACK",
+        ],
+    ];
+    let send = async |statements: &[&str]| {
+        let work = Keyed(Script::new(statements), 0);
+        let ran = keyed_work(&setup.database, statements[0], 1, work).await;
+        ran.expect("it runs").idempotency
+    };
+    for statements in writes {
+        assert_eq!(send(statements).await, Some(Recorded::Stored), "{statements:?}");
+        // From the second time on there is nothing but the record to be stored.
         setup.materialize().await;
     }
     setup.run(&["UPDATE t SET v = 2"]).await;
-    for sql in writes {
-        let twin = keyed(&setup.database, sql, 1, sql).await.expect("it runs");
-        assert!(matches!(twin.idempotency, Some(Recorded::Replayed(_))), "{sql}");
+    for statements in writes {
+        let twin = send(statements).await;
+        assert!(matches!(twin, Some(Recorded::Replayed(_))), "{statements:?}");
     }
     assert_eq!(setup.number("SELECT sum(v) FROM t").await, 2);
     setup.node.stop().await;
