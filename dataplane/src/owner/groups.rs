@@ -133,14 +133,26 @@ impl Life {
 }
 
 impl Chains {
-    /// Claims the beginning of an incarnation. One request; may be repeated.
+    /// Claims the beginning of an incarnation. May be repeated.
+    ///
+    /// INVARIANT: nothing is begun, and no founder is replaced, on a store that overwrites where it must refuse: every claim would win there.
+    /// Tested by `no_group_begins_on_a_store_without_conditions`.
     pub async fn found(&self, founding: &Founding) -> Result<Founded, Error> {
-        let begun: Sequence<'_, Founding> = self.group(&founding.group, "begun");
-        Ok(match begun.add(founding.incarnation.0, founding).await? {
-            Added::Now | Added::Before => Founded::Ours,
-            Added::Occupied(other) if other.founder == founding.founder => Founded::Ours,
-            Added::Occupied(other) => Founded::By(other.founder),
-        })
+        let (begun, number) = (
+            self.group::<Founding>(&founding.group, "begun"),
+            founding.incarnation.0,
+        );
+        let first = match begun.get(number).await? {
+            Some(first) => first,
+            None => first(begun.add(number, founding).await?, founding),
+        };
+        if first.founder != founding.founder {
+            return Ok(Founded::By(first.founder));
+        }
+        match begun.add(number, &first).await? {
+            Added::Now => Err(Error::Unconditional),
+            Added::Before | Added::Occupied(_) => Ok(Founded::Ours),
+        }
     }
 
     /// Claims the beginning of a group that nobody ever began. May be repeated.
@@ -161,16 +173,7 @@ impl Chains {
                 return Err(Error::Leftover { path });
             }
         }
-        let founded = self.found(first).await?;
-        // INVARIANT: no group is begun on a store that overwrites where it must refuse: every claim would win there. Tested by
-        // `no_group_begins_on_a_store_without_conditions`.
-        let begun: Sequence<'_, Founding> = self.group(&first.group, "begun");
-        if matches!(founded, Founded::Ours)
-            && matches!(begun.add(first.incarnation.0, first).await?, Added::Now)
-        {
-            return Err(Error::Unconditional);
-        }
-        Ok(founded)
+        self.found(first).await
     }
 
     /// Of the object that says who began an incarnation.

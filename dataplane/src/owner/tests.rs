@@ -203,4 +203,10 @@ async fn no_group_begins_on_a_store_without_conditions() {
         let begun = chains.begin(&first).await;
         assert!(matches!(begun, Err(Error::Unconditional)), "{begun:?}");
     }
+    let second = Founding::first(first.group.clone(), orion_api::NodeId(2));
+    let begun = chains.begin(&second).await;
+    assert!(
+        matches!(begun, Ok(Founded::By(orion_api::NodeId(1)))),
+        "{begun:?}"
+    );
 }

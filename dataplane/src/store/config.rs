@@ -232,6 +232,14 @@ fn open_s3(config: &Config) -> Result<Arc<dyn ObjectStore>, ConfigError> {
     .with_conditional_put(S3ConditionalPut::ETagMatch)
     .with_client_options(config.client()?)
     .with_retry(config.retries());
+    for (key, name) in [
+        (AmazonS3ConfigKey::AccessKeyId, "AWS_ACCESS_KEY_ID"),
+        (AmazonS3ConfigKey::Token, "AWS_SESSION_TOKEN"),
+    ] {
+        if let Some(text) = builder.get_config_value(&key).filter(|text| !text.is_empty()) {
+            credentials::one_line(name, text)?;
+        }
+    }
     if config.allow_http {
         builder = builder.with_allow_http(true);
     }

@@ -27,6 +27,9 @@ pub enum CredentialsError {
         #[source]
         source: io::Error,
     },
+    /// A file, or a variable of the environment, of this name.
+    #[error("{0} must be one line, and not an empty one")]
+    NoLine(&'static str),
     /// The content is not a credential.
     #[error("credentials in {directory} are malformed")]
     Malformed {
@@ -40,14 +43,6 @@ pub enum CredentialsError {
 
 pub(super) fn s3(directory: &Path) -> Result<AwsCredentialProvider, CredentialsError> {
     Ok(Arc::new(Reloading::new(directory, |directory| {
-        // INVARIANT: the client gets nothing that is no header's value, at which it panics. Tested by `what_is_no_credential_changes_nothing`.
-        let one_line = |name: &str, text: String| match text.is_empty() || text.contains(char::is_control) {
-            true => Err(CredentialsError::Malformed {
-                directory: directory.to_owned(),
-                source: format!("{name} must be one line, and not an empty one").into(),
-            }),
-            false => Ok(text),
-        };
         let required = |name| one_line(name, read(directory, name)?);
         let token = read_optional(directory, "AWS_SESSION_TOKEN")?.filter(|token| !token.is_empty());
         Ok(AwsCredential {
@@ -58,6 +53,14 @@ pub(super) fn s3(directory: &Path) -> Result<AwsCredentialProvider, CredentialsE
                 .transpose()?,
         })
     })?))
+}
+
+/// INVARIANT: the client gets nothing that is no header's value, at which it panics. Tested by `what_is_no_credential_changes_nothing`.
+pub(super) fn one_line(name: &'static str, text: String) -> Result<String, CredentialsError> {
+    match text.is_empty() || text.contains(char::is_control) {
+        true => Err(CredentialsError::NoLine(name)),
+        false => Ok(text),
+    }
 }
 
 /// The account's name and the provider of its key.
@@ -117,7 +120,7 @@ impl<T> Reloading<T> {
             Ok(Some(fresh)) => *loaded = fresh,
             Ok(None) => {}
             Err(error) => tracing::warn!(
-                error = crate::causes::text(&error),
+                %error,
                 "object store credentials stay as they were"
             ),
         }
