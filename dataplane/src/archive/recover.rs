@@ -460,7 +460,11 @@ impl Recovery {
             Claim::Lost(owner) if !owner.is_dropped() => return Err(Error::Elsewhere(Box::new(owner))),
             Claim::Won | Claim::AlreadyOurs(_) | Claim::Lost(_) => {}
         }
-        fail::fail_point!("recover::before_release");
+        fail::fail_point!(
+            "recover::before_release",
+            database.name.as_str() == "gone",
+            |_| Err(Error::Stopped)
+        );
         self.chains
             .release_name(&database.name, database.id, operation)
             .await?;

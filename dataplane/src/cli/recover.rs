@@ -185,9 +185,12 @@ async fn recover(config: &Config, options: &Options) -> anyhow::Result<Report> {
     let is_done = recovery.lost.is_some_and(|lost| lost < newest);
     if !options.force && !is_done {
         let replayed = recovery.look(newest).await?;
-        must_have_no_log(config)?;
-        must_be_gone(config, &replayed, newest, options.gone_from_dns).await?;
         let is_taken = matches!(life, Life::BeingRecovered(_));
+        // Once it is taken no server starts with a log of it; the log may be that of other groups.
+        if !is_taken {
+            must_have_no_log(config)?;
+        }
+        must_be_gone(config, &replayed, newest, options.gone_from_dns).await?;
         anyhow::ensure!(
             is_taken || !recovery.is_written(newest).await?,
             "the log archive of the group grows: a member of it is alive, wherever it is; stop it first (--force recovers all the same; what it acknowledges after that is lost)"
