@@ -231,8 +231,12 @@ pub(crate) async fn fetch_seed(
     };
     let (group, incarnation) = (recovered.group.clone(), recovered.incarnation);
     let all = snapshots::list(store, &object::Life { group, incarnation }).await?;
-    let mut copies = all.iter().filter(|other| **other != stored);
-    let Some(copy) = copies.rfind(|other| other.index == stored.index) else {
+    // Not the seed of another attempt, which may have given up other databases.
+    let of = |one: &snapshots::Stored| (one.index, one.taken_at_ms);
+    let Some(copy) = all
+        .iter()
+        .find(|other| **other != stored && of(other) == of(&stored))
+    else {
         return Err(damage);
     };
     tracing::warn!(error = %damage, "the seed cannot be used; its copy is");
