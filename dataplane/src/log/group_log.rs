@@ -214,7 +214,7 @@ impl GroupLog {
     /// False if nothing was ever written: no vote, no entry.
     pub(crate) fn is_begun(&self) -> bool {
         let state = self.shared.state.lock();
-        state.meta.vote.is_some() || state.meta.purged.is_some() || !state.positions.is_empty()
+        state.meta.is_begun(&state.positions)
     }
 
     fn send(&self, job: Job) -> io::Result<()> {

@@ -22,6 +22,13 @@ pub(super) struct Meta {
     pub(super) purged: Option<LogIdMessage>,
 }
 
+impl Meta {
+    /// Whether its group, whose entries are at `positions`, has voted or has ever had one.
+    pub(super) fn is_begun(&self, positions: &VecDeque<Position>) -> bool {
+        self.vote.is_some() || self.purged.is_some() || !positions.is_empty()
+    }
+}
+
 /// Where an entry's bytes are.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Position {
@@ -166,11 +173,9 @@ fn is_numbered(path: &Path) -> bool {
 }
 
 impl Recovered {
-    /// Whether any group has voted, or has ever had an entry.
+    /// Whether the log of any group [has begun](Meta::is_begun).
     pub(super) fn is_begun(&self) -> bool {
-        let is_begun = |found: &Found| {
-            found.meta.vote.is_some() || found.meta.purged.is_some() || !found.positions.is_empty()
-        };
+        let is_begun = |found: &Found| found.meta.is_begun(&found.positions);
         self.groups.values().any(is_begun)
     }
 

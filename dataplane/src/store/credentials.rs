@@ -119,10 +119,7 @@ impl<T> Reloading<T> {
         match fresh {
             Ok(Some(fresh)) => *loaded = fresh,
             Ok(None) => {}
-            Err(error) => tracing::warn!(
-                %error,
-                "object store credentials stay as they were"
-            ),
+            Err(error) => tracing::warn!(%error, "object store credentials stay as they were"),
         }
         loaded.1.clone()
     }

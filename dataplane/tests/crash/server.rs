@@ -153,24 +153,25 @@ impl Server {
         root.join(path.strip_prefix("/").expect("an absolute path"))
     }
 
+    fn signal(&self, signal: Signal) {
+        kill_process(Pid::from_child(&self.child), signal).expect("it is there");
+    }
+
     /// SIGSTOP.
     pub async fn stop(&self) {
-        let pid = Pid::from_raw(self.child.id() as i32).expect("a process id");
-        kill_process(pid, Signal::STOP).expect("it is there");
+        self.signal(Signal::STOP);
         self.wait_until_stopped().await;
     }
 
     /// SIGTERM, and waits for its end.
     pub async fn terminate(&self) {
-        let pid = Pid::from_raw(self.child.id() as i32).expect("a process id");
-        kill_process(pid, Signal::TERM).expect("it is there");
+        self.signal(Signal::TERM);
         self.wait_until_ended().await;
     }
 
     /// SIGCONT.
     pub fn wake(&self) {
-        let pid = Pid::from_raw(self.child.id() as i32).expect("a process id");
-        kill_process(pid, Signal::CONT).expect("it is there");
+        self.signal(Signal::CONT);
     }
 
     /// Waits for its end, which must be that of a failpoint: no panic, and no error.

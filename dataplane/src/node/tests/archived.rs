@@ -991,7 +991,7 @@ async fn gives_up_what_lost_a_table(was_planned: bool) {
     create_with(&node, "app", &begin).await;
     super::materialize(&node, "app").await;
     let app = node.home.group.catalog.find("app").expect("there");
-    let base = object_store::path::Path::from(format!("db/{}/{:020}", app.id, 1));
+    let base = Bases::path(app.id, app.epoch);
     let mut first_tables = store.list(&base).await.expect("listed");
     first_tables.retain(|path| path.extension() == Some("sst"));
     // The header is in a newer table then, and the page of `t` is not.
@@ -1056,8 +1056,8 @@ async fn half_recovered(dir: &Path) -> (Store, Arc<Database>, Owner) {
 async fn a_database_that_was_carried_and_lost_then_can_be_given_up() {
     let dir = tempfile::tempdir().expect("a folder");
     let (store, app, owner) = half_recovered(dir.path()).await;
-    let base = format!("db/{}/{:020}", app.id, owner.epoch.0);
-    let all = store.list(&base.into()).await.expect("listed");
+    let base = Bases::path(app.id, owner.epoch);
+    let all = store.list(&base).await.expect("listed");
     store.delete_all(all).await.expect("deleted");
     let told = Recovery {
         may_drop: [app.name.clone()].into(),
