@@ -231,7 +231,7 @@ pub(crate) async fn fetch_seed(
     };
     let (group, incarnation) = (recovered.group.clone(), recovered.incarnation);
     let all = snapshots::list(store, &object::Life { group, incarnation }).await?;
-    // Not the seed of another attempt, which may have given up other databases.
+    // Not the seed of another attempt, which may have given up other databases. Tested by `the_seed_of_another_attempt_is_no_copy`.
     let of = |one: &snapshots::Stored| (one.index, one.taken_at_ms);
     let Some(copy) = all
         .iter()
@@ -248,4 +248,35 @@ pub(crate) async fn reach(store: &Store, group: &GroupName, incarnation: Incarna
     let (store, group) = (store.clone(), group.clone());
     let life = object::Life { group, incarnation };
     chain::Chain { store, life }.reach().await
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use object_store::ObjectStoreExt;
+
+    #[tokio::test]
+    async fn the_seed_of_another_attempt_is_no_copy() {
+        let (store, dir) = (Store::memory(), tempfile::tempdir().expect("a folder"));
+        let (group, incarnation) = ("default".parse().expect("a name"), Incarnation(2));
+        let (life, file) = (object::Life { group, incarnation }, dir.path().join("seed"));
+        let mut seeds = Vec::new();
+        for (content, taken_at_ms) in [("earlier", 1), ("ours", 2), ("ours", 2), ("later", 3)] {
+            std::fs::write(&file, content).expect("written");
+            let seed = std::fs::File::open(&file).expect("it is there");
+            let stored = snapshots::upload(&store, &life, seed, 7, taken_at_ms).await;
+            seeds.push(stored.expect("stored").folder);
+        }
+        let recovered = Recovered {
+            group: life.group,
+            incarnation,
+            operation: uuid::Uuid::new_v4(),
+            seed: seeds[1].to_string(),
+            index: 7,
+        };
+        let part = seeds[1].clone().join(format!("{:020}", 0));
+        store.objects().put(&part, "sour".into()).await.expect("put");
+        fetch_seed(&store, &recovered, &file).await.expect("its copy");
+        assert_eq!(std::fs::read_to_string(&file).expect("read"), "ours");
+    }
 }

@@ -31,7 +31,7 @@ use crate::clock::now_ms;
 use crate::group::Database;
 use crate::materialize;
 use crate::overlay::{Pages, Snapshot};
-use crate::owner::{self, Cause, Chains, Claim, Incarnation, Owner, Plan, Recovered, Taking, Wish};
+use crate::owner::{self, Cause, Chains, Claim, Founding, Incarnation, Owner, Plan, Recovered, Taking, Wish};
 use crate::store::Store;
 use futures::{StreamExt, TryStreamExt, stream};
 use orion_api::{DatabaseId, DatabaseName, Epoch, GroupName, Version};
@@ -128,12 +128,19 @@ impl Recovery {
             }
             newest => {
                 let old = newest.incarnation();
-                if self.chains.founder(&self.group, old).await?.is_none() {
+                let Some(founder) = self.chains.founder(&self.group, old).await? else {
                     return match newest {
                         owner::Life::Again(recovered) => Ok(done(recovered)),
                         _ => Err(Error::NeverBegun(self.group.clone())),
                     };
-                }
+                };
+                // INVARIANT: every step rests on put-if-absent. Tested by `nothing_is_recovered_on_a_store_without_conditions`.
+                let founding = Founding {
+                    group: self.group.clone(),
+                    incarnation: old,
+                    founder,
+                };
+                self.chains.try_conditions(&founding).await?;
                 // Before anything is ended: without an archive there is nothing to begin from.
                 let replayed = self.look(old).await?;
                 self.must_be_archived(&replayed)?;
@@ -244,8 +251,7 @@ impl Recovery {
         }
     }
 
-    /// The checkpoint that a database's next epoch begins from. A loss is believed when it was seen several times: a member that
-    /// still runs may have retired a checkpoint between two looks, and a single answer may be damaged on its way.
+    /// The checkpoint that a database's next epoch begins from.
     async fn choose(&self, database: &Database) -> Result<Choice, Error> {
         match self.chains.current(database.id).await? {
             // Dropped since: it has no next epoch.
@@ -257,13 +263,8 @@ impl Recovery {
             }
             Some(_) => {}
         }
-        let mut choice = self.look_for_base(database).await?;
-        for _ in 1..LOOKS {
-            let Choice::Lost(_) = choice else { break };
-            tokio::time::sleep(BETWEEN_LOOKS).await;
-            choice = self.look_for_base(database).await?;
-        }
-        Ok(choice)
+        let look = || self.look_for_base(database);
+        until_believed(look, |choice| matches!(choice, Ok(Choice::Lost(_)))).await
     }
 
     /// Whether a database without a chain of owners was purged: a drop releases the name long before that.
@@ -345,16 +346,15 @@ impl Recovery {
         new: Incarnation,
         operation: Uuid,
     ) -> Result<Arc<Database>, Error> {
-        // Several times here too: SlateDB also calls it damage where another attempt was first to write a manifest.
-        let mut carried = self.carry(database, from, new, operation).await;
-        for _ in 1..LOOKS {
-            if !carried.as_ref().is_err_and(Error::is_loss) {
-                break;
+        let is_loss = |carried: &Result<_, Error>| carried.as_ref().is_err_and(Error::is_loss);
+        let carry = || async {
+            let carried = self.carry(database, from, new, operation).await;
+            if let Some(from) = from.filter(|_| is_loss(&carried)) {
+                self.bases().forget(&from);
             }
-            tokio::time::sleep(BETWEEN_LOOKS).await;
-            from.inspect(|from| self.bases().forget(from));
-            carried = self.carry(database, from, new, operation).await;
-        }
+            carried
+        };
+        let carried = until_believed(carry, is_loss).await;
         let error = match carried {
             Err(error) if error.is_loss() => error,
             carried => return carried,
@@ -596,6 +596,19 @@ pub(crate) fn starting_point(
         (Some(named), _) => Err(named.version),
         (None, _) => Ok(None),
     }
+}
+
+/// A loss is believed when it was seen several times: a member that still runs may have retired a checkpoint between two looks, a single
+/// answer may be damaged on its way, and SlateDB also calls it damage where another attempt was first to write a manifest.
+async fn until_believed<F: Future>(look: impl Fn() -> F, is_loss: impl Fn(&F::Output) -> bool) -> F::Output {
+    for _ in 1..LOOKS {
+        let seen = look().await;
+        if !is_loss(&seen) {
+            return seen;
+        }
+        tokio::time::sleep(BETWEEN_LOOKS).await;
+    }
+    look().await
 }
 
 /// INVARIANT: what was read of the archive once is recovered, or nothing is.

@@ -149,9 +149,15 @@ impl Chains {
         if first.founder != founding.founder {
             return Ok(Founded::By(first.founder));
         }
-        match begun.add(number, &first).await? {
+        self.try_conditions(&first).await.map(|()| Founded::Ours)
+    }
+
+    /// Writes a beginning that is there once more, which the store must refuse.
+    pub async fn try_conditions(&self, there: &Founding) -> Result<(), Error> {
+        let begun = self.group(&there.group, "begun");
+        match begun.add(there.incarnation.0, there).await? {
             Added::Now => Err(Error::Unconditional),
-            Added::Before | Added::Occupied(_) => Ok(Founded::Ours),
+            Added::Before | Added::Occupied(_) => Ok(()),
         }
     }
 

@@ -12,7 +12,7 @@ use crate::entry::{Archived, FORMAT_LEVEL, Kind, Limits, Policy, TokenKeys};
 use crate::group::Database;
 use crate::node::{Error, LifecycleError, Node};
 use crate::overlay::{self, PageCache, Pages};
-use crate::owner::{Chains, Incarnation, Owner, Plan, Taking};
+use crate::owner::{self, Chains, Incarnation, Owner, Plan, Taking};
 use crate::store::Store;
 use object_store::ObjectStoreExt;
 use orion_api::Code;
@@ -1152,6 +1152,29 @@ async fn a_damaged_seed_loses_nothing() {
         "[[Integer(3)]]"
     );
     node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nothing_is_recovered_on_a_store_without_conditions() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let node = Node::start(options(dir.path())).await.expect("starts");
+    create_with(&node, "app", &["CREATE TABLE t (v)"]).await;
+    let careless = Store::wrap(Arc::new(crate::store::Garbled {
+        inner: node.store().objects(),
+        next: Default::default(),
+        overwrites: true,
+    }));
+    node.stop().await;
+    let recovery = recovery(&careless, dir.path());
+    let refused = recovery.run().await.map(drop);
+    assert!(
+        matches!(
+            refused,
+            Err(crate::archive::Error::Owner(owner::Error::Unconditional))
+        ),
+        "{refused:?}"
+    );
+    assert_eq!(recovery.life().await.expect("read"), owner::Life::First);
 }
 
 #[tokio::test(flavor = "multi_thread")]
