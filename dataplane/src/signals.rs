@@ -30,7 +30,7 @@ impl Signals {
     }
 
     /// The name of the first that comes, or has come since they are caught.
-    pub(crate) async fn first(mut self) -> &'static str {
+    pub(crate) async fn first(&mut self) -> &'static str {
         let hangup = OptionFuture::from(self.hangup.as_mut().map(Signal::recv));
         tokio::select! {
             biased;
@@ -40,8 +40,16 @@ impl Signals {
         }
     }
 
+    /// The next Ctrl-C.
+    pub(crate) async fn interrupt(&mut self) {
+        self.interrupt.recv().await;
+    }
+
     /// Fails if one comes before the work is done.
-    pub(crate) async fn unless(self, work: impl Future<Output = anyhow::Result<()>>) -> anyhow::Result<()> {
+    pub(crate) async fn unless(
+        mut self,
+        work: impl Future<Output = anyhow::Result<()>>,
+    ) -> anyhow::Result<()> {
         tokio::select! {
             done = work => done,
             name = self.first() => anyhow::bail!("interrupted by {name}"),

@@ -69,6 +69,9 @@ pub enum Error {
     /// Signals cannot be received.
     #[error("signals")]
     Signals(#[source] std::io::Error),
+    /// Ctrl-C while it stops.
+    #[error("the stop was cut short; what was acknowledged is in the log, and may not be in its archive")]
+    StopCutShort,
 }
 
 impl Error {
@@ -107,12 +110,12 @@ where
     L: Fn() -> Result<Live, config::Error> + Clone + Send + 'static,
 {
     let stop = CancellationToken::new();
-    let mut signal = std::pin::pin!(Signals::catch().map_err(Error::Signals)?.first());
+    let mut signals = Signals::catch().map_err(Error::Signals)?;
     // A start may wait long for the object store, and is safe to end anywhere. Tested by `a_start_that_waits_is_ended_by_a_signal`.
     let server = tokio::select! {
         biased;
         started = Server::start(config, stop.clone()) => started?,
-        signal = &mut signal => {
+        signal = signals.first() => {
             tracing::info!("{signal}: the start is given up");
             return Ok(());
         }
@@ -127,14 +130,17 @@ where
     };
     tokio::spawn(live::keep(take, load, stop.clone()));
     let ended = tokio::select! {
-        signal = signal => Ok(signal),
+        signal = signals.first() => Ok(signal),
         error = node.failed() => Err(Error::Node(error)),
     };
     if let Ok(signal) = ended {
         tracing::info!("{signal}: stopping");
     }
-    server.stop().await;
-    ended.map(drop)
+    // Only a person's: supervisors repeat SIGTERM without meaning more. Tested by `a_stop_is_cut_short_by_another_interrupt`.
+    tokio::select! {
+        () = server.stop() => ended.map(drop),
+        () = signals.interrupt() => ended.and(Err(Error::StopCutShort)),
+    }
 }
 
 /// A running server.

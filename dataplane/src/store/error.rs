@@ -131,7 +131,7 @@ fn describe(kind: &Kind) -> &'static str {
     match kind {
         Kind::NotFound => "not found",
         Kind::Conflict => "exists already or has changed",
-        Kind::Unavailable => "the object store does not answer",
+        Kind::Unavailable => "the object store does not answer, or with an error",
         Kind::Denied => "access denied",
         Kind::Corrupt => "damaged",
         Kind::Unsupported => "not supported by this object store",

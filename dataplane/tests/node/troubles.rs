@@ -6,13 +6,19 @@ use crate::running::{PATIENCE, Running, config};
 use crate::s3::{KEY_ID, S3Server, SECRET, Trouble};
 use orion_api::admin::TroubleKind;
 use orion_api::exit;
+use rustix::process::{Pid, Signal, kill_process};
+use std::io::{BufRead, BufReader, Write};
+use std::net::TcpStream;
 use std::path::Path;
-use std::process::{Command, Output};
+use std::process::{Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
 /// Runs a server until it ends by itself.
 async fn end_of(dir: &Path, more: &str) -> Output {
-    let mut command = server(dir, more);
+    output_of(server(dir, more)).await
+}
+
+async fn output_of(mut command: Command) -> Output {
     let run = tokio::task::spawn_blocking(move || command.output().expect("it runs"));
     tokio::time::timeout(PATIENCE, run)
         .await
@@ -69,6 +75,15 @@ async fn a_start_that_is_not_possible_says_why_by_its_number() {
     let ended = end_of(dir.path(), &on_s3(&server.endpoint(), &credentials, &wrong)).await;
     assert_ended(&ended, exit::OBJECT_STORE_DENIED, "access denied");
 
+    let mut wrapped = self::server(dir.path(), "object_store:\n  url: s3://bucket/root\n");
+    wrapped.envs(keys).env("AWS_SESSION_TOKEN", "wrapped\ntoken");
+    let ended = output_of(wrapped).await;
+    assert_ended(
+        &ended,
+        exit::OBJECT_STORE_DENIED,
+        "AWS_SESSION_TOKEN must be one line",
+    );
+
     let nobody = format!("http://127.0.0.1:{}", free_port([127, 0, 0, 1].into()));
     let ended = end_of(dir.path(), &on_s3(&nobody, &credentials, &keys)).await;
     assert_ended(&ended, exit::OBJECT_STORE_UNAVAILABLE, "does not answer");
@@ -97,10 +112,38 @@ async fn a_start_that_waits_is_ended_by_a_signal() {
     let store = on_s3(&endpoint, &dir.path().join("credentials"), &keys);
     let mut child = server(dir.path(), &store).spawn().expect("it runs");
     let asks = tokio::time::timeout(PATIENCE, mute.accept()).await;
-    let pid = rustix::process::Pid::from_child(&child);
-    rustix::process::kill_process(pid, rustix::process::Signal::TERM).expect("it is there");
+    kill_process(Pid::from_child(&child), Signal::TERM).expect("it is there");
     let ended = tokio::task::block_in_place(|| child.wait()).expect("its end");
     assert!(asks.is_ok() && ended.success(), "{ended}");
+}
+
+#[test]
+fn a_stop_is_cut_short_by_another_interrupt() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let mut command = server(dir.path(), "");
+    let piped = command.stdout(Stdio::piped()).stderr(Stdio::piped());
+    let mut child = piped.spawn().expect("it runs");
+    let mut said = BufReader::new(child.stdout.take().expect("piped"));
+    let mut logged = BufReader::new(child.stderr.take().expect("piped"));
+    let endpoint = line_with(&mut said, "endpoint");
+    let (_, address) = endpoint.split_once("http://").expect("a URL");
+    // The stop waits for this request, whose body never comes.
+    let mut client = BufReader::new(TcpStream::connect(address).expect("it listens"));
+    let head =
+        "POST /v2/pipeline HTTP/1.1\r\nhost: localhost\r\nexpect: 100-continue\r\ncontent-length: 9\r\n\r\n";
+    client.get_mut().write_all(head.as_bytes()).expect("sent");
+    line_with(&mut client, "100 Continue");
+    for answer in ["SIGINT: stopping", "orion: the stop was cut short"] {
+        kill_process(Pid::from_child(&child), Signal::INT).expect("it is there");
+        line_with(&mut logged, answer);
+    }
+    assert_eq!(child.wait().expect("its end").code(), Some(1));
+}
+
+fn line_with(from: &mut impl BufRead, text: &str) -> String {
+    let mut lines = from.lines().map_while(Result::ok);
+    let found = lines.find(|line| line.contains(text));
+    found.unwrap_or_else(|| panic!("no line has {text:?}"))
 }
 
 #[tokio::test(flavor = "multi_thread")]
