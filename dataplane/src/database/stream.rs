@@ -135,7 +135,10 @@ impl Stream {
         if needs_room {
             self.database.wait_for_room().await?;
         }
-        let unconfirmed = self.database.wait_for_policy(options).await.err();
+        let (staleness, unconfirmed) = match self.database.wait_for_policy(options).await {
+            Ok(staleness) => (staleness, None),
+            Err(error) => (Duration::MAX, Some(error)),
+        };
         // A transaction that has read goes on without a confirmation, but never without this.
         self.database
             .check_admission(options)
@@ -166,7 +169,7 @@ impl Stream {
             }
             (session, work, progress) = self.step(Some(session), work).await?;
         }
-        self.finish(session, work).await
+        self.finish(session, work, staleness).await
     }
 
     /// What a stream did before cannot be done again by another node; its first unit can. Tested by
@@ -267,6 +270,8 @@ impl Stream {
                 "this token may only read; use one that may write",
             ));
         }
+        let confirmed = self.database.wait_to_write(options).await;
+        confirmed.map_err(|error| self.bound(error))?;
         self.database.wait_for_room().await?;
         let granted = self.database.queue.turn();
         match deadline::within(self.database.options.commit_deadline, granted).await {
@@ -303,7 +308,12 @@ impl Stream {
     }
 
     /// Gives the session its rest, and answers when what it saw is applied.
-    async fn finish<W: Work>(&self, mut session: Box<Session>, work: W) -> WorkResult<W> {
+    async fn finish<W: Work>(
+        &self,
+        mut session: Box<Session>,
+        work: W,
+        staleness: Duration,
+    ) -> WorkResult<W> {
         let is_autocommit = session.connection.is_autocommit();
         let had_turn = session.holds_turn();
         let counters = &self.database.counters;
@@ -350,7 +360,7 @@ impl Stream {
         Ok(Finished {
             work,
             seen,
-            staleness: Duration::ZERO,
+            staleness,
             idempotency: None,
         })
     }

@@ -125,10 +125,14 @@ impl Group {
     /// How long ago this copy was certainly the newest: the leader was asked then, and what it answered is applied. Zero on a
     /// certain leader.
     pub(crate) fn staleness(&self) -> Option<Duration> {
-        if self.is_current() {
+        let (now, is_current) = (self.clock.now(), self.is_current());
+        let mut freshness = self.read_indexes.freshness.lock();
+        if is_current {
+            // For when it is cut off.
+            freshness.at = freshness.at.max(Some(now));
             return Some(Duration::ZERO);
         }
-        let fresh_at = self.read_indexes.freshness.lock().at(self.applied_index())?;
+        let fresh_at = freshness.at(self.applied_index())?;
         Some(self.clock.since(fresh_at))
     }
 
@@ -157,9 +161,9 @@ impl Group {
 
     /// As the leader, for a follower.
     pub(super) async fn read_at(&self, question: ReadIndex) -> Result<ReadAt, Error> {
-        let index = newest(self.applied_index(), self.leadership.told());
-        // The index first: while the lease held nobody else acknowledged anything.
         if !question.by_quorum && self.leadership.is_certain() {
+            // Only now: a moment earlier it may have been a new leader that has not applied what was acknowledged.
+            let index = newest(self.applied_index(), self.leadership.told());
             return Ok(ReadAt { index: index.0 });
         }
         if !self.serves() {

@@ -117,7 +117,7 @@ impl Plan {
 
     /// Whether it has a script, or a statement that is meant to write. SQLite cannot say that of one that does not compile.
     ///
-    /// LIMIT: `WITH … INSERT` and its like count as queries. They never do nothing for the schema's sake, but may not find a new table.
+    /// LIMIT: `WITH … INSERT` and its like count as queries until they ask for the turn. They may not find a new table.
     pub fn means_to_write(&self) -> bool {
         self.tasks.iter().any(|task| match task {
             Task::Execute(call) => call.means_to_write(),
@@ -129,7 +129,7 @@ impl Plan {
         })
     }
 
-    /// Shows every text of the plan.
+    /// Shows every text that the plan runs.
     pub fn texts(&self, visit: &mut dyn FnMut(&str)) {
         for task in &self.tasks {
             match task {
@@ -138,8 +138,8 @@ impl Plan {
                     .iter()
                     .filter_map(|step| step.call.as_ref().ok())
                     .for_each(|call| visit(&call.sql)),
-                Task::Sequence(sql) | Task::Describe(sql) => visit(sql),
-                Task::Answered(_) | Task::GetAutocommit | Task::Close => {}
+                Task::Sequence(sql) => visit(sql),
+                Task::Answered(_) | Task::Describe(_) | Task::GetAutocommit | Task::Close => {}
             }
         }
     }

@@ -4,8 +4,8 @@ use crate::ground::Ground;
 use crate::laws::{Told, ask, at, integer, surely};
 use crate::nodes::{Cluster, PATIENCE};
 use orion_api::admin::Group;
-use orion_api::client::SqlOptions;
-use orion_api::hrana::{ReadPolicy, Statement};
+use orion_api::client::{Error, SqlOptions};
+use orion_api::hrana::{PipelineReply, PipelineRequest, ReadPolicy, Request, Statement};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 use tokio_util::sync::CancellationToken;
@@ -187,4 +187,73 @@ async fn a_copy_that_lags_acknowledges_no_write() {
     });
     futures::future::join_all(refused).await;
     assert_eq!(count(url, &local).await, Some(0), "it still reads");
+}
+
+/// A leader that is cut off, and has not the row 1 of `t`; and what it answered before to a stream with a connection of its own.
+async fn replaced_leader(cluster: &Cluster, options: &SqlOptions) -> (String, Option<String>) {
+    let old = cluster.wait_for_leader().await;
+    let url = cluster.nodes[old].url.clone();
+    surely(std::slice::from_ref(&url), "CREATE TABLE t (id)").await;
+    let opened = on_stream(&url, None, "CREATE TEMP TABLE own (a)", options).await;
+    cluster.links.isolate(old);
+    let other = [cluster.nodes[(old + 1) % 3].url.clone()];
+    surely(
+        &other,
+        "INSERT INTO t SELECT 1 WHERE NOT EXISTS (SELECT * FROM t)",
+    )
+    .await;
+    (url, opened.expect("a stream").baton)
+}
+
+async fn on_stream(
+    url: &str,
+    baton: Option<String>,
+    sql: &str,
+    options: &SqlOptions,
+) -> Result<PipelineReply, Error> {
+    let requests = vec![Request::Execute(Statement::new(sql))];
+    at(url)
+        .pipeline(&PipelineRequest { baton, requests }, options)
+        .await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_replaced_leader_acknowledges_no_write_that_finds_nothing() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let cluster = Cluster::start(dir.path(), 3).await;
+    let local = SqlOptions {
+        read_policy: Some(ReadPolicy::Local),
+        ..SqlOptions::default()
+    };
+    let (url, baton) = replaced_leader(&cluster, &local).await;
+    let delete = "WITH gone (id) AS (VALUES (1)) DELETE FROM t WHERE id IN gone";
+    let (alone, of_stream) = tokio::join!(
+        on_stream(&url, None, delete, &local),
+        on_stream(&url, baton, delete, &local)
+    );
+    assert!(alone.is_err() && of_stream.is_err(), "{alone:?} {of_stream:?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_replaced_leader_knows_how_old_its_copy_is() {
+    const HOUR: Duration = Duration::from_secs(3600);
+    let dir = tempfile::tempdir().expect("a folder");
+    let cluster = Cluster::start(dir.path(), 3).await;
+    let bounded = SqlOptions {
+        max_staleness: Some(HOUR),
+        ..SqlOptions::default()
+    };
+    let leader = &cluster.nodes[cluster.wait_for_leader().await].url;
+    on_stream(leader, None, "SELECT 1", &bounded)
+        .await
+        .expect("it leads");
+    let (url, baton) = replaced_leader(&cluster, &bounded).await;
+    for baton in [None, baton] {
+        let reply = on_stream(&url, baton, COUNT, &bounded)
+            .await
+            .expect("not an hour old");
+        let freshness = reply.orion.and_then(|orion| orion.freshness).expect("it is said");
+        let age = Duration::from_millis(freshness.staleness_ms);
+        assert!(!age.is_zero() && age < HOUR, "{age:?}");
+    }
 }

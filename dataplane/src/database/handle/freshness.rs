@@ -13,13 +13,24 @@ impl Database {
         &self,
         options: &RequestOptions,
     ) -> Result<Duration, Error> {
-        self.wait_for_confirmation(options).await?;
+        self.wait_for_confirmation(options.read_policy, options).await?;
         self.wait_for_position(options).await?;
         self.check_admission(options)?;
         Ok(match options.read_policy.is_linearizable() {
             true => Duration::ZERO,
             false => self.group.staleness().unwrap_or(Duration::MAX),
         })
+    }
+
+    /// To be called when SQLite has shown that a request writes.
+    ///
+    /// INVARIANT: a read policy is for reads. A write that finds nothing to change makes no entry, by which a leader would find out that it was
+    /// replaced. Tested by `a_replaced_leader_acknowledges_no_write_that_finds_nothing`.
+    pub(in crate::database) async fn wait_to_write(&self, options: &RequestOptions) -> Result<(), Error> {
+        match options.read_policy.is_linearizable() {
+            true => Ok(()),
+            false => self.wait_for_confirmation(ReadPolicy::Strong, options).await,
+        }
     }
 
     /// INVARIANT: no token gets data that is newer than its end. A copy that lagged behind let it in by keys of then, and may have learned
@@ -40,8 +51,8 @@ impl Database {
 
     /// INVARIANT: strong reads see everything that was acknowledged to anybody before they were asked for; reads of bounded
     /// staleness everything that was acknowledged longer ago than the bound. The views show this node, and wait for nobody.
-    async fn wait_for_confirmation(&self, options: &RequestOptions) -> Result<(), Error> {
-        let by_quorum = match options.read_policy {
+    async fn wait_for_confirmation(&self, policy: ReadPolicy, options: &RequestOptions) -> Result<(), Error> {
+        let by_quorum = match policy {
             _ if self.tables.get().is_some() => return Ok(()),
             ReadPolicy::Strong if self.group.is_current() => return Ok(()),
             ReadPolicy::Strong => false,

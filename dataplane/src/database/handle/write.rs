@@ -46,6 +46,8 @@ impl Database {
         unit: Unit,
         options: &RequestOptions,
     ) -> WorkResult<W> {
+        self.check_leads()?;
+        self.wait_to_write(options).await?;
         let mut first_return = None;
         loop {
             self.check_leads()?;

@@ -416,8 +416,8 @@ fn of_more_results_than_there_is_room_for_none_is_made() {
 }
 
 #[test]
-fn all_texts_are_shown() {
-    let request = r#"{"type":"sequence","sql":"c"},{"type":"close"}"#;
+fn all_texts_that_run_are_shown() {
+    let request = r#"{"type":"sequence","sql":"c"},{"type":"describe","sql":"d"},{"type":"close"}"#;
     let batch = r#"{"type":"batch","batch":{"steps":[{"stmt":{"sql":"b"}}]}}"#;
     let unit = unit_of(&format!("{},{batch},{request}", execute("a")), Access::Write);
     let mut texts = Vec::new();
