@@ -1,8 +1,8 @@
 //! The `x-orion-…` headers of a request.
 
 use super::status::HttpError;
-use crate::database::{Access, RequestOptions};
-use crate::hrana::token;
+use crate::database::{Access, Elsewhere, RequestOptions};
+use crate::hrana::token::{self, TokenError};
 use crate::secret::Secret;
 use http::{HeaderMap, HeaderName};
 use orion_api::hrana::ReadPolicy;
@@ -83,7 +83,7 @@ pub fn parse(
     let session = text(headers, &SESSION_TOKEN)?
         .map(|text| token::decode(text, database, key))
         .transpose()
-        .map_err(|error| invalid(&SESSION_TOKEN, error.to_string()))?;
+        .map_err(refuse_token)?;
     let max_staleness = number(headers, &MAX_STALENESS)?.map(Duration::from_millis);
     check(named_policy(headers)?, session.is_some(), max_staleness.is_some())?;
     let unsaid = unsaid.options();
@@ -104,12 +104,22 @@ pub fn parse(
     })
 }
 
-/// Of a request to a database with the policy `unsaid`. A token or a bound alone says which one is meant.
+/// INVARIANT: only a leader refuses for good what may be the token of a newer database of this name. Tested by
+/// `a_member_that_lags_refuses_no_token_of_a_newer_database`.
+fn refuse_token(error: TokenError) -> HttpError {
+    let may_be_newer = matches!(error, TokenError::OtherDatabase | TokenError::Forged);
+    HttpError {
+        elsewhere: may_be_newer.then_some(Elsewhere::AnyLeader),
+        ..invalid(&SESSION_TOKEN, error)
+    }
+}
+
+/// Of a request to a database with the policy `unsaid`. A bound or a token says which one is meant; a token counts under all.
 pub(super) fn read_policy(headers: &HeaderMap, unsaid: ReadPolicy) -> Result<ReadPolicy, HttpError> {
     Ok(match named_policy(headers)? {
         Some(named) => named,
-        None if headers.contains_key(SESSION_TOKEN) => ReadPolicy::Session,
         None if headers.contains_key(MAX_STALENESS) => ReadPolicy::BoundedStaleness,
+        None if headers.contains_key(SESSION_TOKEN) => ReadPolicy::Session,
         None => unsaid,
     })
 }
@@ -255,8 +265,12 @@ mod tests {
     fn a_token_or_a_bound_alone_chooses_the_policy() {
         let asked = read(&[("x-orion-session-token", &token(2))]).expect("a token");
         assert_eq!(asked.options.read_policy, ReadPolicy::Session);
-        let asked = read(&[("x-orion-max-staleness-ms", "5")]).expect("a bound");
+        let bound = ("x-orion-max-staleness-ms", "5");
+        let asked = read(&[bound]).expect("a bound");
         assert_eq!(asked.options.read_policy, ReadPolicy::BoundedStaleness);
+        let both = read(&[bound, ("x-orion-session-token", &token(2))]).expect("both");
+        assert_eq!(both.options.read_policy, ReadPolicy::BoundedStaleness);
+        assert!(both.options.session.is_some());
     }
 
     #[test]

@@ -10,7 +10,7 @@ use super::resolve::{self, Meant};
 use super::status::HttpError;
 use crate::alone;
 use crate::auth::{AuthError, Grant, SharedAuth};
-use crate::database::{Access, Admission, Elsewhere, Error, Purpose, Recorded};
+use crate::database::{Access, Admission, Elsewhere, Error, Position, Purpose, Recorded};
 use crate::hrana::{Answer, Databases, Service, Target, token};
 use crate::http::Pace;
 use crate::peer::Forwarded;
@@ -170,7 +170,11 @@ impl<D: Databases> Http<D> {
             access,
             read_policy: database.read_policy(),
         };
-        let mut asked = headers::parse(&parts.headers, database.id(), unsaid, database.secret())?;
+        let asked = headers::parse(&parts.headers, database.id(), unsaid, database.secret());
+        let mut asked = asked.map_err(|error| HttpError {
+            elsewhere: error.elsewhere.and_then(|_| database.leader_elsewhere()),
+            ..error
+        })?;
         asked.options.admission = Admission::Token(keys);
         asked.options.purpose = purpose;
         asked.forwarded_from = parts.extensions.get::<Forwarded>().map(|forwarded| forwarded.0);
@@ -352,16 +356,21 @@ impl<D: Databases> Http<D> {
     }
 
     /// The `orion` object of a reply.
+    ///
+    /// INVARIANT: its token is not older than the request's, though an open transaction may have read what is. Tested by
+    /// `a_transaction_gives_no_older_token_than_it_was_shown`.
     pub(super) fn envelope(&self, answer: &Answer, admitted: &Admitted<D::Database>) -> Envelope {
-        let asked = &admitted.asked;
+        let (asked, seen) = (&admitted.asked, answer.seen);
+        let is_newer = |shown: &Position| shown.epoch == seen.epoch && shown.version > seen.version;
+        let newest = asked.options.session.filter(is_newer).unwrap_or(seen);
         Envelope {
             node: self.settings.node.clone(),
             forwarded_from: asked.forwarded_from.map(|node| node.to_string()),
             read_policy: asked.options.read_policy,
             idempotency: idempotency(answer, asked),
-            session_token: Some(token::encode(answer.seen, admitted.database.secret())),
+            session_token: Some(token::encode(newest, admitted.database.secret())),
             freshness: Some(Freshness {
-                applied: answer.seen.version.0,
+                applied: seen.version.0,
                 staleness_ms: answer.staleness.as_millis().try_into().unwrap_or(u64::MAX),
             }),
         }

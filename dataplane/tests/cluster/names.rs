@@ -93,3 +93,29 @@ async fn a_member_that_lags_takes_no_dropped_database_for_existing() {
         "{refused}"
     );
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_member_that_lags_refuses_no_token_of_a_newer_database() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let mut cluster = Cluster::prepare(dir.path(), 3).await;
+    cluster.nodes[0].start();
+    cluster.wait_until_ready().await;
+    cluster.nodes[1].orders = vec![("ORION_SLOW_AT", "machine::commit:1000".to_owned())];
+    cluster.nodes[1].start();
+    cluster.nodes[2].start();
+    cluster.wait_until_ready().await;
+    let (leader, name) = (cluster.nodes[0].client(), "app".parse().expect("a name"));
+    let [at_leader, lags] = [0, 1].map(|node| format!("{}/app", cluster.nodes[node].url));
+    create(&leader, "app", None).await;
+    assert_eq!(tables(&lags, &[]).await.0, 200);
+    // Its drop is applied behind this.
+    surely(std::slice::from_ref(&at_leader), "CREATE TABLE of_old (v)").await;
+    leader.drop_database(&name).await.expect("dropped");
+    let anew = leader.create_database(&CreateDatabase::named(name)).await;
+    anew.expect("created");
+    surely(std::slice::from_ref(&at_leader), "CREATE TABLE of_new (v)").await;
+    let reply: serde_json::Value = serde_json::from_str(&tables(&at_leader, &[]).await.1).expect("JSON");
+    let token = reply["orion"]["session_token"].as_str().expect("a token");
+    let (_, body) = tables(&lags, &[("x-orion-session-token", token)]).await;
+    assert!(body.contains("of_new"), "{body}");
+}

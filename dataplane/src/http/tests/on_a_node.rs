@@ -323,6 +323,20 @@ async fn tokens_of_replies_are_taken_for_later_reads() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_transaction_gives_no_older_token_than_it_was_shown() {
+    let running = start().await;
+    let server = &running.server;
+    let begun = server.pipeline(&open(None, &["BEGIN", "SELECT * FROM t"])).await;
+    let written = server.pipeline(&closed(&["INSERT INTO t VALUES (1)"])).await;
+    let token = written.json()["orion"]["session_token"].clone();
+    let headers = [("x-orion-session-token", token.as_str().expect("a token"))];
+    let end = open(Some(&baton(&begun)), &["COMMIT"]).to_string();
+    let reply = server.send("POST", "/app/v2/pipeline", &headers, end).await;
+    assert_eq!(reply.json()["orion"]["session_token"], token);
+    running.node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_token_that_reads_cannot_go_on_with_a_transaction_that_writes() {
     let running = start().await;
     let auth = Auth::Enabled(Verifier {
