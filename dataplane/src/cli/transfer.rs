@@ -27,6 +27,17 @@ const PAUSE: Duration = Duration::from_secs(1);
 /// Writes one version of a database to a new file, which has its name only when it is whole.
 pub(super) async fn export(client: &Client, name: &DatabaseName, path: &Path) -> anyhow::Result<()> {
     anyhow::ensure!(!path.exists(), "{} is there already", path.display());
+    // INVARIANT: SQLite would take these for the new file's, and write an old database over it. Tested by
+    // `nothing_is_exported_beside_the_journal_of_another_file`.
+    for ending in ["-wal", "-journal"] {
+        let mut left = path.to_owned();
+        left.as_mut_os_string().push(ending);
+        anyhow::ensure!(
+            !left.exists(),
+            "{} is left of another database: remove it, or choose another name",
+            left.display()
+        );
+    }
     let part = tempfile::Builder::new()
         .prefix(".orion-export-")
         .tempfile_in(folder_of(path));

@@ -19,6 +19,11 @@ use std::io::{self, Write};
 /// Rows read at once: a dump never holds a whole table.
 const ROWS_AT_ONCE: i64 = 500;
 
+/// Rows of the part after one of `rows`, before which OFFSET skips so many. Parts grow with that, or the time would be quadratic.
+pub(super) fn next_part(rows: i64, skipped: i64) -> i64 {
+    (2 * rows).min(ROWS_AT_ONCE.max(skipped / 8))
+}
+
 /// Why a dump ended early.
 #[derive(Debug, thiserror::Error)]
 pub enum DumpError {
@@ -103,6 +108,7 @@ impl Source for Limited<'_> {
                 (Some(_), Some(Value::Integer(rowid))) => rowid + 1,
                 _ => from + count,
             };
+            at_once = next_part(at_once, rowid.map_or(from, |_| 0));
         }
     }
 }
@@ -185,7 +191,11 @@ impl<S: Source, W: Write> Dump<'_, S, W> {
         self.made_by(
             match self.purpose {
                 For::Reading => "type IN ('index', 'trigger')",
-                For::Copying => "type = 'trigger'",
+                // Of indexes those of shadow tables are left.
+                For::Copying => {
+                    "(type = 'trigger' OR type = 'index'
+                      AND tbl_name COLLATE NOCASE IN (SELECT name FROM pragma_table_list WHERE type = 'shadow'))"
+                }
             },
             &Args::NONE,
         )
@@ -205,7 +215,7 @@ impl<S: Source, W: Write> Dump<'_, S, W> {
                 self.statement(sql)?;
                 if self.purpose == For::Copying {
                     let args = Args::positional(vec![Value::Text(name.clone())]);
-                    self.made_by("type = 'index' AND tbl_name = ?", &args)?;
+                    self.made_by("type = 'index' AND tbl_name = ? COLLATE NOCASE", &args)?;
                 }
                 self.table(name, is_virtual)?;
             }
@@ -308,14 +318,23 @@ impl<S: Source, W: Write> Dump<'_, S, W> {
         }
         if is_virtual {
             self.settings(name, &table)?;
-            if self.purpose == For::Reading && self.is_blind_index(name, &table)? {
-                return Ok(self
-                    .out
-                    .write_all(b"-- Its rows cannot be read, and are left out.\n")?);
+            if self.is_blind_index(name, &table)? {
+                return match self.purpose {
+                    For::Reading => Ok(self
+                        .out
+                        .write_all(b"-- Its rows cannot be read, and are left out.\n")?),
+                    For::Copying => Err(keeps_no_texts(name).into()),
+                };
             }
         }
         let list = columns.join(",");
-        let head = format!("INSERT INTO {table}({list}) VALUES(");
+        // A row that breaks a constraint with ON CONFLICT IGNORE would be left out.
+        let verb = if self.purpose == For::Copying {
+            "INSERT OR ABORT"
+        } else {
+            "INSERT"
+        };
+        let head = format!("{verb} INTO {table}({list}) VALUES(");
         let Dump {
             source,
             out,
@@ -404,6 +423,14 @@ impl<S: Source, W: Write> Dump<'_, S, W> {
     fn rows(&mut self, sql: &str, args: &Args) -> Result<Vec<Vec<Value>>, Error> {
         self.source.rows(sql, args)
     }
+}
+
+/// Why a full-text index without content cannot be copied.
+pub(super) fn keeps_no_texts(index: &str) -> Error {
+    let message = format!(
+        "the full-text index {index} does not keep its texts, so that it cannot be copied: drop it in a copy of the file, and make it anew afterwards"
+    );
+    Error::new(Code::ArgsInvalid, Kind::Invalid, message)
 }
 
 /// Makes `line` the statement for a row, whose large values may have gone ahead.

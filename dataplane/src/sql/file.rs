@@ -7,7 +7,7 @@ use super::statement::owned;
 use super::{Args, Code, DumpError, Error, Value};
 use crate::durable::folder_of;
 use rusqlite::types::{ToSqlOutput, ValueRef};
-use rusqlite::{Connection, OpenFlags};
+use rusqlite::{Connection, ErrorCode, OpenFlags, ffi};
 use std::io::{self, Write};
 use std::path::Path;
 use tempfile::NamedTempFile;
@@ -23,12 +23,13 @@ pub(crate) fn dump_file(path: &Path, out: &mut impl Write) -> Result<(), DumpErr
         return write(file, out);
     }
     // In the other modes whoever reads for long stops whoever writes. A copy takes a moment, and room beside the file.
-    let Ok(mut copy) = NamedTempFile::new_in(folder_of(path)) else {
-        return write(file, out);
-    };
-    io::copy(&mut std::fs::File::open(path)?, &mut copy)?;
+    let copy = NamedTempFile::new_in(folder_of(path)).and_then(|mut copy| {
+        io::copy(&mut std::fs::File::open(path)?, &mut copy)?;
+        Ok(copy)
+    });
+    // Also where there is no copy: closing the file above has ended SQLite's lock on it (fcntl(2)).
     drop(file);
-    write(open(copy.path())?, out)
+    write(open(copy.as_ref().map_or(path, NamedTempFile::path))?, out)
 }
 
 /// In a transaction that reads.
@@ -37,8 +38,33 @@ fn open(path: &Path) -> Result<Connection, Error> {
     let flags = OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_NO_MUTEX;
     let file = Connection::open_with_flags(path, flags).map_err(failed)?;
     let begun = file.execute_batch("PRAGMA query_only=ON; BEGIN; SELECT count(*) FROM sqlite_schema");
-    begun.map_err(failed)?;
+    begun.map_err(|error| match error.sqlite_error_code() {
+        Some(ErrorCode::ReadOnly | ErrorCode::CannotOpen) => invalid(format!(
+            "{error}: SQLite must write beside this file to read it; import a copy in a folder of your own"
+        )),
+        _ => failed(error),
+    })?;
+    must_be_whole(&file, path)?;
     Ok(file)
+}
+
+/// INVARIANT: a file that ends within a page is refused: SQLite reads zeros for the rest, where the rows lie. Tested by
+/// `a_file_that_is_cut_is_refused`.
+fn must_be_whole(file: &Connection, path: &Path) -> Result<(), Error> {
+    let number = |name| file.pragma_query_value(None, name, |row| row.get::<_, u32>(0));
+    let page = u64::from(number("page_size").map_err(failed)?);
+    let pages = u64::from(number("page_count").map_err(failed)?);
+    let bytes = path.metadata().map_err(|error| invalid(error.to_string()))?.len();
+    match bytes % page != 0 && bytes < pages * page {
+        true => Err(invalid(
+            "the file ends within a page: it was cut short".to_owned(),
+        )),
+        false => Ok(()),
+    }
+}
+
+fn invalid(message: String) -> Error {
+    Error::new(Code::ArgsInvalid, Kind::Invalid, message)
 }
 
 fn write(file: Connection, out: &mut impl Write) -> Result<(), DumpError> {
@@ -68,10 +94,7 @@ impl File {
                 _ => continue,
             };
             if forgets {
-                let message = format!(
-                    "the full-text index {index} does not keep its texts, so that it cannot be copied: drop it in a copy of the file, and make it anew afterwards"
-                );
-                return Err(Error::new(Code::ArgsInvalid, Kind::Invalid, message));
+                return Err(dump::keeps_no_texts(index));
             }
         }
         Ok(())
@@ -91,7 +114,12 @@ impl File {
             return Ok(false);
         };
         let any = format!("SELECT 1 FROM \"{table}\" WHERE coalesce({columns}, NULL) NOT NULL LIMIT 1");
-        Ok(self.has_rows(index)? && self.rows(&any, &Args::NONE)?.is_empty())
+        let shows_nothing = match self.rows(&any, &Args::NONE) {
+            // FTS4's way to say it.
+            Err(error) if error.code() == Code::Sqlite(ffi::SQLITE_ERROR) => true,
+            rows => rows?.is_empty(),
+        };
+        Ok(shows_nothing && self.has_rows(index)?)
     }
 }
 
@@ -124,7 +152,8 @@ impl Source for File {
         _rowid: Option<&str>,
         take: &mut dyn FnMut(&[ValueRef<'_>]) -> io::Result<()>,
     ) -> Result<(), DumpError> {
-        let select = format!("SELECT {list} FROM {table}");
+        // An index may be damaged where its table is not.
+        let select = format!("SELECT {list} FROM {table} NOT INDEXED");
         let mut statement = self.0.prepare(&select).map_err(failed)?;
         let width = statement.column_count();
         let mut rows = statement.raw_query();
@@ -145,7 +174,7 @@ fn of_schema(value: ValueRef<'_>) -> Result<Value, Error> {
                 "the schema has a text that is no UTF-8, so that it cannot be copied: {:.80}",
                 String::from_utf8_lossy(text)
             );
-            Err(Error::new(Code::ArgsInvalid, Kind::Invalid, message))
+            Err(invalid(message))
         }
         value => Ok(owned(value)),
     }

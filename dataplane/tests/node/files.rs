@@ -39,6 +39,11 @@ fn assert_done(ended: &Output) {
     assert!(ended.status.success(), "{said}");
 }
 
+fn assert_refused(ended: &Output, why: &str) {
+    let said = String::from_utf8_lossy(&ended.stderr);
+    assert!(!ended.status.success() && said.contains(why), "{said}");
+}
+
 /// All that a query shows, as text.
 fn shown(file: &Connection, sql: &str) -> Vec<String> {
     let mut statement = file.prepare(sql).expect(sql);
@@ -99,13 +104,14 @@ async fn a_file_in_the_default_mode_is_copied_to_the_last_byte() {
     let (source, copy) = (dir.path().join("source.db"), dir.path().join("copy.db"));
     let before = Connection::open(&source).expect("a file");
     // Texts in another encoding than SQLite was told, a sequence without its table, a view that ends in a comment, settings of an
-    // index, and rows whose index pages are far more than their text.
+    // index, an index on a shadow table, and rows whose index pages are far more than their text.
     let filled = before.execute_batch(
         "PRAGMA foreign_keys=OFF;
          CREATE TABLE t (v); INSERT INTO t VALUES (CAST(x'636166e9' AS TEXT));
          CREATE TABLE gone (id INTEGER PRIMARY KEY AUTOINCREMENT); INSERT INTO gone VALUES (5); DROP TABLE gone;
          CREATE VIEW w AS SELECT * FROM t -- all of it
          ; CREATE VIRTUAL TABLE f USING fts5(v); INSERT INTO f(f, rank) VALUES ('rank', 'bm25(5.0)'); INSERT INTO f VALUES ('a word');
+         CREATE VIRTUAL TABLE boxes USING rtree(id, x0, x1, +label); CREATE INDEX by_label ON boxes_rowid (a0);
          CREATE TABLE keys (k BLOB PRIMARY KEY, l BLOB UNIQUE);
          INSERT INTO keys WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 20000)
              SELECT randomblob(16), randomblob(16) FROM n",
@@ -123,6 +129,7 @@ async fn a_file_in_the_default_mode_is_copied_to_the_last_byte() {
         "SELECT rowid, * FROM keys ORDER BY rowid",
         "SELECT * FROM f WHERE f MATCH 'word'",
         "SELECT k, v FROM f_config",
+        "SELECT name, sql FROM sqlite_schema WHERE type = 'index' ORDER BY name",
     ] {
         assert!(shown(&before, sql) == shown(&after, sql), "{sql}");
     }
@@ -173,6 +180,19 @@ async fn what_cannot_be_copied_is_said() {
             "CREATE TABLE t (v); INSERT INTO t VALUES (1); PRAGMA writable_schema=ON; UPDATE sqlite_schema SET sql = 'CREATE TABLE t (caf' || x'e9' || ')'",
             "no UTF-8",
         ),
+        (
+            "CREATE VIRTUAL TABLE f USING fts4(v, content=''); INSERT INTO f (docid, v) VALUES (1, 'a word')",
+            "f does not keep its texts",
+        ),
+        (
+            "CREATE VIRTUAL TABLE f USING fts4(v, content='', matchinfo=fts3); INSERT INTO f (docid, v) VALUES (1, 'a word')",
+            "f does not keep its texts",
+        ),
+        (
+            "CREATE TABLE t (v); INSERT INTO t VALUES (NULL); PRAGMA writable_schema=ON;
+             UPDATE sqlite_schema SET sql = 'CREATE TABLE t (v NOT NULL ON CONFLICT IGNORE)'",
+            "NOT NULL constraint failed",
+        ),
     ]
     .into_iter()
     .enumerate()
@@ -181,8 +201,7 @@ async fn what_cannot_be_copied_is_said() {
         let made = Connection::open(&file).expect("a file").execute_batch(content);
         made.expect("filled");
         let refused = orion_db(&running, &["import", "shop"], &file).await;
-        let error = String::from_utf8_lossy(&refused.stderr).into_owned();
-        assert!(!refused.status.success() && error.contains(said), "{error}");
+        assert_refused(&refused, said);
     }
     assert!(
         running
@@ -192,6 +211,56 @@ async fn what_cannot_be_copied_is_said() {
             .expect("listed")
             .is_empty()
     );
+    running.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_file_that_is_cut_is_refused() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let running = Running::start(config(dir.path(), "")).await.expect("starts");
+    let file = dir.path().join("cut.db");
+    let content = "CREATE TABLE t (v); INSERT INTO t VALUES ('the last bytes of the file')";
+    Connection::open(&file)
+        .expect("a file")
+        .execute_batch(content)
+        .expect("filled");
+    let whole = std::fs::read(&file).expect("read");
+    std::fs::write(&file, &whole[..whole.len() - 4]).expect("cut");
+    let refused = orion_db(&running, &["import", "shop"], &file).await;
+    assert_refused(&refused, "cut short");
+    running.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn rows_that_a_damaged_index_lacks_are_imported() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let running = Running::start(config(dir.path(), "")).await.expect("starts");
+    let (source, copy) = (dir.path().join("source.db"), dir.path().join("copy.db"));
+    let content = "CREATE TABLE t (a INT, wide TEXT AS (printf('%100d', a)) STORED); INSERT INTO t VALUES (1), (2);
+                   CREATE INDEX i ON t (a) WHERE a < 2;
+                   PRAGMA writable_schema=ON; UPDATE sqlite_schema SET sql = 'CREATE INDEX i ON t (a)' WHERE name = 'i'";
+    Connection::open(&source)
+        .expect("a file")
+        .execute_batch(content)
+        .expect("filled");
+    assert_done(&orion_db(&running, &["import", "shop"], &source).await);
+    assert_done(&orion_db(&running, &["export", "shop"], &copy).await);
+    let after = Connection::open(&copy).expect("a file");
+    assert_eq!(shown(&after, "SELECT a FROM t"), ["Integer(1)", "Integer(2)"]);
+    running.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nothing_is_exported_beside_the_journal_of_another_file() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let running = Running::start(config(dir.path(), "")).await.expect("starts");
+    running.create("shop").await;
+    for (name, left) in [("a.db", "a.db-wal"), ("b.db", "b.db-journal")] {
+        std::fs::write(dir.path().join(left), "of another").expect("written");
+        let file = dir.path().join(name);
+        assert_refused(&orion_db(&running, &["export", "shop"], &file).await, left);
+        assert!(!file.exists());
+    }
     running.stop().await;
 }
 
@@ -206,11 +275,7 @@ async fn of_a_file_that_cannot_be_imported_nothing_stays() {
     )
     .expect("written");
     let refused = orion_db(&running, &["import", "shop"], &file).await;
-    let said = String::from_utf8_lossy(&refused.stderr).into_owned();
-    assert!(
-        !refused.status.success() && said.contains("not a database"),
-        "{said}"
-    );
+    assert_refused(&refused, "not a database");
     assert!(
         running
             .client

@@ -216,3 +216,16 @@ fn full_text_tables_of_every_form_are_dumped_so_that_they_can_be_made() {
         assert_eq!(rows(&mut copy, schema), rows(&mut connection, schema), "{using}");
     }
 }
+
+#[test]
+fn a_table_without_rowid_is_skipped_a_few_times_only() {
+    const ROWS: i64 = 10_000_000;
+    // As after a row that filled a part alone.
+    let (mut rows, mut read, mut skipped) = (1, 0, 0);
+    while read < ROWS {
+        skipped += read;
+        read += rows;
+        rows = crate::sql::dump::next_part(rows, read);
+    }
+    assert!(skipped < 10 * ROWS, "{skipped}");
+}
