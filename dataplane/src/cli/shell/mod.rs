@@ -50,8 +50,10 @@ pub(super) fn run(options: &Options, out: &mut impl Write) -> anyhow::Result<()>
 async fn script(session: &mut Session, input: impl BufRead, out: &mut impl Write) -> anyhow::Result<()> {
     // Not `lines`: a CR before the LF may be part of a text.
     let lines = input.split(b'\n');
+    let mut reached = 0;
     let ran = async {
         for (number, line) in lines.enumerate() {
+            reached = number + 1;
             let line = String::from_utf8(line?)?;
             // Editors on Windows begin a file with a byte order mark.
             let unmarked = line.strip_prefix('\u{feff}').filter(|_| number == 0);
@@ -68,6 +70,7 @@ async fn script(session: &mut Session, input: impl BufRead, out: &mut impl Write
     ran.map_err(|error| match super::is_closed_pipe(&error) {
         // For a command that only prints it is no failure.
         true => anyhow::anyhow!("the output was closed; what follows in the script did not run"),
+        false if reached > 1 => error.context(format!("line {reached}")),
         false => error,
     })
 }

@@ -101,6 +101,10 @@ impl Session {
                 .dot(dot::parse(line.trim()).map_err(anyhow::Error::msg)?, out)
                 .await;
         }
+        // A comment, as in SQLite's shell.
+        if self.pending.is_blank() && line.starts_with('#') {
+            return Ok(Flow::GoOn);
+        }
         for sql in self.pending.line(line) {
             self.statement(sql, out).await?;
         }

@@ -190,18 +190,29 @@ async fn transactions_and_temporary_tables_last_over_lines() {
 
 #[tokio::test]
 async fn a_script_stops_at_its_first_error_and_says_so() {
-    let (out, result) = shell("SELECT 1;\nSELEC 2;\nSELECT 3;\n").await;
-    assert_eq!(out, "1\n");
-    assert!(result.expect_err("an error").to_string().contains("syntax error"));
-    let (_, result) = shell("CREATE TABLE t(a);\nBEGIN;\nINSERT INTO t VALUES (1);\n").await;
-    assert!(result.expect_err("open").to_string().contains("rolled back"));
-    let (_, result) = shell(".use app\nBEGIN;\n.dump\n").await;
-    assert!(
-        result
-            .expect_err("open")
-            .to_string()
-            .contains("COMMIT or ROLLBACK")
-    );
+    for (text, printed, line, said) in [
+        (
+            "SELECT 1;\n# no SQL\nSELEC 2;\nSELECT 3;\n",
+            "1\n",
+            3,
+            "syntax error",
+        ),
+        (
+            "CREATE TABLE t(a);\nBEGIN;\nINSERT INTO t VALUES (1);\n",
+            "",
+            3,
+            "rolled back",
+        ),
+        (".use app\nBEGIN;\n.dump\n", "", 3, "COMMIT or ROLLBACK"),
+    ] {
+        let (out, result) = shell(text).await;
+        let error = format!("{:#}", result.expect_err(text));
+        assert_eq!(out, printed);
+        assert!(
+            error.starts_with(&format!("line {line}: ")) && error.contains(said),
+            "{error}"
+        );
+    }
     let (_, result) = shell(".use nowhere\n").await;
     let error = result.expect_err("not there");
     assert!(hint::of(&error).contains("orion db list"), "{error}");
