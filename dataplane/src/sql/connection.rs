@@ -358,7 +358,7 @@ impl Connection {
             let prepared = connection.prepare(sql, For::Looking)?;
             Ok(Classification {
                 writes: !prepared.readonly(),
-                asks: prepared.facts.selects || prepared.facts.is_pragma,
+                asks: prepared.facts.asks(),
                 transaction: prepared.facts.transaction,
                 touches_connection: prepared.facts.touches_connection || prepared.facts.asks_counters,
             })

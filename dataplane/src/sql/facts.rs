@@ -76,6 +76,11 @@ pub(super) struct Facts {
 }
 
 impl Facts {
+    /// See [`Classification::asks`].
+    pub(super) fn asks(&self) -> bool {
+        self.selects || self.is_pragma
+    }
+
     /// It begins a transaction or undoes one, which takes no time: it is not to be ended half-way.
     pub(super) fn is_over_at_once(&self) -> bool {
         matches!(

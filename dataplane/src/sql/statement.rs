@@ -151,9 +151,12 @@ impl Connection {
         })
     }
 
-    /// After a statement that succeeded. SQLite says of some pragmas that only answer, and of BEGIN IMMEDIATE, that they write.
+    /// After a statement that succeeded. SQLite says of some pragmas that only answer, and of BEGIN IMMEDIATE, that they write; and of a
+    /// trigger's IF EXISTS with nothing to do that it does not.
     fn note_write(&self, writes: bool, facts: Facts) {
-        let is_write = writes && facts.transaction.is_none() && !facts.is_pragma;
+        // Not a module's own, as FTS4 asks one when a write is the first to meet it.
+        let is_pragma = facts.is_pragma && !facts.writes_rows;
+        let is_write = (writes || !facts.asks()) && facts.transaction.is_none() && !is_pragma;
         self.is_to_write.update(|is| is || is_write);
         if self.is_to_write.get()
             && self.is_autocommit()

@@ -226,7 +226,11 @@ async fn a_write_that_changes_no_page_is_not_done_again() {
     let dir = tempfile::tempdir().expect("a folder");
     let setup = Setup::start(dir.path(), |_| {}).await;
     setup.run(&[INSERT]).await;
-    let writes: [&[&str]; 3] = [
+    setup.run(&["CREATE VIRTUAL TABLE f USING fts4(v)"]).await;
+    setup.database.close_connections();
+    let writes: [&[&str]; 5] = [
+        &["DELETE FROM f WHERE rowid = 7"],
+        &["DROP TRIGGER IF EXISTS later"],
         &["UPDATE t SET v = 1"],
         &["DELETE FROM t WHERE v = 2", "INSERT INTO nowhere VALUES (1)"],
         &[
