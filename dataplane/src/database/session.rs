@@ -113,6 +113,13 @@ impl Session {
         self.pin = None;
     }
 
+    /// Rolls back a transaction that was open for too long. Only on an SQL thread.
+    pub(super) fn time_out(&mut self) {
+        self.connection.time_out();
+        self.connection.release_cached_pages();
+        self.end_transaction();
+    }
+
     /// It is going to rest inside of a transaction, which may be another one than the last time.
     pub(super) fn keep_transaction(&mut self, database: &Database) {
         self.began.get_or_insert_with(Instant::now);

@@ -19,7 +19,7 @@ use super::queue::{Holder, Turn};
 use super::session::Session;
 use super::threads::Lane;
 use super::{Access, Error, Finished, Position, Progress, RequestOptions, Work, WorkResult};
-use crate::sql::{Connection, Savepoints};
+use crate::sql::Connection;
 use orion_api::Code;
 use parking_lot::Mutex;
 use std::sync::Arc;
@@ -34,6 +34,8 @@ pub struct Stream {
     database: Arc<Database>,
     slot: Arc<Mutex<Slot>>,
     watchdog: Mutex<Option<AbortOnDropHandle<()>>>,
+    /// Held while the watchdog has the session.
+    rolling_back: Arc<tokio::sync::Mutex<()>>,
 }
 
 impl std::fmt::Debug for Stream {
@@ -49,8 +51,8 @@ impl std::fmt::Debug for Stream {
 struct Slot {
     session: Option<Box<Session>>,
     is_running: bool,
-    /// Its transaction was open for too long, and the connection is gone with it.
-    timed_out: Option<TimedOut>,
+    /// The watchdog took the session. Where no SQL thread had room for it, it does not come back.
+    is_taken_away: bool,
     closed: bool,
     /// It committed and kept the turn: its next unit waits for room, as one that asks for the turn does.
     needs_room: bool,
@@ -60,14 +62,23 @@ struct Slot {
     answered: u64,
 }
 
-/// What went with a transaction that was open for too long.
-#[derive(Clone, Debug, PartialEq, Eq)]
-enum TimedOut {
-    /// Nothing else: the stream goes on with another connection.
-    Transaction(Savepoints),
-    /// Pragmas or temporary tables too. INVARIANT: who set them never goes on without: with foreign keys switched on again, the
-    /// usual rebuild of a table would delete what refers to it. Tested by `a_stream_that_lost_its_pragmas_is_over`.
-    State,
+impl Slot {
+    /// The session, unless a unit came after so many.
+    fn take_away(&mut self, units: u64) -> Option<Box<Session>> {
+        let is_idle = self.units == units && !self.is_running;
+        let session = self.session.take_if(|_| is_idle)?;
+        self.is_taken_away = true;
+        Some(session)
+    }
+
+    /// Gives it to the caller if it is of no more use.
+    fn bring_back(&mut self, session: Box<Session>) -> Option<Box<Session>> {
+        if self.closed || !session.connection.is_autocommit() {
+            return Some(session);
+        }
+        self.is_taken_away = false;
+        self.session.replace(session)
+    }
 }
 
 impl Stream {
@@ -90,6 +101,7 @@ impl Stream {
             database: Arc::clone(database),
             slot: Arc::default(),
             watchdog: Mutex::default(),
+            rolling_back: Arc::default(),
         })
     }
 
@@ -132,6 +144,7 @@ impl Stream {
             slot.units += 1;
             slot.needs_room
         };
+        drop(self.rolling_back.lock().await);
         if needs_room {
             self.database.wait_for_room().await?;
         }
@@ -184,7 +197,7 @@ impl Stream {
 
     fn take(&self) -> Result<Option<Box<Session>>, Error> {
         let mut slot = self.slot.lock();
-        if slot.timed_out == Some(TimedOut::State) {
+        if slot.is_taken_away {
             let message = "the transaction was open for too long and was rolled back; begin it again";
             return Err(Error::new(Code::TransactionTimeout, message));
         }
@@ -223,14 +236,10 @@ impl Stream {
             session,
             database: Arc::clone(&self.database),
         };
-        let timed_out = self.slot.lock().timed_out.clone();
         let submitted = self.database.threads.submit_awaited(lane, move || {
             let session = way.arrive().map_or_else(|| Session::open(&database), Ok);
             let result = session.and_then(|mut session| {
                 session.prepare(database.queue.generation())?;
-                if let Some(TimedOut::Transaction(savepoints)) = timed_out {
-                    session.connection.lose_transaction(savepoints);
-                }
                 let limits = database.options.sql_limits(&database.entry.limits.load());
                 session.connection.set_limits(&limits);
                 let is_awaited = || !reply.is_closed();
@@ -252,14 +261,7 @@ impl Stream {
             Ok(_awaited) => receiver.await.unwrap_or_else(|_| Err(stopped())),
             Err(full) => Err(Error::new(Code::Overloaded, full.to_string())),
         };
-        let mut slot = self.slot.lock();
-        match result {
-            // The connection knows it now.
-            Ok(_) => slot.timed_out = None,
-            Err(_) => slot.is_running = false,
-        }
-        drop(slot);
-        result
+        result.inspect_err(|_| self.slot.lock().is_running = false)
     }
 
     /// Waits for the writer's turn.
@@ -366,6 +368,10 @@ impl Stream {
     }
 
     /// Rolls back the transaction that began then, if there is one: if its next request does not come in time, or its pin is revoked.
+    ///
+    /// INVARIANT: the connection stays, with its pragmas and temporary tables: with foreign keys switched on again, the usual rebuild of a
+    /// table would delete what refers to it. And an error of the whole request makes clients go on without their stream, where the rest of the
+    /// transaction commits by itself. Tested by `a_stream_keeps_its_pragmas_when_its_transaction_is_over`.
     fn watch(&self, transaction: Option<(Instant, CancellationToken)>) {
         let Some((began, revoked)) = transaction else {
             return;
@@ -373,28 +379,22 @@ impl Stream {
         let options = &self.database.options;
         let deadline = (Instant::now() + options.transaction_idle).min(began + options.transaction_total);
         let (slot, units) = (Arc::clone(&self.slot), self.slot.lock().units);
-        let database = Arc::clone(&self.database);
+        let (database, rolling_back) = (Arc::clone(&self.database), Arc::clone(&self.rolling_back));
         let watchdog = self.database.tasks.spawn(async move {
             revoked
                 .run_until_cancelled(tokio::time::sleep_until(deadline.into()))
                 .await;
-            let session = {
-                let mut slot = slot.lock();
-                if slot.units != units || slot.is_running {
-                    return;
-                }
-                let session = slot.session.take();
-                slot.timed_out = session
-                    .as_ref()
-                    .map(|session| match session.connection.is_marked() {
-                        true => TimedOut::State,
-                        false => TimedOut::Transaction(session.connection.savepoints()),
-                    });
-                session
+            let rolling_back = rolling_back.lock_owned().await;
+            let Some(mut session) = slot.lock().take_away(units) else {
+                return;
             };
-            if let Some(session) = session {
-                roll_back(&database, session);
-            }
+            let lane = lane_of(&database, Some(&session));
+            // If the lane is full, the task and with it the session are dropped here and now.
+            let _ = database.threads.submit(lane, move || {
+                session.time_out();
+                let refused = slot.lock().bring_back(session);
+                drop((refused, rolling_back));
+            });
         });
         *self.watchdog.lock() = Some(AbortOnDropHandle::new(watchdog));
     }

@@ -9,9 +9,10 @@ use super::policy::Policy;
 use super::prepare::For;
 use super::quietly::hush_expected_panics;
 use super::result::{Description, Parameter, StatementResult};
+use super::savepoints::Savepoints;
 use super::statement::{Wanted, columns, take_column, too_large};
 use super::turn::Opening;
-use super::{Code, Error, Kind, Limits, Savepoints, functions, schema};
+use super::{Code, Error, Kind, Limits, functions, schema};
 use crate::vfs::{self, Backend, Counters, Link, Settings};
 use foldhash::fast::RandomState;
 use rusqlite::config::DbConfig;
@@ -378,17 +379,11 @@ impl Connection {
         self.has_written.get()
     }
 
-    /// The client had a transaction on another connection, which was open for too long. It hears so until it ends that one, or begins
-    /// another.
-    pub fn lose_transaction(&mut self, savepoints: Savepoints) {
-        self.savepoints.replace(savepoints);
+    /// Rolls back a transaction that was open for too long. The client hears so until it ends that one, or begins another.
+    pub fn time_out(&mut self) {
+        self.rollback();
         self.lost_transaction
             .replace(Some(Error::transaction_timed_out()));
-    }
-
-    /// Those of the open transaction.
-    pub fn savepoints(&self) -> Savepoints {
-        self.savepoints.borrow().clone()
     }
 
     /// Whether the client does not know yet that its transaction is over.

@@ -46,6 +46,5 @@ pub(crate) use file::dump_file;
 pub use options::{Access, Limits, Options, Role};
 pub use orion_api::Value;
 pub use result::{Column, Description, Parameter, StatementResult};
-pub use savepoints::Savepoints;
 pub(crate) use splitter::{Splitter, words};
 pub use statistics::{Cost, Observer, SHAPES_MAX, Shape, Statistics};

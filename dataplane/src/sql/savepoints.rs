@@ -21,8 +21,8 @@ impl Name {
 }
 
 /// Outermost first. None where BEGIN began the transaction, which no RELEASE ends.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Savepoints(Vec<Name>);
+#[derive(Debug, Default)]
+pub(super) struct Savepoints(Vec<Name>);
 
 impl Savepoints {
     /// A statement runs outside of a transaction, and may begin one.

@@ -51,7 +51,12 @@ impl Connection {
         if self.watch.is_cancelled() {
             return Err(Error::interrupted());
         }
+        let was_lost = self.has_lost_transaction();
         self.admit_after_loss(facts)?;
+        // SQLite would say that there is none, and clients would report that in place of why.
+        if was_lost && facts.transaction == Some(TransactionStep::Rollback) {
+            return Ok(StatementResult::default());
+        }
         self.check_transaction()?;
         self.admit_write(statement, facts)?;
         let (is_brief, writes) = (self.watch.is_brief(), !statement.readonly());

@@ -71,7 +71,7 @@ async fn an_idle_transaction_is_rolled_back_and_its_next_request_says_so() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_stream_that_lost_its_pragmas_is_over() {
+async fn a_stream_keeps_its_pragmas_when_its_transaction_is_over() {
     let dir = tempfile::tempdir().expect("a folder");
     let setup = Setup::start(dir.path(), |options| {
         options.database.transaction_idle = Duration::from_millis(50);
@@ -81,12 +81,12 @@ async fn a_stream_that_lost_its_pragmas_is_over() {
     let rebuild = ["PRAGMA foreign_keys=OFF", "BEGIN IMMEDIATE", INSERT];
     on(&stream, &rebuild).await.expect("it runs");
     setup.run(&[INSERT]).await[0].as_ref().expect("inserted");
-    for _ in 0..2 {
-        let error = on(&stream, &["PRAGMA foreign_keys"])
-            .await
-            .expect_err("it is over");
-        assert_eq!(error.code, Code::TransactionTimeout);
-    }
+    let rest = on(&stream, &[INSERT, "ROLLBACK", "PRAGMA foreign_keys", COUNT]).await;
+    let results = rest.expect("the stream goes on");
+    let error = results[0].as_ref().expect_err("the transaction is gone");
+    assert_eq!(error.code().name(), "TRANSACTION_TIMEOUT");
+    results[1].as_ref().expect("it is ended");
+    assert_eq!((number(&results[2]), number(&results[3])), (0, 1));
     setup.node.stop().await;
 }
 

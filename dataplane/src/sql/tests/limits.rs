@@ -703,15 +703,13 @@ fn what_follows_a_lost_transaction_does_not_run_alone() {
             assert_eq!(refused.code().name(), "SQLITE_ABORT", "{sql}");
         }
         let ended = run(&mut connection, end);
-        assert_eq!(ended.is_ok(), end == "BEGIN", "{end}: no transaction is open");
+        assert_eq!(ended.is_err(), end == "COMMIT", "{end}");
         connection.rollback();
         assert_eq!(integer(&mut connection, "SELECT count(*) FROM t"), 0);
     }
     // One that SAVEPOINT began.
     script(&mut connection, "SAVEPOINT s");
-    let savepoints = connection.savepoints();
-    connection.rollback();
-    connection.lose_transaction(savepoints);
+    connection.time_out();
     assert_eq!(
         error(&mut connection, "INSERT INTO t VALUES (3)").code().name(),
         "TRANSACTION_TIMEOUT"
