@@ -46,7 +46,8 @@ spec:
           type: RuntimeDefault
       containers:
       - name: minio
-        image: minio/minio:RELEASE.2025-04-22T22-12-26Z
+        # MinIO's own images are not published any more; this is the fork that Pigsty keeps.
+        image: pgsty/minio:RELEASE.2026-06-18T00-00-00Z
         # A folder in the root of its disk is a bucket.
         command: [sh, -c, "mkdir -p /data/bucket && exec minio server /data"]
         env:
