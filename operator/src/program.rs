@@ -120,7 +120,9 @@ async fn work(
     };
     let controller = Controller::start(measured, settings);
     state.shows(controller.caches(), controller.queues());
-    readiness.set(Some("the first lists have not ended yet".into()));
+    readiness.set(Some(
+        "the first lists have not ended yet; the log says which are refused".into(),
+    ));
     tokio::select! {
         () = stop.cancelled() => return Ok(()),
         () = controller.synced() => readiness.set(None),

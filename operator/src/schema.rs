@@ -29,10 +29,18 @@ pub async fn trouble(client: &Client) -> kube::Result<Option<String>> {
 }
 
 /// Installs the kinds, or brings them up to this release.
+///
+/// INVARIANT: never down: what objects say in the fields of a newer release would be lost. Tested by
+/// `the_role_of_the_upgrade_makes_our_kinds_and_no_others`.
 pub async fn apply(client: &Client) -> kube::Result<()> {
     let api: Api<CustomResourceDefinition> = Api::all(client.clone());
     for wanted in definitions()? {
         let name = wanted["metadata"]["name"].as_str().unwrap_or_default();
+        let found = serde_json::to_value(api.get_opt(name).await?).map_err(kube::Error::SerdeError)?;
+        if incompatible(&found, &wanted).is_none() && incompatible(&wanted, &found).is_some() {
+            tracing::info!(name, "is of a newer release, and stays");
+            continue;
+        }
         let parameters = PatchParams::apply(MANAGER).force();
         api.patch(name, &parameters, &Patch::Apply(&wanted)).await?;
         tracing::info!(name, "applied");

@@ -65,8 +65,8 @@ pub(super) fn of(report: &Report<'_>, context: &Context<'_>) -> ReplicationGroup
     );
     let version = version(report.entries);
     // The status has the image that a spec without one falls back to, so none that has not run yet.
-    let is_proven =
-        group.spec.image.is_none() || (phase == Phase::Ready && !report.is_busy && !report.is_paused);
+    let is_proven = (group.spec.image.is_none() && has_begun)
+        || (phase == Phase::Ready && !report.is_busy && !report.is_paused);
     ReplicationGroupStatus {
         phase: Some(phase),
         observed_generation: group.metadata.generation,

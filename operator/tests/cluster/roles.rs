@@ -204,6 +204,23 @@ async fn the_role_of_the_upgrade_makes_our_kinds_and_no_others() {
     may_create("others.example.com").expect_err("not ours");
     let mut apply = Command::new(env!("CARGO_BIN_EXE_orion-operator"));
     said(apply.args(["crds", "apply"]).env("KUBECONFIG", &kubeconfig));
+    // As a newer release leaves them.
+    let field = "/spec/versions/0/schema/openAPIV3Schema/properties/spec/properties/fresh";
+    let patch = |change: serde_json::Value| {
+        let change = serde_json::json!([change]).to_string();
+        let line = [
+            "patch",
+            "crd",
+            "databases.orion-db.dev",
+            "--type=json",
+            "-p",
+            &change,
+        ];
+        kubectl(&ground, &line, b"")
+    };
+    patch(serde_json::json!({"op": "add", "path": field, "value": {"type": "string"}})).expect("added");
+    said(&mut apply);
+    patch(serde_json::json!({"op": "remove", "path": field})).expect("it is still there");
 }
 
 #[tokio::test(flavor = "multi_thread")]

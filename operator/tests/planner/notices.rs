@@ -164,3 +164,15 @@ fn a_database_whose_group_does_not_serve_is_not_told_of() {
     assert_eq!(reasons(&taken, &taken), counts(&[]));
     assert_eq!(reasons(&taken, &made), counts(&[("Ready", 1)]));
 }
+
+/// Until then another default of the operator's still mends a wrong one.
+#[test]
+fn a_group_without_an_image_keeps_the_default_once_it_has_begun() {
+    let mut world = World::new(json!([voters("a", 1)]));
+    world.group.spec.image = None;
+    let is_kept = |world: &World| world.group.status.as_ref().map(|status| status.image.is_some());
+    world.reconcile(usize::MAX);
+    assert_eq!(is_kept(&world), Some(false));
+    world.settle(40);
+    assert_eq!(is_kept(&world), Some(true));
+}
