@@ -1,7 +1,7 @@
-# Every value is checked by values.schema.json.
+# Every value is checked by values.schema.json; `group.spec` by the API server, which only warns of a field that it does not know.
 
 image:
-  # Image of the operator. Without a tag it is the chart's appVersion.
+  # Image of the operator. Without a tag it is the chart's appVersion; a digest follows the tag: `0.1.0@sha256:…`.
   repository: orion-operator
   tag: ""
   pullPolicy: IfNotPresent
@@ -11,6 +11,7 @@ nodeImage:
   repository: orion
   tag: ""
 
+# For the operator's image. A group names its own.
 imagePullSecrets: []
 
 # Namespaces with groups and databases: the operator looks at these only, and has a Role in each; it must exist. Empty: all, by a
@@ -41,7 +42,7 @@ tolerations: []
 affinity: {}
 priorityClassName: ""
 
-# What is logged (RUST_LOG).
+# What is logged (RUST_LOG): error, warn, info, debug or trace.
 log: info
 
 # For Prometheus' operator.
@@ -63,7 +64,7 @@ crds:
   upgrade: true
 
 # A first group, in the release's namespace. Its spec is that of a ReplicationGroup. `helm uninstall` keeps it, and so does an upgrade
-# without it: delete it with kubectl, while the operator runs.
+# without it: delete it with kubectl, while the operator runs. `helm rollback` takes its spec back too, with replicas and deletionPolicy.
 group:
   enabled: false
   name: main

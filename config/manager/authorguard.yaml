@@ -7,7 +7,7 @@ metadata:
   name: orion-operator-authors
   labels:
     app.kubernetes.io/name: orion-operator
-    app.kubernetes.io/instance: orion
+    app.kubernetes.io/instance: "orion"
     app.kubernetes.io/part-of: orion
 spec:
   failurePolicy: Fail
@@ -35,7 +35,7 @@ metadata:
   name: orion-operator-authors
   labels:
     app.kubernetes.io/name: orion-operator
-    app.kubernetes.io/instance: orion
+    app.kubernetes.io/instance: "orion"
     app.kubernetes.io/part-of: orion
 spec:
   policyName: orion-operator-authors

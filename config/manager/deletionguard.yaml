@@ -6,7 +6,7 @@ metadata:
   name: orion-operator-deletion
   labels:
     app.kubernetes.io/name: orion-operator
-    app.kubernetes.io/instance: orion
+    app.kubernetes.io/instance: "orion"
     app.kubernetes.io/part-of: orion
 spec:
   failurePolicy: Ignore
@@ -33,7 +33,7 @@ metadata:
   name: orion-operator-deletion
   labels:
     app.kubernetes.io/name: orion-operator
-    app.kubernetes.io/instance: orion
+    app.kubernetes.io/instance: "orion"
     app.kubernetes.io/part-of: orion
 spec:
   policyName: orion-operator-deletion

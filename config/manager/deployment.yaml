@@ -3,22 +3,22 @@ apiVersion: apps/v1
 kind: Deployment
 metadata:
   name: orion-operator
-  namespace: orion-system
+  namespace: "orion-system"
   labels:
     app.kubernetes.io/name: orion-operator
-    app.kubernetes.io/instance: orion
+    app.kubernetes.io/instance: "orion"
     app.kubernetes.io/part-of: orion
 spec:
   replicas: 2
   selector:
     matchLabels:
       app.kubernetes.io/name: orion-operator
-      app.kubernetes.io/instance: orion
+      app.kubernetes.io/instance: "orion"
   template:
     metadata:
       labels:
-        app.kubernetes.io/name: orion-operator
         app.kubernetes.io/instance: orion
+        app.kubernetes.io/name: orion-operator
         app.kubernetes.io/part-of: orion
     spec:
       serviceAccountName: orion-operator
@@ -31,9 +31,20 @@ spec:
           type: RuntimeDefault
       containers:
       - name: operator
+        args: [run]
         image: "orion-operator:0.1.0"
         imagePullPolicy: IfNotPresent
-        args: [run]
+        resources:
+          limits:
+            memory: 256Mi
+          requests:
+            cpu: 50m
+            memory: 64Mi
+        securityContext:
+          allowPrivilegeEscalation: false
+          readOnlyRootFilesystem: true
+          capabilities:
+            drop: [ALL]
         env:
         - name: ORION_IMAGE
           value: "orion:0.1.0"
@@ -65,17 +76,6 @@ spec:
             port: http
           periodSeconds: 2
           failureThreshold: 3
-        resources:
-          limits:
-            memory: 256Mi
-          requests:
-            cpu: 50m
-            memory: 64Mi
-        securityContext:
-          allowPrivilegeEscalation: false
-          readOnlyRootFilesystem: true
-          capabilities:
-            drop: [ALL]
       affinity:
         podAntiAffinity:
           preferredDuringSchedulingIgnoredDuringExecution:
@@ -85,4 +85,4 @@ spec:
               labelSelector:
                 matchLabels:
                   app.kubernetes.io/name: orion-operator
-                  app.kubernetes.io/instance: orion
+                  app.kubernetes.io/instance: "orion"

@@ -3,16 +3,16 @@ apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
   name: orion-operator
-  namespace: orion-system
+  namespace: "orion-system"
   labels:
     app.kubernetes.io/name: orion-operator
-    app.kubernetes.io/instance: orion
+    app.kubernetes.io/instance: "orion"
     app.kubernetes.io/part-of: orion
 spec:
   podSelector:
     matchLabels:
       app.kubernetes.io/name: orion-operator
-      app.kubernetes.io/instance: orion
+      app.kubernetes.io/instance: "orion"
   policyTypes: [Ingress]
   ingress:
   - ports:

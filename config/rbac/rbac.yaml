@@ -6,7 +6,7 @@ metadata:
   name: orion-operator
   labels:
     app.kubernetes.io/name: orion-operator
-    app.kubernetes.io/instance: orion
+    app.kubernetes.io/instance: "orion"
     app.kubernetes.io/part-of: orion
 rules:
 - apiGroups: [orion-db.dev]
@@ -78,7 +78,7 @@ metadata:
   name: orion-operator
   labels:
     app.kubernetes.io/name: orion-operator
-    app.kubernetes.io/instance: orion
+    app.kubernetes.io/instance: "orion"
     app.kubernetes.io/part-of: orion
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -87,17 +87,17 @@ roleRef:
 subjects:
 - kind: ServiceAccount
   name: orion-operator
-  namespace: orion-system
+  namespace: "orion-system"
 ---
 # Which replica acts is agreed in the operator's own namespace.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
   name: orion-operator
-  namespace: orion-system
+  namespace: "orion-system"
   labels:
     app.kubernetes.io/name: orion-operator
-    app.kubernetes.io/instance: orion
+    app.kubernetes.io/instance: "orion"
     app.kubernetes.io/part-of: orion
 rules:
 - apiGroups: [coordination.k8s.io]
@@ -108,10 +108,10 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
   name: orion-operator
-  namespace: orion-system
+  namespace: "orion-system"
   labels:
     app.kubernetes.io/name: orion-operator
-    app.kubernetes.io/instance: orion
+    app.kubernetes.io/instance: "orion"
     app.kubernetes.io/part-of: orion
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -120,4 +120,4 @@ roleRef:
 subjects:
 - kind: ServiceAccount
   name: orion-operator
-  namespace: orion-system
+  namespace: "orion-system"

@@ -3,8 +3,8 @@ apiVersion: v1
 kind: ServiceAccount
 metadata:
   name: orion-operator
-  namespace: orion-system
+  namespace: "orion-system"
   labels:
     app.kubernetes.io/name: orion-operator
-    app.kubernetes.io/instance: orion
+    app.kubernetes.io/instance: "orion"
     app.kubernetes.io/part-of: orion

@@ -1,5 +1,8 @@
 {{/* The name of all objects: the release's, so that the default release "orion" gives "orion-operator". */}}
 {{- define "orion.name" -}}
+{{- if not (regexMatch "^[a-z][-a-z0-9]*$" .Release.Name) -}}
+{{- fail "the release names a Service: its name begins with a letter, and has no dot" -}}
+{{- end -}}
 {{- printf "%s-operator" (.Release.Name | trunc 54 | trimSuffix "-") -}}
 {{- end -}}
 
@@ -9,12 +12,40 @@
 
 {{- define "orion.selector" -}}
 app.kubernetes.io/name: orion-operator
-app.kubernetes.io/instance: {{ .Release.Name }}
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{- end -}}
 
 {{- define "orion.labels" -}}
 {{ include "orion.selector" . }}
 app.kubernetes.io/part-of: orion
+{{- end -}}
+
+{{/* In the spec of each pod that runs the operator's image. */}}
+{{- define "orion.pod" -}}
+securityContext:
+  runAsNonRoot: true
+  runAsUser: 65532
+  runAsGroup: 65532
+  seccompProfile:
+    type: RuntimeDefault
+{{- range $key := list "imagePullSecrets" "priorityClassName" "nodeSelector" "tolerations" }}
+{{- with get $.Values $key }}
+{{ toYaml (dict $key .) }}
+{{- end }}
+{{- end }}
+{{- end -}}
+
+{{/* In their container. */}}
+{{- define "orion.container" -}}
+image: "{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
+imagePullPolicy: {{ .Values.image.pullPolicy }}
+resources:
+  {{- toYaml .Values.resources | nindent 2 }}
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities:
+    drop: [ALL]
 {{- end -}}
 
 {{/* In the spec of a policy's binding: it holds in the namespaces that the operator looks at. */}}

@@ -10,7 +10,7 @@ apiVersion: v1
 kind: ServiceAccount
 metadata:
   name: {{ $name }}
-  namespace: {{ .Release.Namespace }}
+  namespace: {{ .Release.Namespace | quote }}
   annotations:
     {{- merge (dict "helm.sh/hook-weight" "-2") $hook | toYaml | nindent 4 }}
 ---
@@ -25,7 +25,7 @@ rules:
   resources: [customresourcedefinitions]
   resourceNames: [replicationgroups.orion-db.dev, databases.orion-db.dev, placementmoves.orion-db.dev]
   # What is created by server-side apply has a name to be judged by.
-  verbs: [create, patch]
+  verbs: [get, create, patch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
@@ -40,13 +40,13 @@ roleRef:
 subjects:
 - kind: ServiceAccount
   name: {{ $name }}
-  namespace: {{ .Release.Namespace }}
+  namespace: {{ .Release.Namespace | quote }}
 ---
 apiVersion: batch/v1
 kind: Job
 metadata:
   name: {{ $name }}
-  namespace: {{ .Release.Namespace }}
+  namespace: {{ .Release.Namespace | quote }}
   annotations:
     {{- merge (dict "helm.sh/hook-weight" "-1") $hook | toYaml | nindent 4 }}
 spec:
@@ -55,38 +55,23 @@ spec:
   template:
     metadata:
       labels:
-        app.kubernetes.io/part-of: orion
+        {{- /* Not those by which the operator's Service and disruption budget choose pods. */}}
+        {{- $labels := omit (.Values.podLabels | default dict) "app.kubernetes.io/name" }}
+        {{- merge (dict "app.kubernetes.io/part-of" "orion") $labels | toYaml | nindent 8 }}
+      {{- with .Values.podAnnotations }}
+      annotations:
+        {{- toYaml . | nindent 8 }}
+      {{- end }}
     spec:
       restartPolicy: OnFailure
       serviceAccountName: {{ $name }}
-      {{- with .Values.imagePullSecrets }}
-      imagePullSecrets:
-        {{- toYaml . | nindent 8 }}
+      {{- include "orion.pod" . | nindent 6 }}
+      {{- with (.Values.affinity | default dict).nodeAffinity }}
+      affinity:
+        {{- toYaml (dict "nodeAffinity" .) | nindent 8 }}
       {{- end }}
-      {{- with .Values.nodeSelector }}
-      nodeSelector:
-        {{- toYaml . | nindent 8 }}
-      {{- end }}
-      {{- with .Values.tolerations }}
-      tolerations:
-        {{- toYaml . | nindent 8 }}
-      {{- end }}
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 65532
-        runAsGroup: 65532
-        seccompProfile:
-          type: RuntimeDefault
       containers:
       - name: crds
-        image: "{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
-        imagePullPolicy: {{ .Values.image.pullPolicy }}
         args: [crds, apply]
-        resources:
-          {{- toYaml .Values.resources | nindent 10 }}
-        securityContext:
-          allowPrivilegeEscalation: false
-          readOnlyRootFilesystem: true
-          capabilities:
-            drop: [ALL]
+        {{- include "orion.container" . | nindent 8 }}
 {{- end }}

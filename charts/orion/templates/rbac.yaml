@@ -44,14 +44,14 @@ roleRef:
 subjects:
 - kind: ServiceAccount
   name: {{ include "orion.account" . }}
-  namespace: {{ .Release.Namespace }}
+  namespace: {{ .Release.Namespace | quote }}
 ---
 # Which replica acts is agreed in the operator's own namespace.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
   name: {{ include "orion.name" . }}
-  namespace: {{ .Release.Namespace }}
+  namespace: {{ .Release.Namespace | quote }}
   labels:
     {{- include "orion.labels" . | nindent 4 }}
 rules:
@@ -63,7 +63,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
   name: {{ include "orion.name" . }}
-  namespace: {{ .Release.Namespace }}
+  namespace: {{ .Release.Namespace | quote }}
   labels:
     {{- include "orion.labels" . | nindent 4 }}
 roleRef:
@@ -73,14 +73,14 @@ roleRef:
 subjects:
 - kind: ServiceAccount
   name: {{ include "orion.account" . }}
-  namespace: {{ .Release.Namespace }}
+  namespace: {{ .Release.Namespace | quote }}
 {{- range .Values.namespaces }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
   name: {{ include "orion.name" $ }}-groups
-  namespace: {{ . }}
+  namespace: {{ . | quote }}
   labels:
     {{- include "orion.labels" $ | nindent 4 }}
 rules:
@@ -90,7 +90,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
   name: {{ include "orion.name" $ }}-groups
-  namespace: {{ . }}
+  namespace: {{ . | quote }}
   labels:
     {{- include "orion.labels" $ | nindent 4 }}
 roleRef:
@@ -100,5 +100,5 @@ roleRef:
 subjects:
 - kind: ServiceAccount
   name: {{ include "orion.account" $ }}
-  namespace: {{ $.Release.Namespace }}
+  namespace: {{ $.Release.Namespace | quote }}
 {{- end }}
