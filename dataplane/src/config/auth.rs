@@ -21,6 +21,14 @@ pub(super) struct RawAuth {
     metrics_public: Option<bool>,
 }
 
+/// One with nothing below it has lost its last line: it is a list of nobody.
+pub(super) fn section<'de, D: Deserializer<'de>>(value: D) -> Result<RawAuth, D::Error> {
+    Ok(Option::deserialize(value)?.unwrap_or_else(|| RawAuth {
+        tokens: Some(Vec::new()),
+        ..RawAuth::default()
+    }))
+}
+
 /// The parser's own errors quote what it did not expect, which may be a token: `{token:secret}` is a key.
 fn tokens<'de, D: Deserializer<'de>>(value: D) -> Result<Option<Vec<RawToken>>, D::Error> {
     written(value).map_err(|_| {

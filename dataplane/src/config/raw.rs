@@ -41,6 +41,7 @@ pub(super) struct Config {
     transactions: RawTransactions,
     materialize: RawMaterialize,
     archive: super::archive::RawArchive,
+    #[serde(deserialize_with = "super::auth::section")]
     auth: super::auth::RawAuth,
     cluster: super::cluster::RawCluster,
     upgrade: RawUpgrade,

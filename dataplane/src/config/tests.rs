@@ -207,6 +207,7 @@ fn an_empty_list_of_keys_lets_nobody_in() {
         "auth: {tokens: []}",
         "auth: {public_key_files: []}",
         "auth:\n  public_keys:\n  # - the last one\n",
+        "auth:\n  # public_keys: [the last one]\n",
     ] {
         let config = Config::parse(text).expect(text);
         assert!(matches!(config.auth, Auth::Enabled(_)), "{text}");

@@ -124,7 +124,7 @@ impl Error {
         Error::new(
             Code::TransactionTimeout,
             Kind::Deadline,
-            "the transaction was open for too long and was rolled back; begin it again",
+            "the transaction was open for too long, or kept too much of old versions in memory, and was rolled back; begin it again",
         )
     }
 
