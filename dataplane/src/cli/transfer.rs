@@ -65,17 +65,39 @@ pub(super) async fn import(
     let signals = Signals::catch_with_hangup()?;
     let made = repeated(async || client.create_database(&wish).await).await?;
     let database = client.with_database(made.name.as_str());
-    if let Err(error) = signals.unless(fill(&database, path, operation)).await {
+    if let Err(error) = signals.unless(fill(&database, &made, path, operation)).await {
         let dropped = client.drop_database_by_id(&made.name, made.id).await;
         return Err(match dropped {
             Ok(_) => error.context(format!("nothing of {} was kept", path.display())),
             Err(why) => error.context(format!("{} is half-way, and was not dropped: {why}", made.name)),
         });
     }
-    Ok(client.get_database(&made.name).await?)
+    still(client, &made).await
 }
 
-async fn fill(database: &Client, path: &Path, operation: Uuid) -> anyhow::Result<()> {
+/// The database as it is now, if the name is still its own.
+async fn still(client: &Client, made: &Database) -> anyhow::Result<Database> {
+    let now = repeated(async || client.get_database(&made.name).await).await?;
+    let is_same = now.id == made.id && now.state == made.state;
+    anyhow::ensure!(is_same, "{} was dropped meanwhile", made.name);
+    Ok(now)
+}
+
+/// INVARIANT: no part gets into a later database of the name, which refuses a session token of this one. Tested by
+/// `an_import_writes_into_no_later_database_of_its_name`.
+async fn session_of(database: &Client, made: &Database) -> anyhow::Result<SqlOptions> {
+    let (baton, requests) = (None, vec![Request::Close]);
+    let (nothing, strong) = (PipelineRequest { baton, requests }, SqlOptions::default());
+    let reply = repeated(async || database.pipeline(&nothing, &strong).await).await?;
+    still(database, made).await?;
+    Ok(SqlOptions {
+        session_token: reply.orion.and_then(|orion| orion.session_token),
+        ..strong
+    })
+}
+
+async fn fill(database: &Client, made: &Database, path: &Path, operation: Uuid) -> anyhow::Result<()> {
+    let session = session_of(database, made).await?;
     let (sender, mut parts) = mpsc::channel(1);
     let path = path.to_owned();
     let reading = tokio::task::spawn_blocking(move || {
@@ -92,7 +114,7 @@ async fn fill(database: &Client, path: &Path, operation: Uuid) -> anyhow::Result
         number += 1;
         let mut waiting = vec![(part, format!("import {operation} {number}"))];
         while let Some((part, key)) = waiting.pop() {
-            match send(database, &part.text, &key).await {
+            match send(database, &session, &part.text, &key).await {
                 // The changed pages of a part may be many times as large as its text.
                 Err(Error::Statement(error)) if part.ends.len() > 1 && is_too_much(&error) => {
                     let (first, second) = part.halves();
@@ -157,7 +179,7 @@ fn is_too_much(error: &hrana::Error) -> bool {
     ["SQLITE_FULL", "SQLITE_INTERRUPT", "SQLITE_NOMEM"].contains(&error.code.as_str())
 }
 
-async fn send(database: &Client, part: &str, key: &str) -> Result<(), Error> {
+async fn send(database: &Client, session: &SqlOptions, part: &str, key: &str) -> Result<(), Error> {
     // Rows may come before those that they refer to.
     let sql = format!("PRAGMA foreign_keys=OFF; BEGIN;\n{part}COMMIT;");
     let pipeline = PipelineRequest {
@@ -172,7 +194,7 @@ async fn send(database: &Client, part: &str, key: &str) -> Result<(), Error> {
     };
     let options = SqlOptions {
         idempotency_key: Some(key.to_owned()),
-        ..SqlOptions::default()
+        ..session.clone()
     };
     let reply = repeated(async || database.pipeline(&pipeline, &options).await).await?;
     match reply.results.into_iter().next() {

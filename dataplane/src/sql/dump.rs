@@ -318,12 +318,14 @@ impl<S: Source, W: Write> Dump<'_, S, W> {
         }
         if is_virtual {
             self.settings(name, &table)?;
-            if self.is_blind_index(name, &table)? {
+            if let Some(why) = self.blindness(name, &table)? {
                 return match self.purpose {
                     For::Reading => Ok(self
                         .out
                         .write_all(b"-- Its rows cannot be read, and are left out.\n")?),
-                    For::Copying => Err(keeps_no_texts(name).into()),
+                    For::Copying => Err(keeps_no_texts(name)
+                        .with(&format!("; reading it says: {why}"))
+                        .into()),
                 };
             }
         }
@@ -355,18 +357,19 @@ impl<S: Source, W: Write> Dump<'_, S, W> {
         source.each(&table, &list, rowid.filter(|_| !is_virtual), &mut insert)
     }
 
-    /// Whether it is a full-text index that cannot even be scanned, as some forms without content.
-    fn is_blind_index(&mut self, name: &str, table: &str) -> Result<bool, Error> {
+    /// Why a full-text index cannot even be scanned, as some forms without content.
+    fn blindness(&mut self, name: &str, table: &str) -> Result<Option<Error>, Error> {
         let probe = self
             .source
             .rows(&format!("SELECT * FROM {table} LIMIT 1"), &Args::NONE);
-        if !probe.is_err_and(|error| error.code() == Code::Sqlite(rusqlite::ffi::SQLITE_ERROR)) {
-            return Ok(false);
-        }
+        let is_refusal = |error: &Error| error.code() == Code::Sqlite(rusqlite::ffi::SQLITE_ERROR);
+        let Some(why) = probe.err().filter(is_refusal) else {
+            return Ok(None);
+        };
         // By the shadow table that has the index, of FTS5 or of FTS4.
         let index = "SELECT 1 FROM pragma_table_list WHERE type = 'shadow' AND name IN (?1 || '_idx', ?1 || '_segdir')";
         let args = Args::positional(vec![Value::Text(name.to_owned())]);
-        Ok(!self.rows(index, &args)?.is_empty())
+        Ok((!self.rows(index, &args)?.is_empty()).then_some(why))
     }
 
     /// What was set for an FTS5 table, such as its rank.

@@ -115,8 +115,8 @@ impl File {
         };
         let any = format!("SELECT 1 FROM \"{table}\" WHERE coalesce({columns}, NULL) NOT NULL LIMIT 1");
         let shows_nothing = match self.rows(&any, &Args::NONE) {
-            // FTS4's way to say it.
-            Err(error) if error.code() == Code::Sqlite(ffi::SQLITE_ERROR) => true,
+            // The dump says what is wrong with one that cannot be read.
+            Err(error) if error.code() == Code::Sqlite(ffi::SQLITE_ERROR) => false,
             rows => rows?.is_empty(),
         };
         Ok(shows_nothing && self.has_rows(index)?)

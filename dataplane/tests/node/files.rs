@@ -193,6 +193,7 @@ async fn what_cannot_be_copied_is_said() {
              UPDATE sqlite_schema SET sql = 'CREATE TABLE t (v NOT NULL ON CONFLICT IGNORE)'",
             "NOT NULL constraint failed",
         ),
+        ("CREATE VIRTUAL TABLE f USING fts5(v, content=gone)", "no such table: main.gone"),
     ]
     .into_iter()
     .enumerate()
@@ -284,6 +285,31 @@ async fn of_a_file_that_cannot_be_imported_nothing_stays() {
             .expect("listed")
             .is_empty()
     );
+    running.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_import_writes_into_no_later_database_of_its_name() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let running = Running::start(config(dir.path(), "")).await.expect("starts");
+    let file = dir.path().join("shop.db");
+    let locked = Connection::open(&file).expect("a file");
+    let lock = "CREATE TABLE t (v); BEGIN EXCLUSIVE";
+    locked.execute_batch(lock).expect("the import must wait");
+    let makes_anew = async {
+        let (client, name) = (&running.client, "shop".parse().expect("a name"));
+        let made = async { while client.get_database(&name).await.is_err() {} };
+        tokio::time::timeout(PATIENCE, made).await.expect("it is made");
+        client.drop_database(&name).await.expect("dropped");
+        running.create("shop").await;
+        drop(locked);
+    };
+    let (ended, ()) = tokio::join!(orion_db(&running, &["import", "shop"], &file), makes_anew);
+    assert_refused(&ended, "was kept");
+    running
+        .run("shop", "CREATE TABLE t (v)")
+        .await
+        .expect("it is not there");
     running.stop().await;
 }
 
