@@ -5,6 +5,7 @@ use super::manifests::Manifests;
 use crate::auth::{PublicKey, SharedAuth};
 use crate::causes;
 use crate::clock::now_ms;
+use crate::database::Databases;
 use crate::entry::Policy;
 use crate::http::admin::{Admin, Copy, Created, Error};
 use crate::node::{DatabaseInfo, Hosted, LifecycleError, Meant, Node};
@@ -244,7 +245,7 @@ impl Admin for NodeAdmin {
         if existing().is_some() {
             // INVARIANT: it may have been dropped, which a member that lags does not know. Tested by
             // `a_member_that_lags_takes_no_dropped_database_for_existing`.
-            crate::database::Databases::catch_up_with(&self.node.of(wish.name.as_str()).group).await?;
+            Databases::catch_up_with(&self.node.of(wish.name.as_str()).group).await?;
         }
         if let Some(existing) = existing() {
             return existing;
@@ -259,14 +260,16 @@ impl Admin for NodeAdmin {
     }
 
     async fn get_database(&self, name: DatabaseName) -> Result<Database, Error> {
+        // INVARIANT: a member that reaches its leader shows what was acknowledged. Tested by `a_member_that_lags_shows_the_newest_database`.
+        let caught_up = match self.node.get(name.as_str()) {
+            Ok(_) => Databases::catch_up_with(&self.node.of(name.as_str()).group).await,
+            Err(_) => self.node.databases.catch_up().await,
+        };
         if let Some(info) = self.find(&name, |_| true) {
             return Ok(self.database(info));
         }
-        self.look_in_all_groups(&name).await?;
-        let info = self
-            .find(&name, |_| true)
-            .ok_or_else(|| self.error(&name, LifecycleError::NotFound(name.to_string())))?;
-        Ok(self.database(info))
+        caught_up?;
+        Err(self.error(&name, LifecycleError::NotFound(name.to_string())))
     }
 
     async fn checksum(&self, name: DatabaseName) -> Result<DatabaseChecksum, Error> {
@@ -416,7 +419,7 @@ impl Admin for NodeAdmin {
         let group = &hosted.group;
         if group.leader() == Some(change.node) {
             // A member names the last leader that it had, also when that one is gone.
-            crate::database::Databases::catch_up_with(group).await?;
+            Databases::catch_up_with(group).await?;
         }
         if group.leader() == Some(change.node) {
             return Ok(self.group(&hosted));

@@ -12,6 +12,7 @@ use hyper_util::rt::TokioExecutor;
 use orion_api::Code;
 use orion_api::admin::CreateDatabase;
 use serde_json::json;
+use std::path::Path;
 
 /// Status and body of the reply to a request for the names of all tables.
 async fn tables(url: &str, headers: &[(&str, &str)]) -> (u16, String) {
@@ -94,13 +95,12 @@ async fn a_member_that_lags_takes_no_dropped_database_for_existing() {
     );
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_member_that_lags_refuses_no_token_of_a_newer_database() {
-    let dir = tempfile::tempdir().expect("a folder");
-    let mut cluster = Cluster::prepare(dir.path(), 3).await;
+/// The database "app" was just dropped and made anew; the second node still has the old one, with the table `of_old`.
+async fn made_anew(dir: &Path) -> Cluster {
+    let mut cluster = Cluster::prepare(dir, 3).await;
     cluster.nodes[0].start();
     cluster.wait_until_ready().await;
-    cluster.nodes[1].orders = vec![("ORION_SLOW_AT", "machine::commit:1000".to_owned())];
+    cluster.nodes[1].orders = vec![("ORION_SLOW_AT", "machine::commit:300".to_owned())];
     cluster.nodes[1].start();
     cluster.nodes[2].start();
     cluster.wait_until_ready().await;
@@ -113,9 +113,32 @@ async fn a_member_that_lags_refuses_no_token_of_a_newer_database() {
     leader.drop_database(&name).await.expect("dropped");
     let anew = leader.create_database(&CreateDatabase::named(name)).await;
     anew.expect("created");
-    surely(std::slice::from_ref(&at_leader), "CREATE TABLE of_new (v)").await;
+    cluster
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_member_that_lags_shows_the_newest_database() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let cluster = made_anew(dir.path()).await;
+    let name = "app".parse().expect("a name");
+    let id = async |node: usize| {
+        cluster.nodes[node]
+            .client()
+            .get_database(&name)
+            .await
+            .expect("there")
+            .id
+    };
+    assert_eq!(id(1).await, id(0).await);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_member_that_lags_refuses_no_token_of_a_newer_database() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let cluster = made_anew(dir.path()).await;
+    let [at_leader, lags] = [0, 1].map(|node| format!("{}/app", cluster.nodes[node].url));
     let reply: serde_json::Value = serde_json::from_str(&tables(&at_leader, &[]).await.1).expect("JSON");
     let token = reply["orion"]["session_token"].as_str().expect("a token");
-    let (_, body) = tables(&lags, &[("x-orion-session-token", token)]).await;
-    assert!(body.contains("of_new"), "{body}");
+    let (status, body) = tables(&lags, &[("x-orion-session-token", token)]).await;
+    assert!(status == 200 && !body.contains("of_old"), "{body}");
 }

@@ -119,7 +119,7 @@ impl Nodes {
     }
 
     /// The keys of its own that each node knows of a database. A node that does not know the database has the leader answer, as it
-    /// does for whoever asks the database itself; one that knows it answers for itself, however far it lags behind.
+    /// does for whoever asks the database itself; one that knows it answers for itself, also where it cannot catch up.
     pub(super) async fn keys_of(&self, database: &DatabaseName) -> BTreeMap<MemberName, Vec<String>> {
         let asked = self.clients.iter().map(|(member, client)| async move {
             let answer = tokio::time::timeout(ANSWER, client.get_database(database)).await;

@@ -226,7 +226,7 @@ impl LimitsChange {
 #[serde(deny_unknown_fields)]
 #[serde(expecting = "an object with limits, policies or token_keys")]
 pub struct ChangeDatabase {
-    /// In force at once, on connections that are open too.
+    /// In force at once. Streams that are open stay, and keep the `transaction_bytes` that they began with.
     #[serde(default)]
     pub limits: LimitsChange,
     /// Takes the place of what was, as a whole. Tokens that others signed are refused from when a member has applied it.

@@ -149,10 +149,10 @@ async fn list_databases(State(admin): Server, uri: Uri) -> Result<Json<DatabaseL
 /// Create a database. The same wish again answers with the database as it is.
 #[utoipa::path(post, path = "/_orion/v1/databases", tag = "databases", request_body = CreateDatabase, responses(
     (status = 201, body = Database, description = "created"),
-    (status = 200, body = Database, description = "was there, with the same wishes"),
+    (status = 200, body = Database, description = "was there, with the same wishes or made with the same key"),
     (status = 400, body = ErrorBody, description = "the wish is wrong"),
-    (status = 404, body = ErrorBody, description = "no such group here"),
-    (status = 409, body = ErrorBody, description = "a database of this name exists with other wishes, or the key was used for another wish"),
+    (status = 404, body = ErrorBody, description = "no such group here, or the database of this key was dropped"),
+    (status = 409, body = ErrorBody, description = "a database of this name exists with other wishes, or was made with another key"),
     (status = 429, body = ErrorBody, description = "a limit of the node or group is reached")
 ))]
 async fn create_database(
