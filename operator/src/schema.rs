@@ -31,7 +31,7 @@ pub async fn trouble(client: &Client) -> kube::Result<Option<String>> {
 /// Installs the kinds, or brings them up to this release.
 ///
 /// INVARIANT: never down: what objects say in the fields of a newer release would be lost. Tested by
-/// `the_role_of_the_upgrade_makes_our_kinds_and_no_others`.
+/// `the_role_of_the_upgrade_makes_our_kinds_and_no_others`. The newer one is that with more: a version of the API loses no field.
 pub async fn apply(client: &Client) -> kube::Result<()> {
     let api: Api<CustomResourceDefinition> = Api::all(client.clone());
     for wanted in definitions()? {

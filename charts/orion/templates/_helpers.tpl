@@ -35,6 +35,15 @@ securityContext:
 {{- end }}
 {{- end -}}
 
+{{/* The same for those that run to an end. They get no podLabels or podAnnotations, which may ask for a sidecar that does not. */}}
+{{- define "orion.hook" -}}
+{{ include "orion.pod" . }}
+{{- with (.Values.affinity | default dict).nodeAffinity }}
+affinity:
+  {{- toYaml (dict "nodeAffinity" .) | nindent 2 }}
+{{- end }}
+{{- end -}}
+
 {{/* In their container. */}}
 {{- define "orion.container" -}}
 image: "{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}"

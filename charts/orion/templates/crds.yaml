@@ -55,21 +55,11 @@ spec:
   template:
     metadata:
       labels:
-        {{- /* Not those by which the operator's Service and disruption budget choose pods. */}}
-        {{- $labels := omit (.Values.podLabels | default dict) "app.kubernetes.io/name" }}
-        {{- merge (dict "app.kubernetes.io/part-of" "orion") $labels | toYaml | nindent 8 }}
-      {{- with .Values.podAnnotations }}
-      annotations:
-        {{- toYaml . | nindent 8 }}
-      {{- end }}
+        app.kubernetes.io/part-of: orion
     spec:
       restartPolicy: OnFailure
       serviceAccountName: {{ $name }}
-      {{- include "orion.pod" . | nindent 6 }}
-      {{- with (.Values.affinity | default dict).nodeAffinity }}
-      affinity:
-        {{- toYaml (dict "nodeAffinity" .) | nindent 8 }}
-      {{- end }}
+      {{- include "orion.hook" . | nindent 6 }}
       containers:
       - name: crds
         args: [crds, apply]

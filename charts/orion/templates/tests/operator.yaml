@@ -12,7 +12,7 @@ metadata:
 spec:
   restartPolicy: Never
   automountServiceAccountToken: false
-  {{- include "orion.pod" . | nindent 2 }}
+  {{- include "orion.hook" . | nindent 2 }}
   containers:
   - name: version
     args: [--version]
