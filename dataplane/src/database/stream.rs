@@ -148,7 +148,7 @@ impl Stream {
         if needs_room {
             self.database.wait_for_room().await?;
         }
-        let (staleness, unconfirmed) = match self.database.wait_for_policy(options).await {
+        let (staleness, unconfirmed) = match self.wait_until_fresh(options).await {
             Ok(staleness) => (staleness, None),
             Err(error) => (Duration::MAX, Some(error)),
         };
@@ -174,7 +174,7 @@ impl Stream {
             let turn = self.turn(options).await;
             match turn {
                 Ok(turn) => session.take_turn(turn),
-                Err(error) if error.code == Code::TransactionBusy && work.lose_turn(&error) => {}
+                Err(error) if is_of_statement(&error, &session) && work.lose_turn(&error) => {}
                 Err(error) => {
                     self.put_back(Some(session));
                     return Err(error);
@@ -183,6 +183,14 @@ impl Stream {
             (session, work, progress) = self.step(Some(session), work).await?;
         }
         self.finish(session, work, staleness).await
+    }
+
+    async fn wait_until_fresh(&self, options: &RequestOptions) -> Result<Duration, Error> {
+        // What follows its transaction in this unit will not ask for the turn.
+        if self.holds_turn() {
+            self.database.wait_to_write(options).await?;
+        }
+        self.database.wait_for_policy(options).await
     }
 
     /// What a stream did before cannot be done again by another node; its first unit can. Tested by
@@ -415,6 +423,13 @@ impl Drop for Stream {
             roll_back(&self.database, session);
         }
     }
+}
+
+/// Whether the stream goes on, though a statement did not get the turn. Who is told to try again does so in what it takes for its
+/// transaction. Tested by `a_transaction_that_finds_no_room_goes_on`.
+fn is_of_statement(error: &Error, session: &Session) -> bool {
+    error.code == Code::TransactionBusy
+        || (error.code == Code::Overloaded && !session.connection.is_autocommit())
 }
 
 /// A session on its way to an SQL thread. If its client leaves before it arrives, it is closed there nevertheless.

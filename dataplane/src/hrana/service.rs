@@ -272,16 +272,14 @@ impl<T: Target> Service<T> {
         let (closes, requests) = (plan.closes, plan.tasks.len());
         let had_connection = stream.connection.is_some();
         let unit = Box::new(Unit::new(plan, options.access, self.share(database)));
+        let was_open = stream.rest() == Rest::Transaction;
         let placed = self.place(database, &mut stream, unit, options).await;
-        let with_stream = |mut refusal: Error| {
-            if stream.rest() == Rest::Transaction {
-                refusal.message += "; the stream has ended, and its transaction was rolled back";
-            }
-            Err(refusal)
-        };
-        let finished = match placed.and_then(|ran| ran.work.refusal().map_or(Ok(ran), with_stream)) {
+        let finished = match placed.and_then(|ran| ran.work.refusal().map_or(Ok(ran), Err)) {
             Ok(finished) => finished,
-            Err(error) => {
+            Err(mut error) => {
+                if was_open && error.kind() != Kind::CommitUnknown {
+                    error.message += "; the stream has ended, and its transaction was rolled back";
+                }
                 let is_undone = match stream.connection {
                     None => error.kind() != Kind::CommitUnknown,
                     Some(_) => !had_connection && error.elsewhere.is_some(),

@@ -319,7 +319,7 @@ fn too_many_strangers() -> Response {
 }
 
 fn stream_lost() -> Response {
-    let message = "the connection to the node that has the stream broke: this request changed nothing, and what the stream had not committed is undone; begin again without a baton";
+    let message = "the connection to the node that has the stream broke: this request changed nothing, and its transaction may still be open; roll it back, or begin again without a baton";
     HttpError::new(Code::StreamExpired, message).into_response()
 }
 

@@ -119,6 +119,16 @@ impl Error {
         }
     }
 
+    /// Another leader wrote while the transaction had the turn.
+    pub(super) fn overtaken() -> Error {
+        let message =
+            "the group had another leader while the transaction was open; it was rolled back, begin it again";
+        Error {
+            message: message.into(),
+            ..Error::transaction_lost()
+        }
+    }
+
     /// The transaction that this was a part of was open for too long.
     pub(super) fn transaction_timed_out() -> Error {
         Error::new(
@@ -263,7 +273,7 @@ impl Error {
     }
 }
 
-const TOO_LARGE: &str = "the transaction, or all that its request commits, changes more than the limit of a transaction; use smaller ones, and incremental_vacuum instead of VACUUM";
+const TOO_LARGE: &str = "the transaction, or all that its request commits, changes more than the limit of a transaction; use smaller ones, or raise transaction_bytes";
 
 /// Codes with which the file answers; any other has its own reason.
 fn is_a_consequence(extended: c_int) -> bool {
@@ -294,7 +304,10 @@ fn of_fault(fault: &Fault) -> (Kind, Option<String>) {
             "the database has changed since this transaction began to read; run it again",
         ),
         Fault::Refused(Refusal::NoTurn) => with(Kind::NeedsTurn, "another connection is writing"),
-        Fault::Refused(Refusal::Full) => with(Kind::Full, "the database may not grow further"),
+        Fault::Refused(Refusal::Full) => with(
+            Kind::Full,
+            "the database may not grow further; a DELETE from a full-text index or an R-tree needs room too",
+        ),
         Fault::Refused(Refusal::TooLarge) => with(Kind::TooLarge, TOO_LARGE),
         Fault::Refused(Refusal::ReadOnly) => with(Kind::ReadOnly, "this connection may not write"),
         Fault::Interrupted => with(Kind::Interrupted, "interrupted"),

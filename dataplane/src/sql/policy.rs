@@ -302,7 +302,7 @@ impl Policy {
         (bytes > most).then(|| {
             format!(
                 "VACUUM would write {bytes} bytes in one transaction, the limit is {most}; \
-                 use PRAGMA incremental_vacuum instead"
+                 raise transaction_bytes for it, or use PRAGMA incremental_vacuum where auto_vacuum is incremental"
             )
         })
     }

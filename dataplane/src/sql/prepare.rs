@@ -142,6 +142,9 @@ impl Connection {
     }
 
     /// What `prepare` gives, and what the authorizer saw meanwhile.
+    ///
+    /// INVARIANT: a pragma that is refused as a part of a lost transaction does not act. Tested by
+    /// `what_follows_a_lost_transaction_does_not_run_alone`.
     pub(super) fn under_policy<T>(
         &self,
         purpose: For,
@@ -149,8 +152,8 @@ impl Connection {
     ) -> (rusqlite::Result<T>, Option<Facts>) {
         let may_wait = self.may_wait_to_read();
         match purpose {
-            For::Running => self.policy.begin_prepare(),
-            For::Looking | For::Describing => self.policy.begin_look(),
+            For::Running if !self.has_lost_transaction() => self.policy.begin_prepare(),
+            For::Running | For::Looking | For::Describing => self.policy.begin_look(),
         }
         let prepared = self.despite_migrations(prepare);
         let seen = self.policy.end_prepare();

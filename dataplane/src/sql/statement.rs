@@ -52,7 +52,10 @@ impl Connection {
             return Err(Error::interrupted());
         }
         let was_lost = self.has_lost_transaction();
-        self.admit_after_loss(facts)?;
+        self.admit_after_loss(Facts {
+            transaction: facts.transaction.filter(|_| statement.is_explain() == 0),
+            ..facts
+        })?;
         // SQLite would say that there is none, and clients would report that in place of why.
         if was_lost && facts.transaction == Some(TransactionStep::Rollback) {
             return Ok(StatementResult::default());
@@ -197,6 +200,13 @@ impl Connection {
     pub(super) fn after_loss(&self, step: Option<TransactionStep>, error: Error) -> Error {
         if !self.inner.is_autocommit() || self.link.wants_patience() || error.kind() == Kind::Constraint {
             return error;
+        }
+        // INVARIANT: no COMMIT that ends its transaction is busy: clients would send it again, and take its silence for success. Tested by
+        // `a_transaction_that_another_leader_has_overtaken_cannot_commit`.
+        let is_stale =
+            error.code() == Code::Sqlite(rusqlite::ffi::SQLITE_BUSY) && error.kind() == Kind::Conflict;
+        if step == Some(TransactionStep::Commit) && is_stale {
+            return Error::overtaken();
         }
         // The client meant to go on, also after a step with a savepoint.
         if !matches!(step, Some(TransactionStep::Commit | TransactionStep::Rollback)) {

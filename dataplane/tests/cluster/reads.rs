@@ -5,7 +5,7 @@ use crate::laws::{Told, ask, at, integer, surely};
 use crate::nodes::{Cluster, PATIENCE};
 use orion_api::admin::Group;
 use orion_api::client::{Error, SqlOptions};
-use orion_api::hrana::{PipelineReply, PipelineRequest, ReadPolicy, Request, Statement};
+use orion_api::hrana::{Outcome, PipelineReply, PipelineRequest, ReadPolicy, Request, Statement};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 use tokio_util::sync::CancellationToken;
@@ -189,12 +189,15 @@ async fn a_copy_that_lags_acknowledges_no_write() {
     assert_eq!(count(url, &local).await, Some(0), "it still reads");
 }
 
-/// A leader that is cut off, and has not the row 1 of `t`; and what it answered before to a stream with a connection of its own.
-async fn replaced_leader(cluster: &Cluster, options: &SqlOptions) -> (String, Option<String>) {
+const OWN_CONNECTION: &str = "CREATE TEMP TABLE own (a)";
+const DELETE: &str = "WITH gone (id) AS (VALUES (1)) DELETE FROM t WHERE id IN gone";
+
+/// A leader that is cut off, and has not the row 1 of `t`; and the baton of a stream on it, which began with `first`.
+async fn replaced_leader(cluster: &Cluster, first: &str, options: &SqlOptions) -> (String, Option<String>) {
     let old = cluster.wait_for_leader().await;
     let url = cluster.nodes[old].url.clone();
     surely(std::slice::from_ref(&url), "CREATE TABLE t (id)").await;
-    let opened = on_stream(&url, None, "CREATE TEMP TABLE own (a)", options).await;
+    let opened = on_stream(&url, None, first, options).await;
     cluster.links.isolate(old);
     let other = [cluster.nodes[(old + 1) % 3].url.clone()];
     surely(
@@ -225,13 +228,31 @@ async fn a_replaced_leader_acknowledges_no_write_that_finds_nothing() {
         read_policy: Some(ReadPolicy::Local),
         ..SqlOptions::default()
     };
-    let (url, baton) = replaced_leader(&cluster, &local).await;
-    let delete = "WITH gone (id) AS (VALUES (1)) DELETE FROM t WHERE id IN gone";
+    let (url, baton) = replaced_leader(&cluster, OWN_CONNECTION, &local).await;
     let (alone, of_stream) = tokio::join!(
-        on_stream(&url, None, delete, &local),
-        on_stream(&url, baton, delete, &local)
+        on_stream(&url, None, DELETE, &local),
+        on_stream(&url, baton, DELETE, &local)
     );
     assert!(alone.is_err() && of_stream.is_err(), "{alone:?} {of_stream:?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_turn_that_a_replaced_leader_gave_is_good_for_one_transaction_only() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let cluster = Cluster::start(dir.path(), 3).await;
+    let local = SqlOptions {
+        read_policy: Some(ReadPolicy::Local),
+        ..SqlOptions::default()
+    };
+    let (url, baton) = replaced_leader(&cluster, "BEGIN IMMEDIATE", &local).await;
+    let requests = ["COMMIT", DELETE]
+        .map(|sql| Request::Execute(Statement::new(sql)))
+        .into();
+    let reply = at(&url)
+        .pipeline(&PipelineRequest { baton, requests }, &local)
+        .await;
+    let is_done = |reply: &PipelineReply| matches!(reply.results[1], Outcome::Ok(_));
+    assert!(!reply.as_ref().is_ok_and(is_done), "{reply:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -247,7 +268,7 @@ async fn a_replaced_leader_knows_how_old_its_copy_is() {
     on_stream(leader, None, "SELECT 1", &bounded)
         .await
         .expect("it leads");
-    let (url, baton) = replaced_leader(&cluster, &bounded).await;
+    let (url, baton) = replaced_leader(&cluster, OWN_CONNECTION, &bounded).await;
     for baton in [None, baton] {
         let reply = on_stream(&url, baton, COUNT, &bounded)
             .await

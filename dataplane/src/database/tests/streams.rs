@@ -296,7 +296,7 @@ async fn a_transaction_that_another_leader_has_overtaken_cannot_commit() {
     overtake(&setup).await;
     let results = on(&stream, &["COMMIT"]).await.expect("it runs");
     let error = results[0].as_ref().expect_err("refused");
-    assert_eq!(error.extended_name(), Some("SQLITE_BUSY_SNAPSHOT"), "{error}");
+    assert_eq!(error.extended_name(), Some("SQLITE_ABORT_ROLLBACK"), "{error}");
     assert_eq!(setup.number(COUNT).await, 0);
     on(&stream, &[INSERT]).await.expect("it runs")[0]
         .as_ref()

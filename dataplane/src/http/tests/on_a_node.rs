@@ -16,7 +16,7 @@ use tempfile::TempDir;
 struct Running {
     server: Server<Arc<Databases>>,
     node: Arc<Node>,
-    _dir: TempDir,
+    dir: TempDir,
 }
 
 /// A node with the database "app" and in it an empty table t(a).
@@ -36,11 +36,7 @@ async fn start_with(change: impl FnOnce(&mut node::Options)) -> Running {
     let server = serve_these(databases, HttpSettings::default(), Auth::Disabled).await;
     let reply = server.pipeline(&closed(&["CREATE TABLE t(a)"])).await;
     assert_eq!(reply.json()["results"][0]["type"], "ok", "{}", reply.body);
-    Running {
-        server,
-        node,
-        _dir: dir,
-    }
+    Running { server, node, dir }
 }
 
 async fn count(server: &Server<Arc<Databases>>) -> serde_json::Value {
@@ -319,6 +315,28 @@ async fn tokens_of_replies_are_taken_for_later_reads() {
     let reply = server.send("POST", "/app/v2/pipeline", &headers, ask).await;
     assert_eq!(value(&reply, 0)["value"], "1");
     assert_eq!(reply.json()["orion"]["read_policy"], "session");
+    running.node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_transaction_that_finds_no_room_goes_on() {
+    let running = start_with(|options| {
+        options.database.overlay_bytes = 64 << 10;
+        options.database.overlay_wait = Duration::from_millis(100);
+    })
+    .await;
+    let (server, objects) = (&running.server, running.dir.path().join("objects"));
+    std::fs::rename(&objects, objects.with_extension("away")).expect("moved");
+    std::fs::write(&objects, "not a folder").expect("written");
+    server
+        .pipeline(&closed(&["INSERT INTO t VALUES (randomblob(200000))"]))
+        .await;
+    let begun = server.pipeline(&open(None, &["BEGIN"])).await;
+    let rest = ["INSERT INTO t VALUES (1)", "ROLLBACK"];
+    let reply = server.pipeline(&open(Some(&baton(&begun)), &rest)).await;
+    let results = &reply.json()["results"];
+    assert_eq!(results[0]["error"]["code"], "ORION_OVERLOADED", "{}", reply.body);
+    assert_eq!(results[1]["type"], "ok", "{}", reply.body);
     running.node.stop().await;
 }
 

@@ -697,6 +697,8 @@ fn what_follows_a_lost_transaction_does_not_run_alone() {
             "SAVEPOINT s",
             "ROLLBACK TO s",
             "RELEASE s",
+            "EXPLAIN ROLLBACK",
+            "PRAGMA foreign_keys=OFF",
             "SELECT 1",
         ] {
             let refused = error(&mut connection, sql);
@@ -706,6 +708,7 @@ fn what_follows_a_lost_transaction_does_not_run_alone() {
         assert_eq!(ended.is_err(), end == "COMMIT", "{end}");
         connection.rollback();
         assert_eq!(integer(&mut connection, "SELECT count(*) FROM t"), 0);
+        assert_eq!(integer(&mut connection, "PRAGMA foreign_keys"), 1);
     }
     // One that SAVEPOINT began.
     script(&mut connection, "SAVEPOINT s");

@@ -58,6 +58,10 @@ fn a_refused_commit_leaves_nothing_and_the_connection_usable() {
                     "INSERT INTO t VALUES (2)"
                 },
             );
+            let extended = match refusal {
+                Refusal::Stale if explicit => ffi::SQLITE_ABORT_ROLLBACK,
+                _ => extended,
+            };
             assert_eq!(
                 (error.extended(), error.kind()),
                 (Some(extended), kind),
