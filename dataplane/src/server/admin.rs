@@ -261,10 +261,11 @@ impl Admin for NodeAdmin {
 
     async fn get_database(&self, name: DatabaseName) -> Result<Database, Error> {
         // INVARIANT: a member that reaches its leader shows what was acknowledged. Tested by `a_member_that_lags_shows_the_newest_database`.
-        let caught_up = match self.node.get(name.as_str()) {
-            Ok(_) => Databases::catch_up_with(&self.node.of(name.as_str()).group).await,
-            Err(_) => self.node.databases.catch_up().await,
-        };
+        if self.node.get(name.as_str()).is_ok() {
+            // Who is cut off shows what it has.
+            let _ = Databases::catch_up_with(&self.node.of(name.as_str()).group).await;
+        }
+        let caught_up = self.look_in_all_groups(&name).await;
         if let Some(info) = self.find(&name, |_| true) {
             return Ok(self.database(info));
         }
