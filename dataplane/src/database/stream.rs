@@ -156,6 +156,7 @@ impl Stream {
         self.database
             .check_admission(options)
             .map_err(|error| self.bound(error))?;
+        let was_open = !self.is_autocommit();
         let session = self.take()?;
         let has_read = session
             .as_ref()
@@ -174,7 +175,7 @@ impl Stream {
             let turn = self.turn(options).await;
             match turn {
                 Ok(turn) => session.take_turn(turn),
-                Err(error) if is_of_statement(&error, &session) && work.lose_turn(&error) => {}
+                Err(error) if is_of_statement(&error, was_open) && work.lose_turn(&error) => {}
                 Err(error) => {
                     self.put_back(Some(session));
                     return Err(error);
@@ -426,10 +427,9 @@ impl Drop for Stream {
 }
 
 /// Whether the stream goes on, though a statement did not get the turn. Who is told to try again does so in what it takes for its
-/// transaction. Tested by `a_transaction_that_finds_no_room_goes_on`.
-fn is_of_statement(error: &Error, session: &Session) -> bool {
-    error.code == Code::TransactionBusy
-        || (error.code == Code::Overloaded && !session.connection.is_autocommit())
+/// transaction; one that the same unit began it would begin again. Tested by `a_transaction_that_finds_no_room_goes_on`.
+fn is_of_statement(error: &Error, was_open: bool) -> bool {
+    error.code == Code::TransactionBusy || (error.code == Code::Overloaded && was_open)
 }
 
 /// A session on its way to an SQL thread. If its client leaves before it arrives, it is closed there nevertheless.

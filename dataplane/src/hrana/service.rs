@@ -278,7 +278,7 @@ impl<T: Target> Service<T> {
             Ok(finished) => finished,
             Err(mut error) => {
                 if was_open && error.kind() != Kind::CommitUnknown {
-                    error.message += "; the stream has ended, and its transaction was rolled back";
+                    error.message += "; the stream has ended, and what it had not committed was rolled back";
                 }
                 let is_undone = match stream.connection {
                     None => error.kind() != Kind::CommitUnknown,

@@ -331,6 +331,11 @@ async fn a_transaction_that_finds_no_room_goes_on() {
     server
         .pipeline(&closed(&["INSERT INTO t VALUES (randomblob(200000))"]))
         .await;
+    let whole = ["BEGIN", "INSERT INTO t VALUES (1)", "COMMIT"];
+    assert_eq!(
+        server.pipeline(&open(None, &whole)).await.code(),
+        "ORION_OVERLOADED"
+    );
     let begun = server.pipeline(&open(None, &["BEGIN"])).await;
     let rest = ["INSERT INTO t VALUES (1)", "ROLLBACK"];
     let reply = server.pipeline(&open(Some(&baton(&begun)), &rest)).await;
