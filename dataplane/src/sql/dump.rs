@@ -12,7 +12,7 @@
 
 use super::arguments::borrowed;
 use super::pieces::{self, Pieces};
-use super::{Args, Budget, Code, Connection, Error, Kind, Value};
+use super::{Args, Budget, Code, Connection, Error, Value};
 use rusqlite::types::ValueRef;
 use std::io::{self, Write};
 
@@ -251,7 +251,7 @@ impl<S: Source, W: Write> Dump<'_, S, W> {
         let message = format!(
             "SQLite takes the table {table} for a part of a full-text index, because of its name: rename it before"
         );
-        Err(Error::new(Code::ArgsInvalid, Kind::Invalid, message))
+        Err(Error::arguments(message))
     }
 
     /// The statements that made these parts of the schema.
@@ -433,7 +433,7 @@ pub(super) fn keeps_no_texts(index: &str) -> Error {
     let message = format!(
         "the full-text index {index} does not keep its texts, so that it cannot be copied: drop it in a copy of the file, and make it anew afterwards"
     );
-    Error::new(Code::ArgsInvalid, Kind::Invalid, message)
+    Error::arguments(message)
 }
 
 /// Makes `line` the statement for a row, whose large values may have gone ahead.

@@ -2,7 +2,7 @@
 
 use super::arguments::borrowed;
 use super::dump::{self, For, NOT_MODIFIED, Source};
-use super::error::{Circumstances, Kind};
+use super::error::Circumstances;
 use super::statement::owned;
 use super::{Args, Code, DumpError, Error, Value};
 use crate::durable::folder_of;
@@ -39,7 +39,7 @@ fn open(path: &Path) -> Result<Connection, Error> {
     let file = Connection::open_with_flags(path, flags).map_err(failed)?;
     let begun = file.execute_batch("PRAGMA query_only=ON; BEGIN; SELECT count(*) FROM sqlite_schema");
     begun.map_err(|error| match error.sqlite_error_code() {
-        Some(ErrorCode::ReadOnly | ErrorCode::CannotOpen) => invalid(format!(
+        Some(ErrorCode::ReadOnly | ErrorCode::CannotOpen) => Error::arguments(format!(
             "{error}: SQLite must write beside this file to read it; import a copy in a folder of your own"
         )),
         _ => failed(error),
@@ -54,17 +54,14 @@ fn must_be_whole(file: &Connection, path: &Path) -> Result<(), Error> {
     let number = |name| file.pragma_query_value(None, name, |row| row.get::<_, u32>(0));
     let page = u64::from(number("page_size").map_err(failed)?);
     let pages = u64::from(number("page_count").map_err(failed)?);
-    let bytes = path.metadata().map_err(|error| invalid(error.to_string()))?.len();
+    let bytes = path
+        .metadata()
+        .map_err(|error| Error::arguments(error.to_string()))?
+        .len();
     match bytes % page != 0 && bytes < pages * page {
-        true => Err(invalid(
-            "the file ends within a page: it was cut short".to_owned(),
-        )),
+        true => Err(Error::arguments("the file ends within a page: it was cut short")),
         false => Ok(()),
     }
-}
-
-fn invalid(message: String) -> Error {
-    Error::new(Code::ArgsInvalid, Kind::Invalid, message)
 }
 
 fn write(file: Connection, out: &mut impl Write) -> Result<(), DumpError> {
@@ -174,7 +171,7 @@ fn of_schema(value: ValueRef<'_>) -> Result<Value, Error> {
                 "the schema has a text that is no UTF-8, so that it cannot be copied: {:.80}",
                 String::from_utf8_lossy(text)
             );
-            Err(invalid(message))
+            Err(Error::arguments(message))
         }
         value => Ok(owned(value)),
     }

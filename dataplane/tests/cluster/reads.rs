@@ -15,6 +15,13 @@ const READERS: usize = 8;
 
 const COUNT: &str = "SELECT count(*) FROM t";
 
+fn local() -> SqlOptions {
+    SqlOptions {
+        read_policy: Some(ReadPolicy::Local),
+        ..SqlOptions::default()
+    }
+}
+
 async fn count(url: &str, options: &SqlOptions) -> Option<i64> {
     let told = ask(&at(url), Statement::new(COUNT), options).await;
     told.done().map(|(result, _)| integer(&result.rows[0], 0))
@@ -172,10 +179,7 @@ async fn a_copy_that_lags_acknowledges_no_write() {
     assert_eq!(count(url, &SqlOptions::default()).await, Some(0));
     cluster.links.isolate(lags);
     surely(&at_leader, "ALTER TABLE t RENAME TO u").await;
-    let local = SqlOptions {
-        read_policy: Some(ReadPolicy::Local),
-        ..SqlOptions::default()
-    };
+    let local = local();
     let writes = [
         "CREATE TABLE IF NOT EXISTS t (id)",
         "DROP TABLE IF EXISTS u",
@@ -197,7 +201,7 @@ async fn replaced_leader(cluster: &Cluster, first: &str, options: &SqlOptions) -
     let old = cluster.wait_for_leader().await;
     let url = cluster.nodes[old].url.clone();
     surely(std::slice::from_ref(&url), "CREATE TABLE t (id)").await;
-    let opened = on_stream(&url, None, first, options).await;
+    let opened = on_stream(&url, None, &[first], options).await;
     cluster.links.isolate(old);
     let other = [cluster.nodes[(old + 1) % 3].url.clone()];
     surely(
@@ -211,10 +215,13 @@ async fn replaced_leader(cluster: &Cluster, first: &str, options: &SqlOptions) -
 async fn on_stream(
     url: &str,
     baton: Option<String>,
-    sql: &str,
+    statements: &[&str],
     options: &SqlOptions,
 ) -> Result<PipelineReply, Error> {
-    let requests = vec![Request::Execute(Statement::new(sql))];
+    let requests = statements
+        .iter()
+        .map(|sql| Request::Execute(Statement::new(*sql)))
+        .collect();
     at(url)
         .pipeline(&PipelineRequest { baton, requests }, options)
         .await
@@ -224,14 +231,11 @@ async fn on_stream(
 async fn a_replaced_leader_acknowledges_no_write_that_finds_nothing() {
     let dir = tempfile::tempdir().expect("a folder");
     let cluster = Cluster::start(dir.path(), 3).await;
-    let local = SqlOptions {
-        read_policy: Some(ReadPolicy::Local),
-        ..SqlOptions::default()
-    };
+    let local = local();
     let (url, baton) = replaced_leader(&cluster, OWN_CONNECTION, &local).await;
     let (alone, of_stream) = tokio::join!(
-        on_stream(&url, None, DELETE, &local),
-        on_stream(&url, baton, DELETE, &local)
+        on_stream(&url, None, &[DELETE], &local),
+        on_stream(&url, baton, &[DELETE], &local)
     );
     assert!(alone.is_err() && of_stream.is_err(), "{alone:?} {of_stream:?}");
 }
@@ -240,17 +244,9 @@ async fn a_replaced_leader_acknowledges_no_write_that_finds_nothing() {
 async fn a_turn_that_a_replaced_leader_gave_is_good_for_one_transaction_only() {
     let dir = tempfile::tempdir().expect("a folder");
     let cluster = Cluster::start(dir.path(), 3).await;
-    let local = SqlOptions {
-        read_policy: Some(ReadPolicy::Local),
-        ..SqlOptions::default()
-    };
+    let local = local();
     let (url, baton) = replaced_leader(&cluster, "BEGIN IMMEDIATE", &local).await;
-    let requests = ["COMMIT", DELETE]
-        .map(|sql| Request::Execute(Statement::new(sql)))
-        .into();
-    let reply = at(&url)
-        .pipeline(&PipelineRequest { baton, requests }, &local)
-        .await;
+    let reply = on_stream(&url, baton, &["COMMIT", DELETE], &local).await;
     let is_done = |reply: &PipelineReply| matches!(reply.results[1], Outcome::Ok(_));
     assert!(!reply.as_ref().is_ok_and(is_done), "{reply:?}");
 }
@@ -265,12 +261,12 @@ async fn a_replaced_leader_knows_how_old_its_copy_is() {
         ..SqlOptions::default()
     };
     let leader = &cluster.nodes[cluster.wait_for_leader().await].url;
-    on_stream(leader, None, "SELECT 1", &bounded)
+    on_stream(leader, None, &["SELECT 1"], &bounded)
         .await
         .expect("it leads");
     let (url, baton) = replaced_leader(&cluster, OWN_CONNECTION, &bounded).await;
     for baton in [None, baton] {
-        let reply = on_stream(&url, baton, COUNT, &bounded)
+        let reply = on_stream(&url, baton, &[COUNT], &bounded)
             .await
             .expect("not an hour old");
         let freshness = reply.orion.and_then(|orion| orion.freshness).expect("it is said");

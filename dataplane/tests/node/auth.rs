@@ -1,6 +1,6 @@
 //! What a server with tokens shows without one, and tokens that change while it runs.
 
-use super::running::{PATIENCE, Running, config};
+use super::running::{PATIENCE, Running, config, output_of};
 use crate::admitted::is_admitted;
 use crate::port::free_port;
 use orion::auth::{Claims, SigningKey};
@@ -198,8 +198,7 @@ async fn orion_db(url: &str, dir: &Path, line: &str) {
         .args(["db", "--url", url, "--token", "one-that-stays-good"])
         .args(line.split(' '))
         .current_dir(dir);
-    let ended = tokio::task::spawn_blocking(move || command.output()).await;
-    let ended = ended.expect("no panic").expect("it runs");
+    let ended = output_of(command).await;
     assert!(
         ended.status.success(),
         "{}",

@@ -1,6 +1,6 @@
 //! Databases from files of SQLite's, and to them, by `orion db`.
 
-use crate::running::{PATIENCE, Running, config};
+use crate::running::{PATIENCE, Running, config, output_of};
 use rusqlite::Connection;
 use rustix::process::{Pid, Signal, kill_process};
 use std::path::Path;
@@ -29,9 +29,7 @@ async fn orion_db(running: &Running, arguments: &[&str], file: &Path) -> Output 
         .args(["db", "--url", &running.url()])
         .args(arguments)
         .arg(file);
-    let run = tokio::task::spawn_blocking(move || command.output().expect("it runs"));
-    let ended = tokio::time::timeout(PATIENCE, run).await;
-    ended.expect("it ends").expect("no panic")
+    output_of(command).await
 }
 
 fn assert_done(ended: &Output) {

@@ -1,6 +1,6 @@
 //! Manifests on a server without a cluster: by the API, and by `orion apply`, `get`, `describe` and `delete`.
 
-use crate::running::{PATIENCE, Running, config};
+use crate::running::{PATIENCE, Running, config, output_of};
 use orion_api::Kind;
 use orion_api::admin::Outcome;
 use serde_json::{Value, json};
@@ -622,8 +622,7 @@ async fn run(url: &str, dir: &Path, line: &str) -> Output {
         .args(line.split(' '))
         .args(["--url", url])
         .current_dir(dir);
-    let ended = tokio::task::spawn_blocking(move || command.output());
-    ended.await.expect("no panic").expect("it runs")
+    output_of(command).await
 }
 
 fn printed(output: &Output) -> String {

@@ -7,6 +7,7 @@ use orion_api::client::{self, Client, SqlOptions};
 use orion_api::hrana::Statement;
 use orion_api::{Value, admin};
 use std::path::Path;
+use std::process::{Command, Output};
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
@@ -18,6 +19,13 @@ pub type Rows = Vec<Vec<Value>>;
 pub struct Running {
     server: Server,
     pub client: Client,
+}
+
+/// Runs a program to its end, beside the servers of this process.
+pub async fn output_of(mut command: Command) -> Output {
+    let run = tokio::task::spawn_blocking(move || command.output().expect("it runs"));
+    let ended = tokio::time::timeout(PATIENCE, run).await;
+    ended.expect("it ends").expect("no panic")
 }
 
 /// Settings for a folder, with more lines of YAML.

@@ -1,7 +1,7 @@
 //! HTTPS: the server's own, and a proxy that ends TLS before it, as people run one.
 
 use super::authority::{Authority, write};
-use super::running::{PATIENCE, Running, config};
+use super::running::{Running, config, output_of};
 use orion_api::Value;
 use orion_api::admin::CreateDatabase;
 use orion_api::client::{Client, Error, SqlOptions, Trust};
@@ -45,11 +45,7 @@ async fn proxy(authority: &Authority, name: &str, server: &str) -> String {
 async fn orion(url: &str, more: &[&str]) -> Output {
     let mut command = Command::new(env!("CARGO_BIN_EXE_orion"));
     command.args(["db", "list", "--url", url]).args(more);
-    let run = tokio::task::spawn_blocking(move || command.output().expect("it runs"));
-    tokio::time::timeout(PATIENCE, run)
-        .await
-        .expect("it ends")
-        .expect("no panic")
+    output_of(command).await
 }
 
 fn written(dir: &Path, authority: &Authority) -> String {

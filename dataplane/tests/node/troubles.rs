@@ -2,7 +2,7 @@
 
 use crate::flips::copy_folder;
 use crate::port::free_port;
-use crate::running::{PATIENCE, Running, config};
+use crate::running::{PATIENCE, Running, config, output_of};
 use crate::s3::{KEY_ID, S3Server, SECRET, Trouble};
 use orion_api::admin::TroubleKind;
 use orion_api::exit;
@@ -16,14 +16,6 @@ use std::time::{Duration, Instant};
 /// Runs a server until it ends by itself.
 async fn end_of(dir: &Path, more: &str) -> Output {
     output_of(server(dir, more)).await
-}
-
-async fn output_of(mut command: Command) -> Output {
-    let run = tokio::task::spawn_blocking(move || command.output().expect("it runs"));
-    tokio::time::timeout(PATIENCE, run)
-        .await
-        .expect("it ends")
-        .expect("no panic")
 }
 
 fn server(dir: &Path, more: &str) -> Command {
