@@ -3,17 +3,19 @@
 //! Only `alg: EdDSA` is taken, whatever the header says beside it: a verifier that lets the token choose is
 //! how JWTs are forged. Claims:
 //! - `exp`, `nbf`: seconds since 1970.
-//! - `id`: the DatabaseId, or the name, of the only database that `a` is about. Without it, `a` is about all.
+//! - `id`: the DatabaseId, or the name, of the only database that `a` is about. Without it and without `p`, `a` is about all.
 //! - `a`: `ro`, `rw` or `roa` (read and attach; there is no ATTACH here, so it is `ro`). A token without `a`
 //!   and without `p` may write, as with sqld: whoever can sign may say so.
 //! - `p`: `{"ro"|"rw"|"roa"|"rwa"|"ddl": {"ns": [names]}}`. `ddl` lets sqld's shared schemas change and
 //!   means nothing here: alone it allows reading.
+//! - `perm`: Turso's rights by table, which are not kept here: such a token is refused.
 //! - `admin`: `true` for the admin API too (ours), which is about all databases whatever `id` and `p` say. Where `a` only reads, or without it `p`, so does it.
 
 use super::{AuthError, Grant, SigningKey};
 use crate::database::Access;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 
 /// Longer texts are not looked at; ours have some 300 bytes.
@@ -23,7 +25,7 @@ const TOKEN_BYTES_MAX: usize = 16 << 10;
 struct Header {
     alg: String,
     #[serde(default)]
-    crit: Option<serde::de::IgnoredAny>,
+    crit: Option<IgnoredAny>,
 }
 
 /// What a token says.
@@ -38,6 +40,9 @@ pub struct Claims {
     /// Rights by database.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub p: Option<Rights>,
+    /// Rights by table.
+    #[serde(default, skip_serializing)]
+    pub perm: Option<IgnoredAny>,
     /// The admin API.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub admin: bool,
@@ -75,7 +80,7 @@ pub struct Rights {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct Names {
     #[serde(default)]
-    ns: Vec<String>,
+    ns: Option<Vec<String>>,
 }
 
 impl Right {
@@ -98,6 +103,8 @@ impl Claims {
     }
 
     /// What they allow.
+    ///
+    /// INVARIANT: a token that lists databases is for no others. Tested by `claims_allow_what_they_say`.
     pub fn grant(self) -> Grant {
         let access = match (self.a, &self.p) {
             (Some(right), _) => Some(right.access()),
@@ -105,7 +112,7 @@ impl Claims {
             (None, Some(_)) => None,
         };
         let mut grant = match (access, self.id) {
-            (Some(access), None) => Grant::everywhere(access),
+            (Some(access), None) if self.p.is_none() => Grant::everywhere(access),
             (access, id) => {
                 let mut grant = Grant::default();
                 if let (Some(access), Some(id)) = (access, id) {
@@ -124,7 +131,7 @@ impl Claims {
         ];
         let mut listed = None;
         for (names, access) in lists {
-            for name in names.unwrap_or_default().ns {
+            for name in names.and_then(|names| names.ns).unwrap_or_default() {
                 listed = listed.max(Some(access));
                 grant.allow(name, access);
             }
@@ -159,6 +166,11 @@ pub(super) fn verify<S>(
         signer(message.as_bytes(), &signature).ok_or(AuthError::Stranger("no known key has signed it"))?;
     let claims: Claims = serde_json::from_slice(&decode(claims)?)
         .map_err(|_| AuthError::Invalid("its claims are not understood"))?;
+    if claims.perm.is_some() {
+        return Err(AuthError::Invalid(
+            "it has rights by table (perm), and here a token is for all of a database",
+        ));
+    }
     let now = now as f64;
     if claims.exp.is_some_and(|exp| now >= exp) {
         return Err(AuthError::Invalid("it has expired"));

@@ -31,10 +31,10 @@ pub struct SigningKey {
 }
 
 impl SigningKey {
-    /// A new key.
+    /// A new key, in version 1 of PKCS #8 (RFC 5208): OpenSSL, and so most libraries for JWTs, reads no other.
     pub fn generate() -> Result<SigningKey, KeyError> {
         let random = aws_lc_rs::rand::SystemRandom::new();
-        let document = Ed25519KeyPair::generate_pkcs8(&random).map_err(|_| KeyError::Generate)?;
+        let document = Ed25519KeyPair::generate_pkcs8v1(&random).map_err(|_| KeyError::Generate)?;
         SigningKey::from_pkcs8(document.as_ref()).ok_or(KeyError::Generate)
     }
 

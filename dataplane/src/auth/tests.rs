@@ -61,9 +61,21 @@ fn claims_allow_what_they_say() {
         (r#"{"p":{"ddl":{"ns":["app"]}}}"#, &read),
         (r#"{"p":{"rw":{"ns":["x"]}}}"#, &nothing),
         (r#"{"a":"ro","p":{"rw":{"ns":["app"]}}}"#, &write),
+        (r#"{"a":"rw","p":{"rw":{"ns":["x"]}}}"#, &nothing),
+        (r#"{"a":"rw","id":"app","p":{"roa":{"ns":["x"]}}}"#, &write),
+        (
+            r#"{"p":{"rw":{"ns":["app"]},"ro":{"ns":null}},"perm":null}"#,
+            &write,
+        ),
     ] {
         assert_eq!(&access(claims), expected, "{claims}");
     }
+}
+
+#[test]
+fn a_token_for_some_tables_is_not_one_for_all() {
+    let refused = access(r#"{"id":"app","perm":[{"t":["t"],"a":["data_read"]}]}"#);
+    assert!(matches!(refused, Err(AuthError::Invalid(_))), "{refused:?}");
 }
 
 #[test]
@@ -232,11 +244,7 @@ fn a_database_with_keys_of_its_own_counts_no_others_under_tokens_that_name_it() 
             &revoked,
         ),
         (r#"{"p":{"rw":{"ns":["app","other"]}}}"#, Access::Write, &revoked),
-        (
-            r#"{"a":"ro","p":{"rw":{"ns":["app"]}}}"#,
-            Access::Write,
-            &Ok(Access::Read),
-        ),
+        (r#"{"a":"ro","p":{"rw":{"ns":["app"]}}}"#, Access::Write, &revoked),
         (r#"{}"#, Access::Write, &Ok(Access::Write)),
     ] {
         assert_eq!(on(claims, &own, &after), Ok(access), "{claims}");
@@ -301,4 +309,11 @@ fn a_key_for_which_anybody_can_sign_is_none() {
         let key = PublicKey::from_bytes(&bytes).expect("32 bytes");
         assert!(PublicKey::parse(&key.to_base64()).is_err() && PublicKey::parse(&key.to_pem()).is_err());
     }
+}
+
+/// As RFC 8410, section 10.3, has it.
+#[test]
+fn a_private_key_is_written_without_its_public_one() {
+    let der = orion_api::pem::read(&key().to_pem(), "PRIVATE KEY").expect("PEM");
+    assert_eq!(der[..5], [0x30, 0x2e, 0x02, 0x01, 0x00]);
 }

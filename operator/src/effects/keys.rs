@@ -21,7 +21,7 @@ const LABEL: &str = "PRIVATE KEY";
 impl Key {
     pub(crate) fn generate() -> Result<Key, Error> {
         let random = aws_lc_rs::rand::SystemRandom::new();
-        let document = Ed25519KeyPair::generate_pkcs8(&random)
+        let document = Ed25519KeyPair::generate_pkcs8v1(&random)
             .map_err(|_| Error::Keys("the system gave no randomness".into()))?;
         Key::of(document.as_ref())
     }
