@@ -122,7 +122,9 @@ fn make_keys(prefix: &Path, out: &mut impl Write) -> anyhow::Result<()> {
     let key = SigningKey::generate()?;
     let (private, public) = (suffixed(prefix, ".key"), suffixed(prefix, ".pub"));
     write_new(&private, &key.to_pem(), 0o600)?;
-    write_new(&public, &key.public().to_pem(), 0o644)?;
+    // Beside an older public key it would look like that one's.
+    write_new(&public, &key.public().to_pem(), 0o644)
+        .inspect_err(|_| drop(std::fs::remove_file(&private)))?;
     writeln!(out, "{}\n{}", private.display(), public.display())?;
     Ok(())
 }
@@ -156,6 +158,15 @@ mod tests {
     use crate::auth::{PublicKey, Verifier};
     use crate::database::Access as Allowed;
     use orion_api::DatabaseId;
+
+    #[test]
+    fn no_private_key_is_left_beside_the_public_key_of_another() {
+        let directory = tempfile::tempdir().expect("a directory");
+        let prefix = directory.path().join("k");
+        std::fs::write(suffixed(&prefix, ".pub"), "older").expect("written");
+        make_keys(&prefix, &mut Vec::new()).expect_err("keys are never replaced");
+        assert!(!suffixed(&prefix, ".key").exists());
+    }
 
     #[test]
     fn a_token_is_accepted_by_who_has_the_public_key_until_it_is_over() {

@@ -1,5 +1,6 @@
 //! The `auth` section: keys that sign tokens, and tokens that are good as they stand.
 
+use std::collections::HashSet;
 use std::path::PathBuf;
 
 use serde::{Deserialize, Deserializer};
@@ -101,11 +102,11 @@ impl RawAuth {
                 .keys
                 .push(PublicKey::parse(&text).map_err(|error| refuse(error.to_string()))?);
         }
+        let mut seen = HashSet::new();
         for token in self.tokens.iter().flatten() {
-            if token.token.len() < TOKEN_BYTES_MIN {
-                let reason =
-                    format!("a token must have at least {TOKEN_BYTES_MIN} bytes, or it can be guessed");
-                return Err(Error::value("auth.tokens", reason));
+            token.check()?;
+            if !seen.insert(&token.token) {
+                return Err(Error::value("auth.tokens", "a token is listed twice"));
             }
             verifier
                 .tokens
@@ -118,6 +119,19 @@ impl RawAuth {
 const TOKEN_BYTES_MIN: usize = 16;
 
 impl RawToken {
+    fn check(&self) -> Result<(), Error> {
+        if self.token.len() < TOKEN_BYTES_MIN {
+            let reason = format!("a token must have at least {TOKEN_BYTES_MIN} bytes, or it can be guessed");
+            return Err(Error::value("auth.tokens", reason));
+        }
+        let is_printable = self.token.bytes().all(|byte| matches!(byte, b' '..=b'~'));
+        if !is_printable || self.token.trim() != self.token {
+            let reason = "a token must be printable ASCII, without a space or a line break at its ends, or no header can carry it";
+            return Err(Error::value("auth.tokens", reason));
+        }
+        Ok(())
+    }
+
     fn grant(&self) -> Grant {
         let access = match self.access {
             Access::Ro => database::Access::Read,

@@ -108,6 +108,14 @@ fn values_that_cannot_be_used_are_refused_with_their_key() {
         ("auth: {public_keys: [x]}", "auth.public_keys"),
         ("auth: {public_key_files: [/no/such]}", "auth.public_key_files"),
         ("auth: {tokens: [{token: short}]}", "auth.tokens"),
+        (
+            r#"auth: {tokens: [{token: "sixteen-bytes-and-more\n"}]}"#,
+            "auth.tokens",
+        ),
+        (
+            "auth: {tokens: [{token: sixteen-bytes-and-more, access: ro}, {token: sixteen-bytes-and-more}]}",
+            "auth.tokens",
+        ),
         ("limits: {streams: 0}", "limits.streams"),
         ("limits: {streams_total: 0}", "limits.streams_total"),
         ("limits: {databases: 0}", "limits.databases"),
