@@ -65,12 +65,13 @@ impl Unsaid {
     }
 }
 
-/// Reads the headers of a request to `database`.
+/// Reads the headers of a request to `database`, whose `leader` may be another node.
 pub fn parse(
     headers: &HeaderMap,
     database: DatabaseId,
     unsaid: Unsaid,
     key: &Secret,
+    leader: impl FnOnce() -> Option<Elsewhere>,
 ) -> Result<Asked, HttpError> {
     if !headers.keys().any(|name| name.as_str().starts_with(OURS)) {
         // As most requests are.
@@ -83,7 +84,7 @@ pub fn parse(
     let session = text(headers, &SESSION_TOKEN)?
         .map(|text| token::decode(text, database, key))
         .transpose()
-        .map_err(refuse_token)?;
+        .map_err(|error| refuse_token(error, leader()))?;
     let max_staleness = number(headers, &MAX_STALENESS)?.map(Duration::from_millis);
     check(named_policy(headers)?, session.is_some(), max_staleness.is_some())?;
     let unsaid = unsaid.options();
@@ -106,10 +107,10 @@ pub fn parse(
 
 /// INVARIANT: only a leader refuses for good what may be the token of a newer database of this name. Tested by
 /// `a_member_that_lags_refuses_no_token_of_a_newer_database`.
-fn refuse_token(error: TokenError) -> HttpError {
+fn refuse_token(error: TokenError, leader: Option<Elsewhere>) -> HttpError {
     let may_be_newer = matches!(error, TokenError::OtherDatabase | TokenError::Forged);
     HttpError {
-        elsewhere: may_be_newer.then_some(Elsewhere::AnyLeader),
+        elsewhere: leader.filter(|_| may_be_newer),
         ..invalid(&SESSION_TOKEN, error)
     }
 }
@@ -201,7 +202,7 @@ mod tests {
             access: Access::Write,
             read_policy,
         };
-        parse(&map, DatabaseId::from_bytes([2; 16]), unsaid, &key)
+        parse(&map, DatabaseId::from_bytes([2; 16]), unsaid, &key, || None)
     }
 
     #[test]

@@ -27,6 +27,7 @@ use orion_api::{Code, Kind};
 use std::fmt::Write;
 use std::pin::pin;
 use std::sync::Arc;
+use std::time::Instant;
 
 /// A body that takes long to parse: others on the thread would wait for a tenth of a millisecond and more.
 const LARGE_BYTES: usize = 64 << 10;
@@ -170,11 +171,8 @@ impl<D: Databases> Http<D> {
             access,
             read_policy: database.read_policy(),
         };
-        let asked = headers::parse(&parts.headers, database.id(), unsaid, database.secret());
-        let mut asked = asked.map_err(|error| HttpError {
-            elsewhere: error.elsewhere.and_then(|_| database.leader_elsewhere()),
-            ..error
-        })?;
+        let leader = || database.leader_elsewhere();
+        let mut asked = headers::parse(&parts.headers, database.id(), unsaid, database.secret(), leader)?;
         asked.options.admission = Admission::Token(keys);
         asked.options.purpose = purpose;
         asked.forwarded_from = parts.extensions.get::<Forwarded>().map(|forwarded| forwarded.0);
@@ -199,6 +197,26 @@ impl<D: Databases> Http<D> {
         options.access = options.access.min(access.map_err(refused)?);
         options.admission = Admission::Token(keys);
         Ok(())
+    }
+
+    /// Spends the read time-out on the index that a request waits for, if it names one. The database says it if that has not come.
+    ///
+    /// INVARIANT: a token counts as it does after this wait, and no stream is kept busy by it: a client can name an index that is yet to
+    /// come. Tested by `a_token_that_ends_while_its_request_waits_for_an_index_is_refused` and
+    /// `a_transaction_whose_request_waits_for_an_index_is_idle`.
+    pub(super) async fn wait_for_index(
+        &self,
+        admitted: &mut Admitted<D::Database>,
+        headers: &HeaderMap,
+    ) -> Result<(), HttpError> {
+        let options = &mut admitted.asked.options;
+        let Some(index) = options.min_applied.filter(|_| options.purpose != Purpose::Look) else {
+            return Ok(());
+        };
+        let began = Instant::now();
+        let _ = tokio::time::timeout(options.read_timeout, admitted.database.wait_for_index(index)).await;
+        options.read_timeout = options.read_timeout.saturating_sub(began.elapsed());
+        self.admit_again(admitted, headers)
     }
 
     /// Who is a stranger here may be none to a node that knows the database, or newer keys of it.
@@ -262,6 +280,7 @@ impl<D: Databases> Http<D> {
             }
         };
         (admitted.body_share, admitted.asked.options.body_bytes) = (share, bytes.len() as u64);
+        self.wait_for_index(&mut admitted, &parts.headers).await?;
         // Only now: of those whose body comes later all would go on at once.
         fair::line_up(admitted.database.id()).await;
         let understand = || {

@@ -1,6 +1,6 @@
 //! A server with databases in memory, and the plainest client.
 
-use crate::auth::{Auth, SharedAuth};
+use crate::auth::{Auth, Grant, SharedAuth, StaticToken, Verifier};
 use crate::database;
 use crate::hrana::fake::Fake;
 use crate::hrana::{Databases, Service, StreamLimits};
@@ -77,6 +77,14 @@ impl Reply {
 /// Databases "app", "other", the default "main", and "team.app" of another namespace.
 pub(super) async fn serve(settings: HttpSettings, auth: Auth) -> Server {
     serve_these(named(), settings, auth).await
+}
+
+/// This token may do everything, and no other anything.
+pub(super) fn only(token: &str) -> Auth {
+    Auth::Enabled(Verifier {
+        keys: Vec::new(),
+        tokens: vec![StaticToken::new(token, Grant::all())],
+    })
 }
 
 fn named() -> Named {

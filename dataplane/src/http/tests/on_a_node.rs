@@ -1,14 +1,19 @@
 //! The same routes over a whole node: commit queue, Raft, streams.
 
-use super::fixture::{Server, baton, closed, execute, open, serve_these, value};
+use super::fixture::{Server, baton, closed, execute, only, open, serve_these, value};
 use crate::auth::{Auth, Grant, StaticToken, Verifier};
 use crate::database::{Access, Databases};
 use crate::entry::Limits;
-use crate::http::HttpSettings;
+use crate::http::body::Arrival;
+use crate::http::status::HttpError;
+use crate::http::{HttpSettings, pipeline};
 use crate::node::tests::options;
 use crate::node::{self, Node};
+use axum::body::Body;
 use futures::future::join_all;
+use orion_api::Code;
 use serde_json::json;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 use tempfile::TempDir;
@@ -389,5 +394,61 @@ async fn a_token_that_reads_cannot_go_on_with_a_transaction_that_writes() {
     assert_eq!(refused.code(), "AUTH_FORBIDDEN", "{}", refused.body);
     let counted = send("Bearer reads", closed(&["SELECT count(*) FROM t"])).await;
     assert_eq!(value(&counted, 0)["value"], "0");
+    running.node.stop().await;
+}
+
+/// Answers a pipeline of the token "old" when the group has applied one more entry than it has now.
+async fn after_next_entry(
+    running: &Running,
+    server: &Server<Arc<Databases>>,
+    pipeline: serde_json::Value,
+) -> Result<String, HttpError> {
+    let request = http::Request::post("/app/v2/pipeline")
+        .header("authorization", "Bearer old")
+        .header(
+            "x-orion-min-applied-index",
+            running.node.home.group.applied_index().0 + 1,
+        )
+        .header("x-orion-read-timeout-ms", 60_000)
+        .body(Body::from(pipeline.to_string()));
+    let (parts, body) = request.expect("a request").into_parts();
+    let reply = pipeline::answer(&server.http, Some("app"), &parts, &mut Arrival::here(body)).await?;
+    let text = axum::body::to_bytes(reply.into_body(), usize::MAX).await;
+    Ok(String::from_utf8_lossy(&text.expect("a body")).into_owned())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_token_that_ends_while_its_request_waits_for_an_index_is_refused() {
+    let running = start().await;
+    let server = serve_these(
+        Arc::clone(&running.node.databases),
+        HttpSettings::default(),
+        only("old"),
+    )
+    .await;
+    for (then, outcome, rows) in [("old", Ok(()), "2"), ("new", Err(Code::AuthInvalid), "3")] {
+        let insert = closed(&["INSERT INTO t VALUES (1)"]);
+        let mut waits = pin!(after_next_entry(&running, &server, insert.clone()));
+        assert!(futures::poll!(&mut waits).is_pending());
+        server.http.auth.replace(only(then)).expect("replaced");
+        running.server.pipeline(&insert).await;
+        assert_eq!(waits.await.map(drop).map_err(|error| error.code), outcome);
+        assert_eq!(count(&running.server).await, rows);
+    }
+    running.node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_transaction_whose_request_waits_for_an_index_is_idle() {
+    let running = start_with(|options| options.database.transaction_idle = Duration::from_millis(500)).await;
+    let server = &running.server;
+    let begun = server.pipeline(&open(None, &["BEGIN IMMEDIATE"])).await;
+    let commit = open(Some(&baton(&begun)), &["COMMIT"]);
+    let mut waits = pin!(after_next_entry(&running, server, commit));
+    assert!(futures::poll!(&mut waits).is_pending());
+    let other = server.pipeline(&closed(&["INSERT INTO t VALUES (1)"])).await;
+    assert_eq!(other.json()["results"][0]["type"], "ok", "{}", other.body);
+    let reply = waits.await.expect("its stream stays");
+    assert!(reply.contains("TRANSACTION_TIMEOUT"), "{reply}");
     running.node.stop().await;
 }

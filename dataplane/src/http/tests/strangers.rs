@@ -1,9 +1,9 @@
 //! Tokens that nobody has signed whom this node knows, on databases that another one leads.
 
 use super::client::{Client, post};
-use super::fixture::{Server, closed, serve, serve_among, serve_these};
+use super::fixture::{Server, closed, only, serve, serve_among, serve_these};
 use super::lost_replies::{OTHER, OtherLeads, group};
-use crate::auth::{Auth, Claims, Grant, Right, SigningKey, StaticToken, Verifier};
+use crate::auth::{Auth, Claims, Right, SigningKey, Verifier};
 use crate::database::{self, Elsewhere};
 use crate::hrana::Databases;
 use crate::hrana::fake::Fake;
@@ -187,12 +187,6 @@ async fn a_token_for_one_database_is_taken_to_where_that_is() {
 
 #[tokio::test]
 async fn a_token_that_ends_while_its_body_is_held_back_is_refused() {
-    let only = |token| {
-        Auth::Enabled(Verifier {
-            keys: Vec::new(),
-            tokens: vec![StaticToken::new(token, Grant::all())],
-        })
-    };
     let server = serve(HttpSettings::default(), only("old")).await;
     let request = post(&closed(&["SELECT 1"]));
     let (head, body) = request.split_once("\r\n\r\n").expect("a request");
