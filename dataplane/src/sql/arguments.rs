@@ -2,7 +2,7 @@
 
 use super::{Code, Error, Kind, Value};
 use rusqlite::Statement;
-use rusqlite::types::{ToSqlOutput, ValueRef};
+use rusqlite::types::ValueRef;
 use std::collections::HashMap;
 
 /// Arguments: positional or named, not both.
@@ -93,7 +93,7 @@ fn bind_named(
 }
 
 fn set(statement: &mut Statement<'_>, index: usize, value: &Value) -> rusqlite::Result<()> {
-    statement.raw_bind_parameter(index, ToSqlOutput::Borrowed(borrowed(value)))
+    statement.raw_bind_parameter(index, borrowed(value))
 }
 
 pub(super) fn borrowed(value: &Value) -> ValueRef<'_> {

@@ -203,6 +203,9 @@ impl Error {
     /// From rusqlite's error and what the connection knows about its reason.
     pub(super) fn from_sqlite(error: rusqlite::Error, around: Circumstances) -> Error {
         match error {
+            rusqlite::Error::Empty => {
+                Error::new(Code::SqlNoStatement, Kind::Invalid, "the text holds no statement")
+            }
             rusqlite::Error::MultipleStatement => {
                 Error::new(Code::SqlManyStatements, Kind::Invalid, "more than one statement")
             }
@@ -210,14 +213,15 @@ impl Error {
                 error, msg, offset, ..
             } => Error {
                 code: Code::SqlParseError,
-                extended: Some(error.extended_code),
+                extended: Some(error.extended_code.get()),
                 message: msg,
                 offset: u32::try_from(offset).ok(),
                 kind: Kind::Invalid,
             },
             rusqlite::Error::SqliteFailure(error, message) => {
-                let message = message.unwrap_or_else(|| catalog::extended(error.extended_code).to_owned());
-                Error::from_code(error.extended_code, message, around)
+                let extended = error.extended_code.get();
+                let message = message.unwrap_or_else(|| catalog::extended(extended).to_owned());
+                Error::from_code(extended, message, around)
             }
             other => Error::new(
                 Code::Sqlite(ffi::SQLITE_MISUSE),

@@ -6,7 +6,7 @@ use super::error::Circumstances;
 use super::statement::owned;
 use super::{Args, Code, DumpError, Error, Value};
 use crate::durable::folder_of;
-use rusqlite::types::{ToSqlOutput, ValueRef};
+use rusqlite::types::ValueRef;
 use rusqlite::{Connection, ErrorCode, OpenFlags, ffi};
 use std::io::{self, Write};
 use std::path::Path;
@@ -124,8 +124,9 @@ impl Source for File {
     fn rows(&mut self, sql: &str, args: &Args) -> Result<Vec<Vec<Value>>, Error> {
         let mut statement = self.0.prepare_cached(sql).map_err(failed)?;
         for (index, value) in args.positional.iter().enumerate() {
-            let value = ToSqlOutput::Borrowed(borrowed(value));
-            statement.raw_bind_parameter(index + 1, value).map_err(failed)?;
+            statement
+                .raw_bind_parameter(index + 1, borrowed(value))
+                .map_err(failed)?;
         }
         let width = statement.column_count();
         let mut rows = statement.raw_query();

@@ -87,17 +87,7 @@ impl Connection {
         let facts = match seen {
             Some(facts) if is_long => facts,
             Some(facts) => self.remember(text, facts),
-            None => match self.facts.borrow().get(text) {
-                Some(facts) => *facts,
-                None if statement.expanded_sql().is_none() => {
-                    return Err(Error::new(
-                        Code::SqlNoStatement,
-                        Kind::Invalid,
-                        "the text holds no statement",
-                    ));
-                }
-                None => Facts::default(),
-            },
+            None => self.facts.borrow().get(text).copied().unwrap_or_default(),
         };
         if purpose == For::Running {
             self.mark(facts);

@@ -101,7 +101,7 @@ fn open_each_virtual_table(sqlite: &rusqlite::Connection) -> rusqlite::Result<()
 pub(super) fn may_cause(error: &rusqlite::Error) -> bool {
     match error {
         rusqlite::Error::SqliteFailure(error, _) | rusqlite::Error::SqlInputError { error, .. } => {
-            error.extended_code == SQLITE_ERROR
+            error.extended_code.get() == SQLITE_ERROR
         }
         _ => false,
     }

@@ -34,8 +34,8 @@ pub struct Table {
 
 /// Makes the table known to a connection. A table of the database with the same name wins over it.
 pub fn add_table(connection: &Connection, table: Table) -> Result<()> {
-    const MODULE: Module<'_, Served> = Module::eponymous_only_module();
-    connection.create_module(table.name, &MODULE, Some(table))
+    const MODULE: Module<Served> = Module::eponymous_only_module();
+    connection.create_module(table.name, &MODULE, Some(AssertUnwindSafe(table)))
 }
 
 #[repr(C)]
@@ -45,18 +45,21 @@ struct Served {
     rows: Arc<Rows>,
 }
 
+// SAFETY: the pointers in `base` are SQLite's, which uses them on whichever thread has the connection.
+unsafe impl Send for Served {}
+
 // SAFETY: `repr(C)` with SQLite's struct first.
-unsafe impl<'vtab> VTab<'vtab> for Served {
-    type Aux = Table;
-    type Cursor = Scan;
+unsafe impl VTab for Served {
+    type Aux = AssertUnwindSafe<Table>;
+    type Cursor<'a> = Scan;
 
     fn connect(
         _connection: &mut VTabConnection,
-        aux: Option<&Table>,
-        _module_name: &[u8],
-        _database_name: &[u8],
-        _table_name: &[u8],
-        _args: &[&[u8]],
+        aux: Option<&Self::Aux>,
+        _module_name: &str,
+        _database_name: &str,
+        _table_name: &str,
+        _args: &[&str],
     ) -> Result<(Cow<'static, CStr>, Served)> {
         let table = aux.ok_or_else(|| Error::ModuleError("a table without rows".to_owned()))?;
         let declaration = CString::new(format!("CREATE TABLE x({})", table.columns))?;
@@ -72,7 +75,7 @@ unsafe impl<'vtab> VTab<'vtab> for Served {
         Ok(true)
     }
 
-    fn open(&'vtab mut self) -> Result<Scan> {
+    fn open(&self) -> Result<Scan> {
         Ok(Scan {
             base: sqlite3_vtab_cursor::default(),
             source: Arc::clone(&self.rows),
@@ -93,7 +96,7 @@ struct Scan {
 
 // SAFETY: `repr(C)` with SQLite's struct first.
 unsafe impl VTabCursor for Scan {
-    fn filter(&mut self, _idx_num: c_int, _idx_str: Option<&str>, _args: &Filters<'_>) -> Result<()> {
+    fn filter(&mut self, _idx_num: c_int, _idx_str: Option<&CStr>, _args: &Filters<'_>) -> Result<()> {
         self.at = 0;
         self.rows = catch_unwind(AssertUnwindSafe(|| (self.source)()))
             .map_err(|_| Error::ModuleError("the rows could not be had".to_owned()))?;

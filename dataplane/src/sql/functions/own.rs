@@ -5,7 +5,7 @@
 
 use crate::vfs::{self, Argument, Buffer, Call, Failure};
 use rusqlite::limits::Limit;
-use rusqlite::types::{ToSql, ToSqlOutput, Value, ValueRef};
+use rusqlite::types::{Assign, ToSql, ValueRef};
 use rusqlite::{Connection, Row, ffi, params_from_iter};
 use std::cell::OnceCell;
 
@@ -87,20 +87,21 @@ pub(super) fn copy(row: &Row<'_>, column: usize) -> Result<Option<Buffer>, Failu
 }
 
 impl ToSql for Argument<'_> {
-    fn to_sql(&self) -> rusqlite::Result<ToSqlOutput<'_>> {
-        Ok(match self {
-            Argument::Null => ToSqlOutput::Owned(Value::Null),
-            Argument::Integer(number) => ToSqlOutput::Owned(Value::Integer(*number)),
-            Argument::Text(bytes) => ToSqlOutput::Borrowed(ValueRef::Text(bytes)),
-            Argument::Blob(bytes) => ToSqlOutput::Borrowed(ValueRef::Blob(bytes)),
-        })
+    fn to_sql(&self, to: Assign) -> rusqlite::Result<()> {
+        let value = match self {
+            Argument::Null => ValueRef::Null,
+            Argument::Integer(number) => ValueRef::Integer(*number),
+            Argument::Text(bytes) => ValueRef::Text(bytes),
+            Argument::Blob(bytes) => ValueRef::Blob(bytes),
+        };
+        value.to_sql(to)
     }
 }
 
 impl From<rusqlite::Error> for Failure {
     fn from(error: rusqlite::Error) -> Failure {
         match error {
-            rusqlite::Error::SqliteFailure(error, words) => match error.extended_code {
+            rusqlite::Error::SqliteFailure(error, words) => match error.extended_code.get() {
                 ffi::SQLITE_TOOBIG => Failure::TooBig,
                 ffi::SQLITE_NOMEM => Failure::NoMemory,
                 _ => Failure::Refused(words.unwrap_or_else(|| error.to_string())),

@@ -16,6 +16,7 @@ fn what_reaches_past_the_database_is_denied_and_says_so() {
         ("DETACH main", "DETACH"),
         ("VACUUM INTO 'copy.db'", "VACUUM INTO"),
         ("VACUUM INTO ('copy' || '.db')", "VACUUM INTO"),
+        ("VACUUM temp INTO 'copy.db'", "VACUUM INTO"),
     ] {
         let error = error(&mut connection, sql);
         assert_eq!(

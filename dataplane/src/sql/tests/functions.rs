@@ -5,7 +5,7 @@ use crate::sql::{Args, Budget, Code, Connection, Kind, Value};
 use proptest::prelude::*;
 use rusqlite::ffi;
 use rusqlite::limits::Limit;
-use rusqlite::types::{ToSql, ToSqlOutput, Value as Stored, ValueRef};
+use rusqlite::types::{Assign, ToSql, Value as Stored, ValueRef};
 use std::time::Duration;
 
 /// A value of any kind; texts are any bytes.
@@ -16,11 +16,11 @@ pub(super) enum Any {
 }
 
 impl ToSql for Any {
-    fn to_sql(&self) -> rusqlite::Result<ToSqlOutput<'_>> {
-        Ok(match self {
-            Any::Text(bytes) => ToSqlOutput::Borrowed(ValueRef::Text(bytes)),
-            Any::Other(value) => ToSqlOutput::Borrowed(value.into()),
-        })
+    fn to_sql(&self, to: Assign) -> rusqlite::Result<()> {
+        match self {
+            Any::Text(bytes) => ValueRef::Text(bytes).to_sql(to),
+            Any::Other(value) => value.to_sql(to),
+        }
     }
 }
 
@@ -56,7 +56,7 @@ pub(super) fn outcome(connection: &rusqlite::Connection, call: &str, values: &[A
         Ok((value.data_type().to_string(), bytes))
     });
     answer.map_err(|error| match error {
-        rusqlite::Error::SqliteFailure(error, _) => error.extended_code,
+        rusqlite::Error::SqliteFailure(error, _) => error.extended_code.get(),
         other => panic!("{call}: {other}"),
     })
 }

@@ -1,7 +1,7 @@
 //! Another connection changes the schema while a statement is prepared.
 
-use super::fixture::{budget, integer, run, script, writer};
-use crate::sql::{Connection, Error, Options, Role};
+use super::fixture::{budget, error, integer, open_writer, run, script, writer};
+use crate::sql::{Connection, Error, Kind, Options, Role};
 use crate::vfs::{Backend, Batch, ReadError, Refusal, View};
 use parking_lot::Mutex;
 use rand::rngs::StdRng;
@@ -99,4 +99,16 @@ fn a_query_that_is_overtaken_for_ever_ends_before_its_time() {
     assert_eq!(error.code().name(), "SQLITE_SCHEMA", "{error:?}");
     backend.migration.lock().share = 0.0;
     assert_eq!(integer(&mut reader, "SELECT count(*) FROM v"), 1);
+}
+
+/// SQLite before 3.55 made them on the temporary table.
+#[test]
+fn a_vacuum_keeps_the_indexes_of_a_table_that_a_temporary_one_hides() {
+    let (memory, mut connection) = writer();
+    script(
+        &mut connection,
+        "CREATE TABLE t(a); CREATE UNIQUE INDEX u ON t(a); INSERT INTO t VALUES (1); CREATE TEMP TABLE t(a); VACUUM",
+    );
+    let twin = error(&mut open_writer(&memory), "INSERT INTO t VALUES (1)");
+    assert_eq!(twin.kind(), Kind::Constraint);
 }

@@ -50,7 +50,7 @@ impl Sql for rusqlite::Connection {
     fn run(&mut self, sql: &str) -> Outcome {
         rows_of(self, sql).map_err(|error| match error {
             rusqlite::Error::SqliteFailure(error, _) | rusqlite::Error::SqlInputError { error, .. } => {
-                error.extended_code
+                error.extended_code.get()
             }
             other => panic!("{sql}: {other}"),
         })
