@@ -790,3 +790,17 @@ fn only_the_outermost_release_ends_a_lost_transaction() {
         assert_eq!(integer(&mut connection, "SELECT count(*) FROM t"), 0, "{before}");
     }
 }
+
+/// With STAT4 each connection would hold whole keys for as long as it lives, and with enough of them none could read its schema.
+#[test]
+fn statistics_of_large_keys_cost_a_connection_no_memory() {
+    let (memory, mut connection) = writer();
+    script(
+        &mut connection,
+        "CREATE TABLE t(a); CREATE INDEX i ON t(a);
+         INSERT INTO t SELECT value || zeroblob(1000000) FROM json_each('[1, 2, 3, 4, 5, 6, 7, 8]'); ANALYZE",
+    );
+    let mut reader = open_reader(&memory);
+    assert_eq!(integer(&mut reader, "SELECT max(rowid) FROM t"), 8);
+    assert!(reader.memory_used() < 1 << 20, "{}", reader.memory_used());
+}
