@@ -121,7 +121,6 @@ impl Connection {
             .set_prepared_statement_cache_capacity(limits.cached_statements);
         for (option, value) in [
             (DbConfig::SQLITE_DBCONFIG_DEFENSIVE, true),
-            (DbConfig::SQLITE_DBCONFIG_TRUSTED_SCHEMA, false),
             // As libSQL's server has it: its clients cannot turn them on for a transaction that they begin.
             (DbConfig::SQLITE_DBCONFIG_ENABLE_FKEY, true),
             (DbConfig::SQLITE_DBCONFIG_ENABLE_FTS3_TOKENIZER, false),

@@ -162,12 +162,7 @@ pub(super) fn note(facts: &mut Facts, context: &AuthContext<'_>, runs: bool) {
     facts.touches_connection |= is_temporary
         && matches!(
             context.action,
-            AuthAction::CreateVtable { .. }
-                | AuthAction::Insert { .. }
-                | AuthAction::Pragma {
-                    pragma_value: Some(_),
-                    ..
-                }
+            AuthAction::CreateVtable { .. } | AuthAction::Insert { .. } | AuthAction::Pragma { .. }
         );
     facts.touches_connection |= touches_connection(&context.action);
     facts.asks_counters |= asks_counters(&context.action);

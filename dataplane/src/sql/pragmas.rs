@@ -95,7 +95,8 @@ const RULES: [(&str, Rule); 69] = [
     ("temp_store", Rule::Kept),
     ("temp_store_directory", Rule::Refused),
     ("threads", Rule::Told),
-    ("trusted_schema", Rule::Off),
+    // On, as in SQLite: else no view or trigger could search a full-text index. A schema can call nothing that a statement cannot.
+    ("trusted_schema", Rule::Connection),
     ("user_version", Rule::Database),
     ("wal_autocheckpoint", Rule::Told),
     ("wal_checkpoint", Rule::Database),

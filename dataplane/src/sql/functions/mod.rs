@@ -31,6 +31,7 @@ mod unhex;
 use super::budget::Watch;
 use crate::vfs::{self, Auxiliary, Call, Failure, Function, Held, IsOver};
 use rusqlite::Connection;
+use rusqlite::config::DbConfig;
 use std::sync::Arc;
 
 static FUNCTIONS: [&Function; 12] = [
@@ -61,10 +62,12 @@ pub(super) fn install(connection: &Connection, watch: &Arc<Watch>) -> rusqlite::
 /// Puts those of FTS5 on a connection, before a statement runs that needs them: most connections never do, and asking
 /// for FTS5's interface costs more than all other functions together.
 pub(super) fn install_auxiliaries(connection: &Connection, watch: &Arc<Watch>) -> rusqlite::Result<()> {
-    let is_over = is_over(watch);
-    vfs::add_auxiliaries(connection, &AUXILIARIES, &is_over)?;
-    // What is prepared has FTS5's own. A function that is replaced makes SQLite prepare everything anew.
-    vfs::add_function(connection, &search::INSTR, &is_over)
+    vfs::add_auxiliaries(connection, &AUXILIARIES, &is_over(watch))?;
+    // What is prepared has FTS5's own. An option that changes makes SQLite prepare everything anew. So would a function that is replaced,
+    // but not while an R-tree is open. Tested by `ranks_are_there_after_a_write_to_an_r_tree`.
+    connection.set_db_config(DbConfig::SQLITE_DBCONFIG_ENABLE_QPSG, true)?;
+    connection.set_db_config(DbConfig::SQLITE_DBCONFIG_ENABLE_QPSG, false)?;
+    Ok(())
 }
 
 /// Whether a function is one of FTS5's that are ours.

@@ -1,6 +1,6 @@
 //! `bm25`, `highlight` and `snippet` answer as FTS5's own do, and end where those would not.
 
-use super::fixture::{CpuTime, script, writer, writer_with};
+use super::fixture::{CpuTime, integer, open_writer, rows, script, text, writer, writer_with};
 use super::functions::{Any, Outcome, outcome, stock};
 use crate::sql::functions::install_auxiliaries;
 use crate::sql::{Args, Budget, Connection, Kind, Value};
@@ -178,4 +178,34 @@ fn what_asks_for_ranks_or_marks_gets_ours() {
         assert_eq!(result.rows.len(), 1, "{asks}");
         assert!(connection.has_auxiliaries.get(), "{asks}");
     }
+}
+
+#[test]
+fn ranks_are_there_after_a_write_to_an_r_tree() {
+    let (_, mut connection) = writer();
+    script(
+        &mut connection,
+        "CREATE VIRTUAL TABLE r USING rtree(id, a, b); CREATE VIRTUAL TABLE f USING fts5(a); INSERT INTO f VALUES ('x');
+         BEGIN; INSERT INTO r VALUES (1, 1, 2)",
+    );
+    assert_eq!(
+        integer(&mut connection, "SELECT rowid FROM f('x') ORDER BY rank"),
+        1
+    );
+    script(&mut connection, "INSERT INTO r VALUES (2, 1, 2); COMMIT");
+    assert_eq!(integer(&mut connection, "SELECT count(*) FROM r WHERE a < 2"), 2);
+}
+
+#[test]
+fn views_and_triggers_search_a_full_text_index() {
+    let (memory, mut connection) = writer();
+    script(
+        &mut connection,
+        "CREATE VIRTUAL TABLE f USING fts5(a); INSERT INTO f VALUES ('x y'), ('x z'); CREATE TABLE stop(word);
+         CREATE VIEW found AS SELECT highlight(f, 0, '[', ']') FROM f WHERE f MATCH 'x' ORDER BY bm25(f);
+         CREATE TRIGGER stops AFTER INSERT ON stop BEGIN DELETE FROM f WHERE f MATCH new.word; END",
+    );
+    let mut other = open_writer(&memory);
+    script(&mut other, "INSERT INTO stop VALUES ('z')");
+    assert_eq!(rows(&mut other, "SELECT * FROM found"), [[text("[x] y")]]);
 }

@@ -10,11 +10,10 @@ const SCHEMA: &str = "PRAGMA foreign_keys=OFF; CREATE TABLE p(id INTEGER PRIMARY
                       CREATE TABLE c(p REFERENCES p(id)); INSERT INTO p VALUES (1, 2, 3); INSERT INTO c VALUES (9)";
 
 /// Set only to what is off, or not at all.
-const REFUSED: [&str; 5] = [
+const REFUSED: [&str; 4] = [
     "hard_heap_limit",
     "soft_heap_limit",
     "temp_store_directory",
-    "trusted_schema",
     "writable_schema",
 ];
 
@@ -137,7 +136,6 @@ fn what_drivers_wish_at_connect_is_taken_without_effect() {
         "default_cache_size",
         "fullfsync",
         "checkpoint_fullfsync",
-        "trusted_schema",
         "writable_schema",
     ];
     let state = |connection: &mut Connection| asked.map(|name| rows(connection, &format!("PRAGMA {name}")));
@@ -162,7 +160,6 @@ fn what_drivers_wish_at_connect_is_taken_without_effect() {
         "PRAGMA wal_autocheckpoint=1",
         "PRAGMA threads=8",
         "PRAGMA fullfsync=1",
-        "PRAGMA trusted_schema=OFF",
         "PRAGMA writable_schema=0",
     ] {
         run(&mut connection, sql).unwrap_or_else(|error| panic!("{sql}: {error}"));
@@ -190,7 +187,6 @@ fn what_reaches_past_the_database_is_refused_with_a_sentence() {
     for sql in [
         "PRAGMA writable_schema=ON",
         "PRAGMA writable_schema=RESET",
-        "PRAGMA trusted_schema=1",
         "PRAGMA temp_store_directory='/tmp'",
         "PRAGMA data_store_directory='/tmp'",
         "PRAGMA lock_proxy_file='/tmp/x'",
@@ -244,7 +240,11 @@ fn pragmas_can_be_read_and_set_to_what_they_are() {
 
 #[test]
 fn what_a_pragma_leaves_in_the_temporary_schema_nobody_else_finds() {
-    for sql in ["PRAGMA temp.page_size=8192", "PRAGMA TEMP.user_version=42"] {
+    for sql in [
+        "PRAGMA temp.page_size=8192",
+        "PRAGMA TEMP.user_version=42",
+        "PRAGMA temp.incremental_vacuum",
+    ] {
         let (_, mut connection) = writer();
         run(&mut connection, sql).expect("it runs");
         assert!(connection.is_marked(), "{sql}");

@@ -60,11 +60,7 @@ impl Sql for rusqlite::Connection {
 /// SQLite as it is, with a database in memory.
 pub(crate) fn stock() -> rusqlite::Connection {
     start().expect("SQLite starts");
-    let stock = rusqlite::Connection::open_in_memory().expect("opens");
-    stock
-        .set_db_config(rusqlite::config::DbConfig::SQLITE_DBCONFIG_TRUSTED_SCHEMA, false)
-        .expect("sets");
-    stock
+    rusqlite::Connection::open_in_memory().expect("opens")
 }
 
 fn rows_of(connection: &rusqlite::Connection, sql: &str) -> rusqlite::Result<Rows> {
