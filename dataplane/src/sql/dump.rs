@@ -177,6 +177,7 @@ struct Dump<'a, S, W> {
 impl<S: Source, W: Write> Dump<'_, S, W> {
     fn write(mut self) -> Result<(), DumpError> {
         self.must_hide_no_table()?;
+        self.must_index_no_shadow()?;
         for name in ["application_id", "user_version"] {
             let rows = self.rows(&format!("PRAGMA {name}"), &Args::NONE)?;
             if let Some([Value::Integer(set @ (..=-1 | 1..))]) = rows.first().map(Vec::as_slice) {
@@ -191,11 +192,7 @@ impl<S: Source, W: Write> Dump<'_, S, W> {
         self.made_by(
             match self.purpose {
                 For::Reading => "type IN ('index', 'trigger')",
-                // Of indexes those of shadow tables are left.
-                For::Copying => {
-                    "(type = 'trigger' OR type = 'index'
-                      AND tbl_name COLLATE NOCASE IN (SELECT name FROM pragma_table_list WHERE type = 'shadow'))"
-                }
+                For::Copying => "type = 'trigger'",
             },
             &Args::NONE,
         )
@@ -252,6 +249,19 @@ impl<S: Source, W: Write> Dump<'_, S, W> {
             "SQLite takes the table {table} for a part of a full-text index, because of its name: rename it before"
         );
         Err(Error::arguments(message))
+    }
+
+    /// SQLite reads an index on a shadow table, and since 3.55 makes none.
+    fn must_index_no_shadow(&mut self) -> Result<(), Error> {
+        let indexes = "SELECT name FROM sqlite_schema WHERE type = 'index' AND sql NOT NULL
+                       AND tbl_name COLLATE NOCASE IN (SELECT name FROM pragma_table_list() WHERE type = 'shadow')";
+        let indexes = self.rows(indexes, &Args::NONE)?;
+        let Some([Value::Text(index)]) = indexes.first().map(Vec::as_slice) else {
+            return Ok(());
+        };
+        Err(Error::arguments(format!(
+            "the index {index} is on a table that a virtual table keeps for itself, and cannot be made again: drop it before"
+        )))
     }
 
     /// The statements that made these parts of the schema.

@@ -102,14 +102,14 @@ async fn a_file_in_the_default_mode_is_copied_to_the_last_byte() {
     let (source, copy) = (dir.path().join("source.db"), dir.path().join("copy.db"));
     let before = Connection::open(&source).expect("a file");
     // Texts in another encoding than SQLite was told, a sequence without its table, a view that ends in a comment, settings of an
-    // index, an index on a shadow table, and rows whose index pages are far more than their text.
+    // index, and rows whose index pages are far more than their text.
     let filled = before.execute_batch(
         "PRAGMA foreign_keys=OFF;
          CREATE TABLE t (v); INSERT INTO t VALUES (CAST(x'636166e9' AS TEXT));
          CREATE TABLE gone (id INTEGER PRIMARY KEY AUTOINCREMENT); INSERT INTO gone VALUES (5); DROP TABLE gone;
          CREATE VIEW w AS SELECT * FROM t -- all of it
          ; CREATE VIRTUAL TABLE f USING fts5(v); INSERT INTO f(f, rank) VALUES ('rank', 'bm25(5.0)'); INSERT INTO f VALUES ('a word');
-         CREATE VIRTUAL TABLE boxes USING rtree(id, x0, x1, +label); CREATE INDEX by_label ON boxes_rowid (a0);
+         CREATE VIRTUAL TABLE boxes USING rtree(id, x0, x1, +label);
          CREATE TABLE keys (k BLOB PRIMARY KEY, l BLOB UNIQUE);
          INSERT INTO keys WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 20000)
              SELECT randomblob(16), randomblob(16) FROM n",
@@ -192,6 +192,10 @@ async fn what_cannot_be_copied_is_said() {
             "NOT NULL constraint failed",
         ),
         ("CREATE VIRTUAL TABLE f USING fts5(v, content=gone)", "no such table: main.gone"),
+        (
+            "CREATE VIRTUAL TABLE boxes USING rtree(id, x0, x1, +label); CREATE INDEX by_label ON boxes_rowid (a0)",
+            "the index by_label",
+        ),
     ]
     .into_iter()
     .enumerate()
