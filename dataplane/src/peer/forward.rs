@@ -43,10 +43,12 @@ pub(crate) enum PassError {
     Broken(String, String),
 }
 
-/// Headers that belong to a connection, or that the sender makes itself.
+/// Headers that belong to a connection.
+///
+/// INVARIANT: a reply keeps its length. Proxies that speak HTTP/1.0 would take one that breaks off for whole. Tested by
+/// `a_reply_that_is_passed_on_says_its_length`.
 const OF_CONNECTION: &[HeaderName] = &[
     header::CONNECTION,
-    header::CONTENT_LENGTH,
     header::TRANSFER_ENCODING,
     header::UPGRADE,
     header::TE,
@@ -99,7 +101,8 @@ pub(crate) async fn pass_on(link: &Link, request: Request<Body>) -> Result<Respo
         true => PassError::NotSent(link.address.clone(), status.message().to_owned()),
         false => broken(status.message()),
     };
-    let (parts, body) = request.into_parts();
+    let (mut parts, body) = request.into_parts();
+    parts.headers.remove(header::CONTENT_LENGTH);
     let head = RequestHead {
         method: parts.method.to_string(),
         // With its authority, if it has one: that may name the database.

@@ -176,6 +176,14 @@ async fn the_body_of_a_request_that_only_reads_is_not_passed_on() {
     }
 }
 
+#[tokio::test]
+async fn a_reply_that_is_passed_on_says_its_length() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let (link, _stop) = link_to(axum::Router::new().fallback(async || "five!"), dir.path()).await;
+    let reply = super::pass_on(&link, http::Request::new(Body::empty())).await;
+    assert_eq!(reply.expect("a reply").headers()["content-length"], "5");
+}
+
 /// To a node that answers requests of clients so.
 async fn link_to(routes: axum::Router, dir: &Path) -> (Arc<Link>, [DropGuard; 2]) {
     let (one, _, stop_one) = peer(1, dir, None).await;
