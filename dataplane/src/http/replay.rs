@@ -5,7 +5,6 @@ use axum::body::{Body, BodyDataStream, Bytes};
 use bytes::BytesMut;
 use futures::stream::Fuse;
 use futures::{StreamExt, future, stream};
-use orion_api::DatabaseId;
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::task::Poll;
@@ -26,7 +25,6 @@ struct Recording {
     readings: u64,
     /// LIMIT: what is kept has its part of the room for bodies, and is forgotten where there is none.
     share: Share,
-    room: Arc<Room>,
     kept: u64,
     is_forgotten: bool,
     had_room: bool,
@@ -34,11 +32,11 @@ struct Recording {
 
 impl Recording {
     fn keep(&mut self, piece: &Bytes) {
-        let bytes = piece.len() as u64;
-        self.kept = self.kept.saturating_add(bytes);
         if self.is_forgotten {
             return;
         }
+        let bytes = piece.len() as u64;
+        self.kept = self.kept.saturating_add(bytes);
         self.is_forgotten = self.kept > KEPT_BYTES_MAX || !self.share.try_take(bytes);
         if self.is_forgotten {
             (self.read, self.small) = (Vec::new(), BytesMut::new());
@@ -71,7 +69,6 @@ impl Replay {
             rest: body.into_data_stream().fuse(),
             readings: 0,
             share: Share::of(room),
-            room: Arc::clone(room),
             kept: 0,
             is_forgotten: false,
             had_room: false,
@@ -86,25 +83,29 @@ impl Replay {
     /// LIMIT: two nodes whose rooms are full of bodies for groups that the other one leads wait for each other, until those are refused.
     pub(super) fn of_whole(room: &Arc<Room>, bytes: Bytes, share: Share) -> Replay {
         let replay = Replay::new(room, Body::empty());
-        {
-            let recording = &mut *replay.0.lock();
-            (recording.kept, recording.share) = (bytes.len() as u64, share);
-            (recording.read, recording.had_room) = (vec![bytes], true);
-        }
+        replay.set_whole(bytes, share);
         replay
+    }
+
+    /// Who reads it now counts it, and [gives it back](Replay::set_whole): until then it is forgotten.
+    ///
+    /// INVARIANT: a body is not counted twice, which would wait for its own room. Tested by `what_its_reader_counts_is_not_kept`
+    /// and `a_request_that_is_tried_here_again_needs_no_more_room`.
+    pub(super) fn leave_to_reader(&self) {
+        self.0.lock().is_forgotten = true;
+    }
+
+    /// It becomes [one that was read whole](Replay::of_whole).
+    pub(super) fn set_whole(&self, bytes: Bytes, share: Share) {
+        let recording = &mut *self.0.lock();
+        (recording.kept, recording.share) = (bytes.len() as u64, share);
+        (recording.read, recording.small) = (vec![bytes], BytesMut::new());
+        (recording.had_room, recording.is_forgotten) = (true, false);
     }
 
     /// Whether it is [one that was read whole](Replay::of_whole).
     pub(super) fn had_room(&self) -> bool {
         self.0.lock().had_room
-    }
-
-    /// Before the body is read: what is kept counts towards this database's half.
-    pub(super) fn charge(&self, database: DatabaseId) {
-        let recording = &mut *self.0.lock();
-        if recording.kept == 0 {
-            recording.share = Share::for_database(&recording.room, Some(database));
-        }
     }
 
     /// Whether there was no room to keep it.
@@ -186,6 +187,19 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn what_its_reader_counts_is_not_kept() {
+        let room = Room::new(1 << 20, 0, Duration::ZERO);
+        let replay = Replay::new(&room, Body::from(vec![7; 900 << 10]));
+        let body = replay.body().expect("not read yet");
+        replay.leave_to_reader();
+        let read = axum::body::to_bytes(body, usize::MAX).await.expect("it ends");
+        assert_eq!(room.used(), 0);
+        replay.set_whole(read.clone(), Share::of(&room));
+        let again = axum::body::to_bytes(replay.while_kept().expect("kept"), usize::MAX).await;
+        assert_eq!(again.expect("it ends"), read);
+    }
+
+    #[tokio::test]
     async fn a_body_that_had_room_keeps_it() {
         let (room, bytes) = (Room::new(1 << 20, 0, Duration::ZERO), 900 << 10);
         let mut share = Share::of(&room);
@@ -219,17 +233,5 @@ mod tests {
                 .expect("read");
             assert_eq!(whole, "one two three");
         }
-    }
-
-    #[tokio::test]
-    async fn what_is_kept_counts_for_its_database() {
-        let (room, database) = (Room::new(1 << 20, 0, Duration::ZERO), DatabaseId::random());
-        let replay = Replay::new(&room, Body::from(vec![0; 600 << 10]));
-        replay.charge(database);
-        axum::body::to_bytes(replay.body().expect("not read yet"), usize::MAX)
-            .await
-            .expect("it is read");
-        let has_room = |database| Share::for_database(&room, Some(database)).try_take(100 << 10);
-        assert!(!has_room(database) && has_room(DatabaseId::random()));
     }
 }

@@ -260,10 +260,12 @@ impl<D: Databases> Http<D> {
         parts_of: impl FnOnce(&T) -> usize,
     ) -> Result<(Admitted<D::Database>, T), HttpError> {
         let mut admitted = self.admit(parts, path).await?;
-        let counts_nothing = parts.extensions.get::<Replay>().and_then(|replay| {
-            replay.charge(admitted.database.id());
-            replay.had_room().then(Room::unlimited)
-        });
+        let replay = parts.extensions.get::<Replay>();
+        let counts_nothing = replay.is_some_and(Replay::had_room).then(Room::unlimited);
+        let replay = replay.filter(|replay| !replay.had_room());
+        if let Some(replay) = replay {
+            replay.leave_to_reader();
+        }
         let reading = Reading {
             bytes_max: self.settings.body_bytes_max as u64,
             pace: self.settings.body_pace,
@@ -294,7 +296,13 @@ impl<D: Databases> Http<D> {
             .await
         {
             Ok(understood) => {
-                body.was(bytes);
+                match replay {
+                    Some(replay) => {
+                        let share = std::mem::replace(&mut admitted.body_share, Share::of(&self.bodies));
+                        replay.set_whole(bytes, share);
+                    }
+                    None => body.was(bytes),
+                }
                 Ok((admitted, understood))
             }
             Err(error) => {

@@ -218,14 +218,24 @@ async fn what_has_nothing_to_do_here_may_have_been_done_there() {
 
 #[tokio::test]
 async fn a_request_that_is_tried_here_again_needs_no_more_room() {
-    let setup = setup_with(|room| {
-        let mut all = Share::of(room);
-        all.cover(2 * room.limit());
-        std::mem::forget(all);
-    })
-    .await;
     let long = format!("SELECT length('{}')", "x".repeat(100_000));
-    let reply = setup.lose_pipeline(&closed(&[&long])).await;
-    assert_eq!(reply.status, 200, "{}", reply.body);
-    assert_eq!(value(&reply, 0)["value"], "100000");
+    for (path, body, length) in [
+        ("/app/v2/pipeline", closed(&[&long]), "\"100000\""),
+        (
+            "/app/v3/cursor",
+            json!({"batch": {"steps": [{"stmt": {"sql": long}}]}}),
+            "\"100000\"",
+        ),
+        ("/app", json!({"statements": [long]}), "[[100000]]"),
+    ] {
+        let setup = setup_with(|room| {
+            let mut all = Share::of(room);
+            all.cover(2 * room.limit());
+            std::mem::forget(all);
+        })
+        .await;
+        let reply = setup.lose(Elsewhere::Leader(group()), path, &[], &body).await;
+        assert_eq!(reply.status, 200, "{path}: {}", reply.body);
+        assert!(reply.body.contains(length), "{path}");
+    }
 }
