@@ -366,13 +366,6 @@ impl Node {
     pub async fn stop(&self) {
         let tasks = &self.shared.tasks;
         self.shared.stop.cancel();
-        if let Some(peers) = self.peers()
-            && tokio::time::timeout(Duration::from_secs(5), peers.finish_forwarded())
-                .await
-                .is_err()
-        {
-            tracing::warn!("some requests of other nodes were not answered in time");
-        }
         tasks.close();
         if tokio::time::timeout(Duration::from_secs(10), tasks.wait())
             .await

@@ -315,8 +315,16 @@ impl Server {
         // First: while another node begins to lead, requests go on to be passed to it.
         self.node.hand_over().await;
         self.stop.cancel();
-        if tokio::time::timeout(DRAIN, self.serving).await.is_err() {
+        let until = tokio::time::Instant::now() + DRAIN;
+        if tokio::time::timeout_at(until, self.serving).await.is_err() {
             tracing::warn!("some requests did not end in time");
+        }
+        if let Some(peers) = self.node.peers()
+            && tokio::time::timeout_at(until, peers.finish_forwarded())
+                .await
+                .is_err()
+        {
+            tracing::warn!("some requests of other nodes were not answered in time");
         }
         self.node.stop().await;
         drop(self.loops);
