@@ -1,13 +1,17 @@
 //! Manifests on a server without a cluster: by the API, and by `orion apply`, `get`, `describe` and `delete`.
 
 use crate::running::{PATIENCE, Running, config, output_of};
+use axum::http::StatusCode;
+use axum::routing::get;
 use orion_api::Kind;
 use orion_api::admin::Outcome;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 use std::path::Path;
 use std::process::{Command, Output};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
+use tokio::sync::{Notify, Semaphore};
 
 const DATABASES: &str = "databases";
 const GROUPS: &str = "replicationgroups";
@@ -254,12 +258,25 @@ async fn the_wish_for_other_tokens_says_who_makes_them_here() {
     server.stop().await;
 }
 
+/// One that expects this text there.
+fn with_script(name: &str, url: &str, text: &str) -> Value {
+    let sum: String = Sha256::digest(text)
+        .iter()
+        .map(|byte| format!("{byte:02x}"))
+        .collect();
+    database(name, json!({"source": {"sqlDump": {"url": url, "sha256": sum}}}))
+}
+
 /// Serves these texts until the test is over, and says where.
 async fn files(texts: &'static [(&'static str, &'static str)]) -> String {
     let mut routes = axum::Router::new();
     for (path, text) in texts {
-        routes = routes.route(path, axum::routing::get(async || *text));
+        routes = routes.route(path, get(async || *text));
     }
+    serve(routes).await
+}
+
+async fn serve(routes: axum::Router) -> String {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0")
         .await
         .expect("a port");
@@ -281,16 +298,7 @@ async fn a_database_begins_with_a_script() {
     let dir = tempfile::tempdir().expect("a folder");
     let settings = config(dir.path(), &format!("source_urls: [\"{url}/public\"]"));
     let server = Running::start(settings).await.expect("it starts");
-    let from = |name: &str, path: &str, text: &str| {
-        let sum: String = Sha256::digest(text)
-            .iter()
-            .map(|byte| format!("{byte:02x}"))
-            .collect();
-        database(
-            name,
-            json!({"source": {"sqlDump": {"url": format!("{url}{path}"), "sha256": sum}}}),
-        )
-    };
+    let from = |name: &str, path: &str, text: &str| with_script(name, &format!("{url}{path}"), text);
     server.apply(&from("app", "/public/good.sql", GOOD)).await;
     server.until_phase("app", "Ready").await;
     let rows = server.run("app", "SELECT v FROM t").await.expect("it serves");
@@ -321,6 +329,93 @@ async fn a_database_begins_with_a_script() {
     server.stop().await;
 }
 
+const SCRIPT: &str = "CREATE TABLE t (v)";
+
+/// A node, and scripts of which `/held.sql` is answered once for each permit and `/lost.sql` then refused.
+struct Held {
+    server: Running,
+    url: String,
+    asked: Arc<Notify>,
+    permits: Arc<Semaphore>,
+    _dir: tempfile::TempDir,
+}
+
+impl Held {
+    async fn start() -> Held {
+        let (asked, permits) = (Arc::new(Notify::new()), Arc::new(Semaphore::new(0)));
+        let held = |status: StatusCode| {
+            let (asked, permits) = (Arc::clone(&asked), Arc::clone(&permits));
+            get(async move || {
+                asked.notify_one();
+                permits.acquire().await.expect("it stays open").forget();
+                (status, SCRIPT)
+            })
+        };
+        let routes = axum::Router::new()
+            .route("/held.sql", held(StatusCode::OK))
+            .route("/lost.sql", held(StatusCode::NOT_FOUND))
+            .route("/prompt.sql", get(async || SCRIPT));
+        let (url, dir) = (serve(routes).await, tempfile::tempdir().expect("a folder"));
+        let settings = config(dir.path(), &format!("source_urls: [\"{url}\"]"));
+        Held {
+            server: Running::start(settings).await.expect("it starts"),
+            url,
+            asked,
+            permits,
+            _dir: dir,
+        }
+    }
+
+    async fn apply(&self, name: &str, path: &str) {
+        self.server
+            .apply(&with_script(name, &format!("{}{path}", self.url), SCRIPT))
+            .await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_script_of_a_deleted_object_does_not_run() {
+    let held = Held::start().await;
+    let server = &held.server;
+    held.apply("app", "/held.sql").await;
+    held.asked.notified().await;
+    server
+        .client
+        .delete_object(DATABASES, "app")
+        .await
+        .expect("deleted");
+    server.apply(&database("app", json!({"adopt": "Existing"}))).await;
+    server.until_phase("app", "Ready").await;
+    held.permits.add_permits(1);
+    // This one has all of its way before it.
+    held.apply("later", "/prompt.sql").await;
+    server.until_phase("later", "Ready").await;
+    let tables = server.run("app", "SELECT * FROM sqlite_schema").await;
+    assert_eq!(tables.expect("it serves").len(), 0);
+    held.server.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_database_that_holds_something_is_not_said_to_be_without_its_script() {
+    let held = Held::start().await;
+    for (name, path, why) in [
+        ("early", "/held.sql", "an empty database only"),
+        ("lost", "/lost.sql", "404"),
+    ] {
+        held.apply(name, path).await;
+        held.asked.notified().await;
+        held.server
+            .run(name, "CREATE TABLE mine (v)")
+            .await
+            .expect("it serves");
+        held.permits.add_permits(1);
+        let failed = held.server.until_phase(name, "Failed").await;
+        let message = failed["status"]["message"].as_str().unwrap_or_default();
+        assert!(message.contains("Retain") && message.contains(why), "{message}");
+    }
+    held.server.stop().await;
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn what_cannot_be_is_refused_with_a_sentence() {
     let dir = tempfile::tempdir().expect("a folder");
@@ -330,6 +425,8 @@ async fn what_cannot_be_is_refused_with_a_sentence() {
         *object.pointer_mut(path).expect("a field") = value;
         object
     };
+    let mut outdented = database("app", json!({}));
+    outdented["deletionPolicy"] = "Delete".into();
     let cases = [
         (with("/spec", json!({})), "spec.groupRef: Required value"),
         (
@@ -347,6 +444,11 @@ async fn what_cannot_be_is_refused_with_a_sentence() {
             "metadata.labels must be a map of texts",
         ),
         (database("app", json!({"size": 1})), "unknown field \"spec.size\""),
+        (
+            with("/metadata", json!({"name": "app", "anotations": {}})),
+            "unknown field \"metadata.anotations\"",
+        ),
+        (outdented, "unknown field \"deletionPolicy\""),
         (database("app", json!({"name": "UP"})), "spec.name"),
         (database("1st", json!({})), "must be a DNS label"),
         (
@@ -500,24 +602,27 @@ async fn objects_outlive_a_restart_in_the_group_that_they_are_about() {
     };
     server.until(DATABASES, "two", "it stays", stays).await;
 
-    // Nor where it is not made yet: it is made where its object lies, and says so.
+    // One that is not made yet would be made where its object lies, and stay there.
     let mut closed = group(1);
     closed["spec"]["schedulable"] = false.into();
     server.apply(&closed).await;
     server.apply(&database("three", json!({}))).await;
     server.until_phase("three", "Pending").await;
+    let elsewhere = database("three", json!({"groupRef": {"name": "second"}}));
+    assert!(server.refusal(&elsewhere).await.contains("delete it"));
     server
-        .apply(&database("three", json!({"groupRef": {"name": "second"}})))
-        .await;
-    server.apply(&group(1)).await;
-    let three = server.until_phase("three", "Ready").await;
-    assert!(stays(&three), "{three:#}");
-    assert_eq!(three["status"]["group"]["name"], "default");
+        .client
+        .delete_object(DATABASES, "three")
+        .await
+        .expect("deleted");
+    server.apply(&elsewhere).await;
+    server.until_phase("three", "Ready").await;
     let made = server
         .client
         .get_database(&"three".parse().expect("a name"))
         .await;
-    assert_eq!(made.expect("made").group.as_str(), "default");
+    assert_eq!(made.expect("made").group.as_str(), "second");
+    server.apply(&group(1)).await;
 
     // Another group's database is not taken over.
     server

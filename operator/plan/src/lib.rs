@@ -27,7 +27,7 @@ mod wishes;
 pub use adoption::{is_adopted, is_made_for};
 pub use finding::{Finding, shortened, timed};
 pub use limits::{note_limits, shown_size};
-pub use load::{Load, script_of};
+pub use load::{Load, refused_script, script_of};
 pub use place::{group_of, name_in_group, present_group};
 pub use rotation::Rotation;
 pub use secrets::{keys_secret_name, main_secret_name, shared_secret};

@@ -5,7 +5,7 @@
 //! idempotency key, by which a node answers a repetition as the first time, for a day.
 
 use crate::SourceSeen;
-use crate::script::as_one_transaction;
+use crate::script::{NOT_EMPTY, as_one_transaction};
 use aws_lc_rs::digest::{SHA256, digest};
 use orion_api::hrana::{Outcome, PipelineRequest, Request, Response};
 use orion_api::{Code, Kind, Version};
@@ -66,16 +66,19 @@ impl Load {
     /// What the results say, where the database was at `before`.
     pub fn ran(&self, results: &[Outcome], before: Version) -> SourceSeen {
         match results {
+            [Outcome::Error(error), ..] if before != Version(0) && error.message == NOT_EMPTY => {
+                refused_script("a script runs in an empty database only".into(), before)
+            }
             [Outcome::Error(error), ..] => {
                 let what = self.said(&error.code, &error.message);
-                refused(format!("the script has an error: {what}"), before)
+                refused_script(format!("the script has an error: {what}"), before)
             }
             [
                 _,
                 Outcome::Ok(Response::GetAutocommit { is_autocommit: true }),
                 ..,
             ] => SourceSeen::Loaded,
-            _ => refused("the script leaves a transaction open".into(), before),
+            _ => refused_script("the script leaves a transaction open".into(), before),
         }
     }
 
@@ -91,7 +94,10 @@ impl Load {
             _ if code == Some(Code::IdempotencyConflict) => Some(SourceSeen::Loaded),
             Kind::Invalid | Kind::Quota | Kind::Forbidden => {
                 let why = self.said(code.map_or("an error", Code::as_str), message);
-                Some(refused(format!("the group refuses the script: {why}"), before))
+                Some(refused_script(
+                    format!("the group refuses the script: {why}"),
+                    before,
+                ))
             }
             _ => None,
         }
@@ -104,12 +110,13 @@ impl Load {
     }
 }
 
-/// A script that fails leaves nothing there, so what is there is from elsewhere.
-fn refused(why: String, before: Version) -> SourceSeen {
+/// That a script does not run, in a database that was at `before`. One that fails leaves nothing there, so what is there is from
+/// elsewhere, or from a run whose outcome got lost.
+pub fn refused_script(why: String, before: Version) -> SourceSeen {
     SourceSeen::Refused(match before {
         Version(0) => why,
         _ => format!(
-            "the database holds something already, and whether it is the script's is not known: look into it, and adopt it without source ({why})"
+            "the database holds something already, maybe the script's: to keep it, delete this object with deletionPolicy Retain, and apply it with adopt and no source ({why})"
         ),
     })
 }

@@ -13,6 +13,9 @@ const STATEMENTS_MAX: usize = 1_000_000;
 /// An error where there is anything: no text but the empty one is taken for JSON that is malformed.
 const IS_EMPTY: &str = "SELECT json('') FROM sqlite_schema LIMIT 1";
 
+/// What SQLite says of that.
+pub(crate) const NOT_EMPTY: &str = "malformed JSON";
+
 /// The statements of `script` in one transaction, or why they cannot be.
 ///
 /// A dump of `sqlite3` has one around all, and switches foreign keys off before it, because a row may come before the one that it

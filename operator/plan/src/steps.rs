@@ -130,13 +130,35 @@ impl<'a> Planner<'a> {
         adopt.is_some_and(|wished| wished == EXISTING || wished.parse() == Ok(made.id))
     }
 
+    /// The id in `spec.adopt`, if that is not the one that it has.
+    ///
+    /// INVARIANT: an object drops no database but the one that it names. Tested by `an_object_that_names_another_id_drops_nothing`.
+    fn other_id(&self) -> Option<DatabaseId> {
+        let named = self.observed.database.spec.adopt.as_ref()?.parse().ok();
+        named.filter(|named| Some(*named) != self.known_id())
+    }
+
     fn keep(&mut self, made: &Made) {
-        self.say(
-            condition::NAME_ACCEPTED,
-            true,
-            reason::AS_WISHED,
-            "the name is its own",
-        );
+        match self.other_id().filter(|other| *other != made.id) {
+            None => self.say(
+                condition::NAME_ACCEPTED,
+                true,
+                reason::AS_WISHED,
+                "the name is its own",
+            ),
+            Some(other) => {
+                let message = format!(
+                    "it has the database {} already, not {other}; correct spec.adopt, or remove it",
+                    made.id
+                );
+                self.stop(
+                    Phase::Degraded,
+                    condition::NAME_ACCEPTED,
+                    reason::ADOPTION_REFUSED,
+                    message,
+                );
+            }
+        }
         if made.state != DatabaseState::Active {
             self.phase = Phase::Degraded;
         }
@@ -336,14 +358,7 @@ impl<'a> Planner<'a> {
         let is_abandoned = annotations.is_some_and(|all| all.contains_key(ABANDON));
         let is_gone = matches!(observed.group, GroupSeen::Missing | GroupSeen::Refuses);
         let retains = observed.database.spec.deletion_policy == DeletionPolicy::Retain;
-        let only_adopts = observed
-            .database
-            .spec
-            .adopt
-            .as_ref()
-            .is_some_and(|id| id != EXISTING);
-        let was_never_made = self.known_id().is_none() && only_adopts;
-        let is_anothers = observed.is_adopted || was_never_made;
+        let is_anothers = observed.is_adopted || self.other_id().is_some();
         if is_abandoned || is_gone || retains || observed.namespace_goes || is_anothers {
             self.actions.push(DatabaseAction::RemoveFinalizer);
             return None;

@@ -10,7 +10,7 @@ use orion_api::client::{Client, DownloadError, SqlOptions};
 use orion_crds::Database;
 use orion_crds::database::SqlDump;
 use orion_crds::reference::KeyRef;
-use orion_plan::{Load, script_of};
+use orion_plan::{Load, refused_script, script_of};
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -91,7 +91,7 @@ async fn run(shared: &Shared, database: &Database, node: &Client, made: &Made) -
     let (what, found) = read(shared, database, script).await?;
     let load = match found.and_then(|bytes| Load::new(database, script, &what, bytes)) {
         Ok(load) => load,
-        Err(why) => return Ok(SourceSeen::Refused(why)),
+        Err(why) => return Ok(refused_script(why, node.get_database(&made.name).await?.version)),
     };
     shared.writes.next()?;
     let named = node.get_database(&made.name).await?;

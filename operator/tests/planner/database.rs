@@ -684,6 +684,17 @@ fn a_database_is_dropped_when_its_retention_is_known() {
 }
 
 #[test]
+fn an_object_that_names_another_id_drops_nothing() {
+    for (named, is_its_own) in [(ID, true), (OTHER, false)] {
+        let object = with_id(database(json!({"adopt": named, "deletionPolicy": "Delete"})), ID);
+        let kept = plan(&observed(object.clone(), Seen::Known(Some(made(ID)))));
+        assert_eq!(ready_reason(&kept) == reason::ADOPTION_REFUSED, !is_its_own);
+        let ended = plan(&observed(deleting(object), Seen::Known(Some(made(ID)))));
+        assert_eq!((drops(&ended), goes(&ended)), (is_its_own, !is_its_own));
+    }
+}
+
+#[test]
 fn no_secret_is_to_hold_two_things() {
     let token = |name: &str| json!({"name": "t", "secretName": name});
     for (spec, shared) in [

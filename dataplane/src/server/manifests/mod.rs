@@ -103,6 +103,16 @@ impl Manifests {
         catch_up(group).await?;
         let before = group.catalog.objects.get(&key);
         let old = before.as_deref().map(value);
+        if let Some(old) = old.as_ref().filter(|_| key.kind == DATABASES)
+            && old["status"]["databaseId"].is_null()
+            && manifest.group() != group.name.as_str()
+        {
+            return Err(invalid(format!(
+                "spec.groupRef: {} would still be made in the group {}; delete it, and apply it again",
+                title(&key),
+                group.name
+            )));
+        }
         let new = manifest.object(old.as_ref());
         let new = kind
             .admit(&new, old.as_ref())

@@ -11,6 +11,26 @@ const API_VERSION: &str = "orion-db.dev/v1alpha1";
 /// The one namespace that there is without a cluster.
 const NAMESPACE: &str = "default";
 
+/// The fields of an object, and those of its `metadata` (Kubernetes' ObjectMeta).
+const FIELDS: [&str; 5] = ["apiVersion", "kind", "metadata", "spec", "status"];
+const METADATA: [&str; 15] = [
+    "annotations",
+    "creationTimestamp",
+    "deletionGracePeriodSeconds",
+    "deletionTimestamp",
+    "finalizers",
+    "generateName",
+    "generation",
+    "labels",
+    "managedFields",
+    "name",
+    "namespace",
+    "ownerReferences",
+    "resourceVersion",
+    "selfLink",
+    "uid",
+];
+
 /// What somebody wants an object to be.
 #[derive(Clone, Debug)]
 pub(super) struct Manifest {
@@ -27,6 +47,15 @@ impl Manifest {
     pub(super) fn read(mut manifest: Value, kind: &Kind, name: &str) -> Result<Manifest, String> {
         check_is_for_here(&manifest, kind)?;
         let metadata = &manifest["metadata"];
+        for (path, fields, known) in [
+            ("", &manifest, &FIELDS[..]),
+            ("metadata.", metadata, &METADATA[..]),
+        ] {
+            let mut fields = fields.as_object().into_iter().flat_map(Map::keys);
+            if let Some(unknown) = fields.find(|field| !known.contains(&field.as_str())) {
+                return Err(format!("unknown field \"{path}{unknown}\""));
+            }
+        }
         if metadata["name"] != name {
             return Err(format!("metadata.name must be {name:?}, as in the path"));
         }

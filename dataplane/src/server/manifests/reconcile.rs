@@ -17,7 +17,7 @@ use orion_plan::{
     name_in_group, note_limits, now, plan_database, shortened,
 };
 use serde_json::Value;
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -140,23 +140,19 @@ impl Reconciler {
         let old = value(object);
         let wish: ReplicationGroup = read(&old)?;
         let group = self.admin.get_group(hosted.group.name.clone()).await?;
-        let databases = hosted
-            .list(false)
-            .into_iter()
-            .map(|database| database.name.to_string());
-        let of_objects = hosted.group.catalog.objects.all();
-        let managed = of_objects
+        let databases = hosted.list(false);
+        let had: HashSet<String> = databases_of(hosted)
+            .filter_map(|object| object.status?.database_id)
+            .collect();
+        let names = databases.iter().map(|database| database.name.to_string());
+        let managed = databases
             .iter()
-            .filter(|object| object.key.kind == DATABASES)
-            .filter_map(|object| {
-                value(object)["status"]["databaseName"]
-                    .as_str()
-                    .map(str::to_owned)
-            });
+            .filter(|database| had.contains(&database.id.to_string()))
+            .map(|database| database.name.to_string());
         let observed = group_status::Observed {
             group: &group,
             reached,
-            databases: &databases.collect(),
+            databases: &names.collect(),
             managed: &managed.collect(),
         };
         let status = group_status::status(&wish, observed, &now());
@@ -312,7 +308,12 @@ impl Reconciler {
             }
             DatabaseAction::Load(_) => {
                 if let Seen::Known(Some(made)) = &observed.made {
-                    self.scripts.begin(&observed.database, made);
+                    let (group, key) = (Arc::clone(&hosted.group), object.key.clone());
+                    let uid = value(object)["metadata"]["uid"].take();
+                    self.scripts.begin(&observed.database, made, move || {
+                        let now = group.catalog.objects.get(&key).map(|object| value(&object));
+                        now.is_some_and(|now| now["metadata"]["uid"] == uid && !is_deleting(&now))
+                    });
                 }
                 return Ok(());
             }

@@ -10,7 +10,7 @@ use orion_api::client::{DownloadError, Downloads};
 use orion_api::hrana::Outcome;
 use orion_api::{Code, NodeId};
 use orion_crds::Database;
-use orion_plan::{Load, SourceSeen, script_of};
+use orion_plan::{Load, SourceSeen, refused_script, script_of};
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -112,7 +112,15 @@ impl Scripts {
     }
 
     /// Runs it in the database that was made for it, unless that goes on, or was refused a moment ago.
-    pub(super) fn begin(self: &Arc<Scripts>, database: &Database, made: &Made) {
+    ///
+    /// INVARIANT: not for an object that has gone while it was read: the database may be another one's by then. Tested by
+    /// `the_script_of_a_deleted_object_does_not_run`.
+    pub(super) fn begin(
+        self: &Arc<Scripts>,
+        database: &Database,
+        made: &Made,
+        is_wanted: impl Fn() -> bool + Send + Sync + 'static,
+    ) {
         if !self.runs.lock().begin(uid(database), Instant::now()) {
             return;
         }
@@ -120,7 +128,7 @@ impl Scripts {
         tokio::spawn(async move {
             let ran = scripts
                 .stop
-                .run_until_cancelled(scripts.load(&database, &made))
+                .run_until_cancelled(scripts.load(&database, &made, is_wanted))
                 .await;
             let seen = match ran {
                 Some(Ok(seen)) => seen,
@@ -136,7 +144,12 @@ impl Scripts {
         });
     }
 
-    async fn load(&self, database: &Database, made: &Made) -> Result<SourceSeen, Error> {
+    async fn load(
+        &self,
+        database: &Database,
+        made: &Made,
+        is_wanted: impl Fn() -> bool,
+    ) -> Result<SourceSeen, Error> {
         let script = script_of(database);
         let Some((script, url)) = script.and_then(|script| Some((script, script.url.as_ref()?))) else {
             return Ok(SourceSeen::Untried);
@@ -144,20 +157,16 @@ impl Scripts {
         let Some(_turn) = self.downloads.turn() else {
             return Ok(SourceSeen::Untried);
         };
-        let bytes = match self.downloads.read(url).await {
-            Ok(bytes) => bytes,
-            Err(why) => return Ok(SourceSeen::Refused(not_read(&why))),
-        };
-        let load = alone::aside_if(true, || Load::new(database, script, "the script", bytes));
-        let load = match load {
+        let bytes = self.downloads.read(url).await.map_err(|why| not_read(&why));
+        let load = alone::aside_if(true, || Load::new(database, script, "the script", bytes?));
+        match is_wanted() {
             // Objects are shown to who has the admin API, and may do anything here.
-            Ok(load) => load.open(),
-            Err(why) => return Ok(SourceSeen::Refused(why)),
-        };
-        self.run(load, made).await
+            true => self.run(load.map(Load::open), made).await,
+            false => Ok(SourceSeen::Untried),
+        }
     }
 
-    async fn run(&self, load: Load, made: &Made) -> Result<SourceSeen, Error> {
+    async fn run(&self, load: Result<Load, String>, made: &Made) -> Result<SourceSeen, Error> {
         let target = self.databases.find(made.name.as_str())?;
         if target.id() != made.id {
             return Err(Error::new(
@@ -166,6 +175,10 @@ impl Scripts {
             ));
         }
         let before = target.position().version;
+        let load = match load {
+            Ok(load) => load,
+            Err(why) => return Ok(refused_script(why, before)),
+        };
         let key = idempotency_key(load.idempotency_key.clone(), &load.request)?;
         let options = RequestOptions {
             idempotency: Some(key),
