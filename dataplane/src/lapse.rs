@@ -7,10 +7,6 @@
 pub(crate) enum Lapse {
     /// A leader counts its lease from the answer of a follower and not from the question.
     LeaseFromTheAnswer,
-    /// A node that is started again leads on in the term that it led.
-    LeaderIsRestored,
-    /// A voter that is started again votes at once.
-    PromiseIsForgotten,
     /// A change of members that an earlier leader began stays as it is.
     ChangeIsLeftHalfWay,
 }

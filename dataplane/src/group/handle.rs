@@ -8,7 +8,6 @@ use super::{Catalog, Error, Machine, Options, snapshot_file};
 use crate::alone;
 use crate::clock::Clock;
 use crate::entry::{Kind, Proposal};
-use crate::lapse::{self, Lapse};
 use crate::log::{GroupLog, LocalLog};
 use crate::overlay::Pages;
 use crate::owner::Incarnation;
@@ -112,8 +111,6 @@ pub(crate) struct Group {
     pub(super) awaited: parking_lot::Mutex<Option<Instant>>,
     /// When a leader last called.
     pub(super) called: Arc<parking_lot::Mutex<Option<Instant>>>,
-    /// Told of each heartbeat that was accepted.
-    pub(super) heard: Arc<Notify>,
     /// Told of each write that is refused because the disk is full.
     pub(super) refused_for_room: Notify,
     has_led_until_stop: AtomicBool,
@@ -215,7 +212,7 @@ impl Group {
         let others = !raft.voter_ids().eq([node.0]);
         let is_behind = lacks(state.last_log_id.map(|id| id.index), committed_below);
         let votes_from = Instant::now()
-            + if is_known && others && !lapse::made(Lapse::PromiseIsForgotten) {
+            + if is_known && others {
                 FORGOTTEN_VOTE
             } else {
                 Duration::ZERO
@@ -240,7 +237,6 @@ impl Group {
             has_led_until_stop: AtomicBool::new(false),
             changing_members: tokio::sync::Mutex::default(),
             called: Arc::default(),
-            heard: Arc::default(),
             votes_from,
             committed_below,
             assent: Assent::new(),
@@ -251,7 +247,6 @@ impl Group {
         });
         if let Some(peers) = &group.peers {
             peers.register(&group.name, Arc::clone(&group) as Arc<dyn Member>);
-            group.let_ticks_rest();
         }
         if let Some(deferred) = &group.deferred {
             group.hand_on_deferred(Arc::clone(deferred));
@@ -572,11 +567,8 @@ fn raft_config(name: &GroupName) -> openraft::Config {
         snapshot_policy: SnapshotPolicy::Never,
         // `Group::purge` decides.
         max_in_snapshot_log_to_keep: u64::MAX,
-        // INVARIANT: a restarted node leads by a new term only. Restored to its old one it would lead before it has
-        // applied what it acknowledged: the log knows of commits only up to the append before the last, and
-        // `Leadership` would take an older entry of the same term for the term's first. Tested by
-        // `a_restarted_server_answers_only_when_what_it_acknowledged_is_applied`.
-        enable_leader_restore: Some(lapse::made(Lapse::LeaderIsRestored)),
+        // A leader that is started again would campaign at once, without a pre-vote and before `campaign_later` lets it.
+        enable_leader_restore: Some(false),
         // A member that was restored from a backup has lost entries that it acknowledged. The next leader would send them; this one would
         // count them as there, and send nothing. Tested by `a_member_that_was_restored_from_a_backup_catches_up`.
         allow_log_reversion: Some(true),

@@ -15,14 +15,13 @@ use futures::StreamExt;
 use futures::stream::BoxStream;
 use openraft::EntryPayload;
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult, TransferLeaderRequest,
-    TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
+    VoteRequest, VoteResponse,
 };
 use openraft::type_config::alias::SnapshotOf;
 use std::error::Error as StdError;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 /// So long after a read had to wait for an entry, this member is told of each commit at once.
@@ -68,7 +67,7 @@ impl Member for Group {
     fn append(
         &self,
         requests: BoxStream<'static, AppendEntriesRequest<Types>>,
-    ) -> BoxStream<'static, Result<StreamAppendResult<Types>, Gone>> {
+    ) -> BoxStream<'static, Result<AppendResult<Types>, Gone>> {
         let called = Arc::clone(&self.called);
         let requests = requests.inspect(move |request| {
             *called.lock() = Some(Instant::now());
@@ -92,46 +91,22 @@ impl Member for Group {
         self.awaited.lock().is_none_or(|at| at.elapsed() > EAGER)
     }
 
-    /// INVARIANT: answered as soon as Raft has noted it, and not only when the entries are durable that came before: a leader
-    /// whose followers' disks stall for longer than its lease would take no more writes. (Raft's thread does wait for a disk that
-    /// was quick until then, once: `log/flusher.rs`.) What a heartbeat is answered for, no vote for anybody else, needs no disk:
-    /// a voter that was started again [waits](Group::vote). Tested by `a_disk_that_stalls_costs_no_lease`.
-    async fn heartbeat(
-        &self,
-        request: AppendEntriesRequest<Types>,
-    ) -> Result<AppendEntriesResponse<Types>, Gone> {
+    /// INVARIANT: answered without waiting for the entries that came before it: a leader whose followers' disks stall for longer than its
+    /// lease would take no more writes. (Raft's thread does wait for a disk that was quick until then, once: `log/flusher.rs`.) Tested by
+    /// `a_disk_that_stalls_costs_no_lease`.
+    async fn heartbeat(&self, request: AppendEntriesRequest<Types>) -> Result<AppendResult<Types>, Gone> {
         *self.called.lock() = Some(Instant::now());
-        let leader = request.vote;
-        let durable = self.raft.append_entries(request);
-        // Raft takes one message after the other: when this has its turn, the heartbeat had it.
-        let (sender, noted) = oneshot::channel();
-        let noted = async {
-            let ask = self.raft.external_request(move |state| {
-                // Nobody waits where the heartbeat was answered first.
-                let _ = sender.send(*state.vote_ref() == leader);
-            });
-            ask.await.is_ok() && noted.await == Ok(true)
-        };
-        tokio::pin!(durable);
-        let answer = tokio::select! {
-            biased;
-            answer = &mut durable => answer,
-            noted = noted => match noted {
-                true => Ok(AppendEntriesResponse::Success),
-                false => durable.await,
-            },
-        };
-        if matches!(answer, Ok(AppendEntriesResponse::Success)) {
-            self.heard.notify_one();
-        }
-        answer.map_err(|error| gone(&error))
+        self.raft
+            .append_entries(request)
+            .await
+            .map_err(|error| gone(&error))
     }
 
     /// INVARIANT: a voter that was started again votes for nobody as long as a leader may count on a vote that it gave
-    /// before: openraft keeps the vote over a restart, but not until when it is good. A leader that asks for its own
+    /// before. openraft sees to that where it finds the vote, which a disk from a backup lacks. A leader that asks for its own
     /// replacement counts on nothing. Tested by `a_voter_that_was_started_again_waits`.
     async fn vote(&self, request: VoteRequest<Types>, pre: bool) -> Result<VoteResponse<Types>, Gone> {
-        if Instant::now() < self.votes_from && !request.leadership_transfer {
+        if Instant::now() < self.votes_from && request.leadership_transfer_from.is_none() {
             return Err(Gone("this voter was started again and does not vote yet".into()));
         }
         // INVARIANT: nobody is voted for who lacks what the archive has. A disk from a backup has forgotten what it acknowledged, and would

@@ -28,7 +28,6 @@ mod snapshot_file;
 mod snapshots;
 #[cfg(test)]
 pub(crate) mod tests;
-mod ticks;
 mod without_store;
 
 pub(crate) use catalog::{Catalog, Database, PartsHash, State};

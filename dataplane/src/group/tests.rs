@@ -792,7 +792,7 @@ async fn who_lacks_what_is_archived_starts_and_votes_only_for_who_has_it() {
     for (newest, is_heard) in [(98, false), (99, true)] {
         let newest = crate::log::log_id(1, 7, newest);
         let mut request = openraft::raft::VoteRequest::new(crate::raft::Vote::new(2, 9), Some(newest));
-        request.leadership_transfer = true;
+        request.leadership_transfer_from = Some(crate::raft::Vote::new_committed(1, 7));
         let voted = crate::peer::Member::vote(&*group, request, true).await;
         assert_eq!(voted.is_ok(), is_heard, "{newest}: {voted:?}");
     }

@@ -6,8 +6,8 @@ use crate::raft::{SnapshotFile, Types, Vote};
 use async_trait::async_trait;
 use futures::stream::BoxStream;
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult, TransferLeaderRequest,
-    TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
+    VoteRequest, VoteResponse,
 };
 
 /// The group cannot answer: it stopped, or it must not yet.
@@ -28,7 +28,7 @@ pub(crate) trait Member: Send + Sync {
     fn append(
         &self,
         requests: BoxStream<'static, AppendEntriesRequest<Types>>,
-    ) -> BoxStream<'static, Result<StreamAppendResult<Types>, Gone>>;
+    ) -> BoxStream<'static, Result<AppendResult<Types>, Gone>>;
 
     /// True while its log cannot grow.
     fn is_full(&self) -> bool;
@@ -40,10 +40,7 @@ pub(crate) trait Member: Send + Sync {
     fn is_patient(&self) -> bool;
 
     /// Notes who leads; nothing is appended.
-    async fn heartbeat(
-        &self,
-        request: AppendEntriesRequest<Types>,
-    ) -> Result<AppendEntriesResponse<Types>, Gone>;
+    async fn heartbeat(&self, request: AppendEntriesRequest<Types>) -> Result<AppendResult<Types>, Gone>;
 
     /// Votes, or says how it would (`pre`).
     async fn vote(&self, request: VoteRequest<Types>, pre: bool) -> Result<VoteResponse<Types>, Gone>;

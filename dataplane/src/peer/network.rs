@@ -12,8 +12,8 @@ use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError
 use openraft::network::v2::RaftNetworkV2;
 use openraft::network::{Backoff, RPCOption, RaftNetworkFactory, stream_append_sequential};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult, TransferLeaderRequest,
-    TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
+    VoteRequest, VoteResponse,
 };
 use openraft::type_config::alias::SnapshotOf;
 use openraft::{AnyError, OptionalSend};
@@ -101,6 +101,20 @@ fn refused(status: tonic::Status) -> CallError {
     RPCError::Unreachable(unreachable(&status))
 }
 
+/// The answer to a single call.
+///
+/// INVARIANT: none waits beyond its time. openraft takes no call back, and sends no heartbeat beside one that is under way: a message that
+/// got lost would end them. Tested by `a_heartbeat_that_nobody_answers_ends`.
+async fn in_time<T>(
+    option: &RPCOption,
+    call: impl Future<Output = Result<tonic::Response<T>, tonic::Status>>,
+) -> Result<T, CallError> {
+    match tokio::time::timeout(option.hard_ttl(), call).await {
+        Ok(answer) => answer.map(tonic::Response::into_inner).map_err(refused),
+        Err(late) => Err(RPCError::Network(NetworkError::new(&late))),
+    }
+}
+
 /// Waits until a member that has the log up to `matched` would need what is to go.
 ///
 /// INVARIANT: no member keeps the leader's log: openraft lets none of it go that a stream may still send, and a member that is
@@ -151,11 +165,11 @@ impl Connection {
         link.request(Some((&self.network.group, self.network.incarnation)), message)
     }
 
-    async fn ballot(&self, request: VoteRequest<Types>, pre: bool) -> Result<VoteResponse<Types>, CallError> {
+    async fn ballot(&self, ballot: Ballot, option: &RPCOption) -> Result<VoteResponse<Types>, CallError> {
         let link = self.link()?;
-        let ballot = self.request(&link, Ballot::new(&request, pre));
-        let voted = link.control.clone().vote(ballot).await.map_err(refused)?;
-        voted.into_inner().try_into().map_err(malformed)
+        let ballot = self.request(&link, ballot);
+        let voted = in_time(option, link.control.clone().vote(ballot)).await?;
+        voted.try_into().map_err(malformed)
     }
 }
 
@@ -165,29 +179,28 @@ impl RaftNetworkV2<Types> for Connection {
     async fn append_entries(
         &mut self,
         request: AppendEntriesRequest<Types>,
-        _option: RPCOption,
-    ) -> Result<AppendEntriesResponse<Types>, CallError> {
+        option: RPCOption,
+    ) -> Result<AppendResult<Types>, CallError> {
         let link = self.link()?;
-        let term = request.vote.leader_id.term;
+        let (term, after) = (request.vote.leader_id.term, request.prev_log_id);
         tells(&self.network.lease, &request);
         let mut heartbeat = Append::from(request);
         heartbeat.retired = self.network.retired.get().cloned();
         let message = self.request(&link, heartbeat);
         let sent = self.network.lease.now();
-        let appended = link.control.clone().heartbeat(message).await.map_err(refused)?;
-        let appended: Appended = appended.into_inner();
+        let appended: Appended = in_time(&option, link.control.clone().heartbeat(message)).await?;
         link.is_full.store(appended.is_full, Ordering::Relaxed);
         if appended.accepts_leader() {
             self.network.lease.accepted(term, self.target.0, sent);
         }
-        appended.of_single().map_err(malformed)
+        appended.result(after).map_err(malformed)
     }
 
     fn stream_append<'s, S>(
         &'s mut self,
         requests: S,
         option: RPCOption,
-    ) -> BoxFuture<'s, Result<BoxStream<'s, Result<StreamAppendResult<Types>, CallError>>, CallError>>
+    ) -> BoxFuture<'s, Result<BoxStream<'s, Result<AppendResult<Types>, CallError>>, CallError>>
     where
         S: Stream<Item = AppendEntriesRequest<Types>> + OptionalSend + Unpin + 'static,
     {
@@ -238,7 +251,7 @@ impl RaftNetworkV2<Types> for Connection {
                 if let Some((term, sent)) = asked.filter(|_| appended.accepts_leader()) {
                     lease.accepted(term, target, sent);
                 }
-                let result = appended.of_stream().map_err(malformed)?;
+                let result = appended.result(None).map_err(malformed)?;
                 if let Ok(Some(id)) = &result {
                     matched.store(id.index, Ordering::Relaxed);
                 }
@@ -264,18 +277,18 @@ impl RaftNetworkV2<Types> for Connection {
     async fn vote(
         &mut self,
         request: VoteRequest<Types>,
-        _option: RPCOption,
+        option: RPCOption,
     ) -> Result<VoteResponse<Types>, CallError> {
-        self.ballot(request, false).await
+        self.ballot(Ballot::new(&request, false), &option).await
     }
 
     async fn pre_vote(
         &mut self,
         request: VoteRequest<Types>,
-        _option: RPCOption,
+        option: RPCOption,
     ) -> Result<VoteResponse<Types>, CallError> {
         self.network.peers.stalls.admit_pre_vote().map_err(refused)?;
-        self.ballot(request, true).await
+        self.ballot(Ballot::new(&request, true), &option).await
     }
 
     async fn full_snapshot(
@@ -306,12 +319,12 @@ impl RaftNetworkV2<Types> for Connection {
     async fn transfer_leader(
         &mut self,
         request: TransferLeaderRequest<Types>,
-        _option: RPCOption,
+        option: RPCOption,
     ) -> Result<TransferLeaderResponse<Types>, CallError> {
         let link = self.link()?;
         let message = self.request(&link, Transfer::from(&request));
-        let transferred = link.control.clone().transfer(message).await.map_err(refused)?;
-        Ok(transferred.into_inner().to(&request))
+        let transferred = in_time(&option, link.control.clone().transfer(message)).await?;
+        Ok(transferred.to(&request))
     }
 
     fn backoff(&self) -> Option<Backoff> {

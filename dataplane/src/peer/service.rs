@@ -197,9 +197,7 @@ impl Peer for Service {
             member.retire(why);
         }
         let request = AppendEntriesRequest::try_from(heartbeat).map_err(malformed)?;
-        let prev = request.prev_log_id;
-        let response = member.heartbeat(request).await.map_err(gone)?;
-        let mut appended = Appended::single(response, prev);
+        let mut appended = Appended::from(member.heartbeat(request).await.map_err(gone)?);
         appended.is_full = member.is_full();
         Ok(Response::new(appended))
     }

@@ -10,11 +10,12 @@ use async_trait::async_trait;
 use axum::body::{Body, Bytes};
 use futures::StreamExt;
 use futures::stream::BoxStream;
+use openraft::errors::RPCError;
 use openraft::network::v2::RaftNetworkV2;
 use openraft::network::{RPCOption, RaftNetworkFactory};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult, TransferLeaderRequest,
-    TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
+    VoteRequest, VoteResponse,
 };
 use orion_api::{GroupName, NodeId};
 use std::ops::RangeInclusive;
@@ -358,12 +359,34 @@ async fn a_heartbeat_goes_before_entries() {
     let dir = tempfile::tempdir().expect("a folder");
     let (one, _, _stop) = peer(1, dir.path(), None).await;
     let (two, at_two, _stop) = peer(2, dir.path(), None).await;
+    two.register(&"default".parse().expect("a name"), Arc::new(InIncarnation(1)));
+    let answers = heartbeat(&one, at_two, Duration::from_secs(10)).await;
+    assert!(matches!(answers[..], [Ok(Ok(None))]), "{answers:?}");
+    assert!(one.links.is_full(NodeId(2)), "its answer says so");
+}
+
+#[tokio::test]
+async fn a_heartbeat_that_nobody_answers_ends() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let (one, _, _stop) = peer(1, dir.path(), None).await;
+    let silent = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
+    let address = silent.local_addr().expect("its address").to_string();
+    let answers = heartbeat(&one, address, Duration::from_millis(50)).await;
+    // One that ends only with its connection is unreachable.
+    assert!(matches!(answers[..], [Err(RPCError::Network(_))]), "{answers:?}");
+}
+
+/// What comes of one that node 2 is sent there, and has so long for.
+async fn heartbeat(
+    one: &Arc<Peers>,
+    at_two: String,
+    time: Duration,
+) -> Vec<Result<AppendResult<Types>, RPCError<Types>>> {
     let group: GroupName = "default".parse().expect("a name");
-    two.register(&group, Arc::new(InIncarnation(1)));
     let lease = Arc::new(Lease::new(1, Clock::default()));
     let (_goes, log_goes) = watch::channel(0);
     let mut network = Network::new(
-        Arc::clone(&one),
+        Arc::clone(one),
         (group, Incarnation(1)),
         lease,
         log_goes,
@@ -382,11 +405,8 @@ async fn a_heartbeat_goes_before_entries() {
         leader_commit: None,
     };
     let heartbeat = Box::pin(futures::stream::once(async { request }));
-    let option = RPCOption::new(Duration::from_secs(10));
-    let answers = connection.stream_append(heartbeat, option).await;
-    let answers: Vec<_> = answers.expect("it is sent").collect().await;
-    assert!(matches!(answers[..], [Ok(Ok(None))]), "{answers:?}");
-    assert!(one.links.is_full(NodeId(2)), "its answer says so");
+    let answers = connection.stream_append(heartbeat, RPCOption::new(time)).await;
+    answers.expect("it is sent").collect().await
 }
 
 /// A member of a group in this incarnation, which answers only heartbeats besides.
@@ -419,12 +439,12 @@ impl Member for InIncarnation {
     fn append(
         &self,
         _: BoxStream<'static, AppendEntriesRequest<Types>>,
-    ) -> BoxStream<'static, Result<StreamAppendResult<Types>, Gone>> {
+    ) -> BoxStream<'static, Result<AppendResult<Types>, Gone>> {
         futures::stream::empty().boxed()
     }
 
-    async fn heartbeat(&self, _: AppendEntriesRequest<Types>) -> Result<AppendEntriesResponse<Types>, Gone> {
-        Ok(AppendEntriesResponse::Success)
+    async fn heartbeat(&self, _: AppendEntriesRequest<Types>) -> Result<AppendResult<Types>, Gone> {
+        Ok(Ok(None))
     }
 
     async fn vote(&self, _: VoteRequest<Types>, _: bool) -> Result<VoteResponse<Types>, Gone> {

@@ -1,4 +1,4 @@
-//! openraft, behind names of our own: the only place that knows its generics, so that a new alpha is met
+//! openraft, behind names of our own: the only place that knows its generics, so that a new release is met
 //! here and not everywhere.
 
 mod callback;
@@ -36,7 +36,9 @@ impl openraft::RaftTypeConfig for Types {
     type Term = u64;
     type LeaderId = openraft::impls::leader_id_adv::LeaderId<u64, u64>;
     type Vote = openraft::impls::Vote<Self::LeaderId>;
-    type Payload = openraft::EntryPayload<Proposal, u64, Place>;
+    type Membership = openraft::Membership<u64, Place>;
+    type MembershipEdit = openraft::ChangeMembers<u64, Place>;
+    type Payload = openraft::EntryPayload<Proposal, Self::Membership>;
     type Entry = openraft::impls::Entry<Self::LeaderId, Self::Payload>;
     // The unit tests have chances that a simulation can hold; `dataplane/tests` have what is served with.
     #[cfg(not(test))]

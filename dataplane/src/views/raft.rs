@@ -54,7 +54,7 @@ fn of_group(node: &Node, group: &Group) -> Vec<Value> {
         index(metrics.purged),
         integer(node.is_ready_for(group).into()),
         ids(members.voter_ids().collect()),
-        ids(members.learner_ids().collect()),
+        ids(members.non_write_voter_ids().collect()),
         text(json!(replication)),
         text(&group.name),
     ]

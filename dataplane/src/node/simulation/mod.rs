@@ -10,7 +10,7 @@
 //! connections, materialization and the archive. Raft's timers run at one rate on all nodes; only the clocks of
 //! promises drift. Local snapshots are written at once, and never fail. Each has tests of its own.
 //!
-//! LIMIT: of the rules that keep data safe six are shown to be found out when they are broken (`tests.rs`). Those that take a
+//! LIMIT: of the rules that keep data safe four are shown to be found out when they are broken (`tests.rs`). Those that take a
 //! rarer order of events than so few runs have are shown by the models (`raft/lease_model.rs`, `group/read_model.rs`).
 //!
 //! By hand: `ORION_SEED=1 ORION_ROUNDS=10000 cargo test … a_group_keeps_its_promises_in_each_run -- --nocapture`; one run again:

@@ -5,7 +5,10 @@ use super::clients::{Told, commit};
 use super::member::Life;
 use super::{Broken, LOOKS, Outcome, World, nemesis, on_one_thread, run};
 use crate::lapse::{self, Lapse};
-use crate::raft::LEASE;
+use crate::peer::Member;
+use crate::peer::wire::Ballot;
+use crate::raft::{LEASE, Vote};
+use openraft::raft::VoteRequest;
 use orion_api::NodeId;
 use parking_lot::Mutex;
 use std::sync::Arc;
@@ -102,10 +105,9 @@ fn the_same_seed_is_the_same_run() {
 
 /// Each is a rule that the product or its disk keeps, and a seed that finds it out. Where that became another run, one of the
 /// next ones does.
-const BROKEN: [(Broken, u64); 4] = [
+const BROKEN: [(Broken, u64); 3] = [
     (Broken::FlushIsToldBeforeItIsDone, 78),
     (Broken::VoteIsNotKept, 23),
-    (Broken::Rule(Lapse::LeaderIsRestored), 50),
     (Broken::Rule(Lapse::ChangeIsLeftHalfWay), 22),
 ];
 
@@ -210,7 +212,31 @@ async fn the_promising_voter_restarts(seed: u64) -> Option<String> {
 
 #[test]
 fn a_voter_that_restarts_inside_the_lease_keeps_its_promise() {
-    assert_finds_out(Lapse::PromiseIsForgotten, the_promising_voter_restarts);
+    for seed in 0..5 {
+        assert_eq!(on_one_thread(seed, the_promising_voter_restarts(seed)), None);
+    }
+}
+
+#[test]
+fn a_late_ballot_of_a_hand_over_ends_no_newer_lease() {
+    on_one_thread(0, async {
+        let (world, earlier) = three_voters(0).await;
+        let earlier_vote = earlier.group.metrics().vote;
+        assert!(earlier.group.hand_over().await);
+        tokio::time::sleep(LEASE).await;
+        let leader = world.leader().expect("its successor");
+        let is_third = |life: &Life| ![earlier.node, leader.node].contains(&life.node);
+        let third = world.lives().into_iter().find(is_third).expect("a third");
+        let now = third.group.metrics();
+        for (from, is_granted) in [(earlier_vote, false), (now.vote, true)] {
+            let mut request =
+                VoteRequest::new(Vote::new(now.current_term + 1, earlier.node), now.last_applied);
+            request.leadership_transfer_from = Some(from);
+            let arrived = Ballot::new(&request, false).try_into().expect("a ballot");
+            let voted = Member::vote(&*third.group, arrived, false).await;
+            assert_eq!(voted.expect("it answers").vote_granted, is_granted, "{from}");
+        }
+    });
 }
 
 /// Too long for Raft to take anything, and too short for an election.

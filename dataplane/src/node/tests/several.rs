@@ -104,9 +104,9 @@ async fn a_voter_that_was_started_again_waits() {
     let third = start(dir.path(), &addresses, 2).await;
     // Somebody with the newest log asks, in a much later term.
     let newest = third.home.group.metrics().last_applied;
-    let request = |transfer| {
+    let request = |transfer: bool| {
         let mut request = VoteRequest::new(Vote::new(1000, nodes[0].id().0), newest);
-        request.leadership_transfer = transfer;
+        request.leadership_transfer_from = transfer.then(|| Vote::new_committed(999, nodes[0].id().0));
         request
     };
     for pre in [true, false] {
@@ -1063,6 +1063,12 @@ async fn who_has_the_address_of_a_voter_votes_only_in_its_place() {
             "{refused}"
         );
     }
+    let leader = leader(&nodes).await;
+    wait(leader, "its answer has arrived", || {
+        let matched = leader.home.group.metrics().replication.unwrap_or_default();
+        matched.get(&new.0).is_some_and(Option::is_some)
+    })
+    .await;
     let instead = &BTreeMap::from([(new, Role::Voter), (old, Role::Learner)]);
     let exchanged = as_leader(&nodes, async |group| group.set_roles(instead).await).await;
     exchanged.expect("three vote");

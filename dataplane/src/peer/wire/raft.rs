@@ -7,8 +7,8 @@ use bytes::Bytes;
 use openraft::EntryPayload;
 use openraft::entry::RaftEntry;
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, StreamAppendError, StreamAppendResult, TransferLeaderError,
-    TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendError, AppendResult, TransferLeaderError, TransferLeaderRequest,
+    TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use xxhash_rust::xxh3::Xxh3;
 
@@ -167,13 +167,13 @@ enum Outcome {
     HigherVote(VoteMessage),
 }
 
-impl From<StreamAppendResult<Types>> for Appended {
-    fn from(result: StreamAppendResult<Types>) -> Appended {
+impl From<AppendResult<Types>> for Appended {
+    fn from(result: AppendResult<Types>) -> Appended {
         let outcome = match result {
             Ok(Some(id)) => Outcome::Durable(id.into()),
             Ok(None) => Outcome::Nothing(true),
-            Err(StreamAppendError::Conflict(id)) => Outcome::Conflict(id.into()),
-            Err(StreamAppendError::HigherVote(vote)) => Outcome::HigherVote((&vote).into()),
+            Err(AppendError::Conflict { log_id, hint: _ }) => Outcome::Conflict(log_id.into()),
+            Err(AppendError::HigherVote(vote)) => Outcome::HigherVote((&vote).into()),
         };
         Appended {
             outcome: Some(outcome),
@@ -183,44 +183,22 @@ impl From<StreamAppendResult<Types>> for Appended {
 }
 
 impl Appended {
-    /// The answer to a request of a stream.
-    pub(crate) fn of_stream(self) -> Result<StreamAppendResult<Types>, Malformed> {
+    /// What it means. To a heartbeat earlier releases answer that nothing was to be appended, whatever it came `after`.
+    pub(crate) fn result(self, after: Option<LogId>) -> Result<AppendResult<Types>, Malformed> {
         Ok(match self.outcome.ok_or(Malformed("answer to an append"))? {
             Outcome::Durable(id) => Ok(Some(id.into())),
-            Outcome::Nothing(_) => Ok(None),
-            Outcome::Conflict(id) => Err(StreamAppendError::Conflict(id.into())),
-            Outcome::HigherVote(vote) => Err(StreamAppendError::HigherVote(vote.into())),
-        })
-    }
-
-    /// The answer to a single request.
-    pub(crate) fn of_single(self) -> Result<AppendEntriesResponse<Types>, Malformed> {
-        Ok(match self.outcome.ok_or(Malformed("answer to an append"))? {
-            Outcome::Durable(id) => AppendEntriesResponse::PartialSuccess(Some(id.into())),
-            Outcome::Nothing(_) => AppendEntriesResponse::Success,
-            Outcome::Conflict(_) => AppendEntriesResponse::Conflict,
-            Outcome::HigherVote(vote) => AppendEntriesResponse::HigherVote(vote.into()),
+            Outcome::Nothing(_) => Ok(after),
+            Outcome::Conflict(id) => Err(AppendError::Conflict {
+                log_id: id.into(),
+                hint: None,
+            }),
+            Outcome::HigherVote(vote) => Err(AppendError::HigherVote(vote.into())),
         })
     }
 
     /// The follower took the sender for its leader.
     pub(crate) fn accepts_leader(&self) -> bool {
         !matches!(self.outcome, None | Some(Outcome::HigherVote(_)))
-    }
-
-    /// What a follower says to a single request that ended at `last`.
-    pub(crate) fn single(response: AppendEntriesResponse<Types>, prev: Option<LogId>) -> Appended {
-        let outcome = match response {
-            AppendEntriesResponse::Success => Outcome::Nothing(true),
-            AppendEntriesResponse::PartialSuccess(Some(id)) => Outcome::Durable(id.into()),
-            AppendEntriesResponse::PartialSuccess(None) => Outcome::Nothing(true),
-            AppendEntriesResponse::Conflict => Outcome::Conflict(prev.map(Into::into).unwrap_or_default()),
-            AppendEntriesResponse::HigherVote(vote) => Outcome::HigherVote((&vote).into()),
-        };
-        Appended {
-            outcome: Some(outcome),
-            ..Appended::default()
-        }
     }
 }
 
@@ -231,12 +209,18 @@ pub(crate) struct Ballot {
     vote: Option<VoteMessage>,
     #[prost(message, optional, tag = "2")]
     last: Option<LogIdMessage>,
-    /// The leader asked for this election.
+    /// A leader asked for this election. For earlier releases, which do not ask which one.
     #[prost(bool, tag = "3")]
     transfer: bool,
     /// It only wants to know whether it would get the vote.
     #[prost(bool, tag = "4")]
     pub(crate) pre: bool,
+    /// The leader that asked for this election.
+    ///
+    /// INVARIANT: only its own followers are free to vote: a ballot that comes late must not end the lease of a newer leader. Tested by
+    /// `a_late_ballot_of_a_hand_over_ends_no_newer_lease`.
+    #[prost(message, optional, tag = "5")]
+    transfer_from: Option<VoteMessage>,
 }
 
 impl Ballot {
@@ -244,8 +228,9 @@ impl Ballot {
         Ballot {
             vote: Some((&request.vote).into()),
             last: request.last_log_id.map(Into::into),
-            transfer: request.leadership_transfer,
+            transfer: request.leadership_transfer_from.is_some(),
             pre,
+            transfer_from: request.leadership_transfer_from.as_ref().map(Into::into),
         }
     }
 }
@@ -256,7 +241,7 @@ impl TryFrom<Ballot> for VoteRequest<Types> {
     fn try_from(ballot: Ballot) -> Result<Self, Malformed> {
         let vote: Vote = ballot.vote.ok_or(Malformed("ballot"))?.into();
         let mut request = VoteRequest::new(vote, ballot.last.map(Into::into));
-        request.leadership_transfer = ballot.transfer;
+        request.leadership_transfer_from = ballot.transfer_from.map(Into::into);
         Ok(request)
     }
 }
@@ -461,18 +446,21 @@ mod tests {
     fn answers_come_back_as_they_went() {
         let id = log_id(2, 9, 40);
         let vote = Vote::new(7, 8);
-        let results: Vec<StreamAppendResult<Types>> = vec![
+        let results: Vec<AppendResult<Types>> = vec![
             Ok(Some(id)),
             Ok(None),
-            Err(StreamAppendError::Conflict(id)),
-            Err(StreamAppendError::HigherVote(vote)),
+            Err(AppendError::Conflict {
+                log_id: id,
+                hint: None,
+            }),
+            Err(AppendError::HigherVote(vote)),
         ];
         for result in results {
-            let accepts = !matches!(result, Err(StreamAppendError::HigherVote(_)));
+            let accepts = !matches!(result, Err(AppendError::HigherVote(_)));
             let bytes = Appended::from(result.clone()).encode_to_vec();
             let back = Appended::decode(&*bytes).expect("decodes");
             assert_eq!(back.accepts_leader(), accepts);
-            assert_eq!(back.of_stream().expect("makes sense"), result);
+            assert_eq!(back.result(None).expect("makes sense"), result);
         }
     }
 }
