@@ -54,7 +54,7 @@ impl Leadership {
             stopped: OnceLock::new(),
             lease,
         });
-        // All metrics change with every entry, those of the server seldom.
+        // All metrics change with every entry, those of the server at a leader seldom.
         let (mut metrics, mut server) = (raft.metrics(), raft.server_metrics());
         let watched = Arc::clone(&leadership);
         // Beside Raft's own: it is woken by entries.
@@ -186,8 +186,8 @@ impl Leadership {
 
     /// Asks a quorum for each strong read from now on, as long as this term lasts.
     ///
-    /// INVARIANT: a leader that is to vote no more trusts no lease: where one voter stays, openraft elects it at once,
-    /// whatever it has promised. Tested by `a_leader_that_stops_voting_trusts_no_lease`.
+    /// INVARIANT: a leader that is to vote no more trusts no lease: where one voter stays, openraft may elect it without
+    /// waiting. Tested by `a_leader_that_stops_voting_trusts_no_lease`.
     pub(super) fn stop_trusting(&self) {
         self.lease.give_away(self.term.load(Ordering::Acquire));
     }

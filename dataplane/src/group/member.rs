@@ -94,6 +94,8 @@ impl Member for Group {
     /// INVARIANT: answered without waiting for the entries that came before it: a leader whose followers' disks stall for longer than its
     /// lease would take no more writes. (Raft's thread does wait for a disk that was quick until then, once: `log/flusher.rs`.) Tested by
     /// `a_disk_that_stalls_costs_no_lease`.
+    ///
+    /// LIMIT: it waits for a snapshot that is being installed. No write could count on this member meanwhile either.
     async fn heartbeat(&self, request: AppendEntriesRequest<Types>) -> Result<AppendResult<Types>, Gone> {
         *self.called.lock() = Some(Instant::now());
         self.raft

@@ -10,7 +10,7 @@ use crate::sql::{Connection, Options, Role};
 use crate::vfs::memory::Memory;
 use bytes::Bytes;
 use orion_api::hrana::ReadPolicy;
-use orion_api::{Code, DatabaseId, Epoch, LogIndex, Version};
+use orion_api::{Code, DatabaseId, Epoch, Version};
 use parking_lot::Mutex;
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
@@ -116,8 +116,6 @@ impl Target for Fake {
     async fn pay_for(&self, bytes: u64) {
         self.shared.paid_bytes.fetch_add(bytes, Ordering::Relaxed);
     }
-
-    async fn wait_for_index(&self, _: LogIndex) {}
 
     fn id(&self) -> DatabaseId {
         self.id

@@ -4,7 +4,7 @@ use crate::database::{self, Access, Elsewhere, Error, RequestOptions, Work, Work
 use crate::entry::TokenKeys;
 use crate::secret::Secret;
 use orion_api::hrana::ReadPolicy;
-use orion_api::{Code, DatabaseId, LogIndex};
+use orion_api::{Code, DatabaseId};
 use std::future::Future;
 use std::sync::Arc;
 
@@ -30,9 +30,6 @@ pub trait Target: Clone + Send + Sync + 'static {
 
     /// Charges it for a body or for results of so many bytes, and waits if it has had more than its part.
     fn pay_for(&self, bytes: u64) -> impl Future<Output = ()> + Send;
-
-    /// Waits until this copy has applied its group's log up to there.
-    fn wait_for_index(&self, index: LogIndex) -> impl Future<Output = ()> + Send;
 
     /// Runs a unit on shared connections: to its end, or until it needs a connection of its own.
     fn run<W: Work>(&self, work: W, options: &RequestOptions) -> impl Future<Output = WorkResult<W>> + Send;
@@ -100,10 +97,6 @@ impl Target for Arc<database::Database> {
 
     fn pay_for(&self, bytes: u64) -> impl Future<Output = ()> + Send {
         database::Database::pay_for(self, bytes)
-    }
-
-    fn wait_for_index(&self, index: LogIndex) -> impl Future<Output = ()> + Send {
-        database::Database::wait_for_index(self, index)
     }
 
     fn run<W: Work>(&self, work: W, options: &RequestOptions) -> impl Future<Output = WorkResult<W>> + Send {

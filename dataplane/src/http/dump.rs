@@ -18,8 +18,7 @@ pub(super) async fn run<D: Databases>(
     request: Request,
 ) -> Result<Response, HttpError> {
     let (parts, _) = request.into_parts();
-    let mut admitted = http.admit(&parts, path.as_deref()).await?;
-    http.wait_for_index(&mut admitted, &parts.headers).await?;
+    let admitted = http.admit(&parts, path.as_deref()).await?;
     fair::line_up(admitted.database.id()).await;
     let finished = admitted
         .database

@@ -1,72 +1,68 @@
-//! A stream that is lent to a connection, and taken back without its help.
+//! A stream that is lent to a connection, and goes on without its help.
 //!
-//! hyper keeps a request's body for as long as the peer gives no room for it, also when nobody waits for the answer any more. openraft's
-//! stream of appends holds a lock of its member's replication while it waits for entries: left with hyper, it keeps the next stream from
-//! beginning, and the leader's log from getting shorter.
+//! hyper polls a request's body only while the peer gives room for it, and keeps it meanwhile, also when nobody waits for the answer any more.
+//! openraft's stream of appends holds a lock while it reads the log. Left half-way with hyper it would keep the next purge waiting, and with
+//! it all that Raft has to do: one member that takes nothing would stop the group.
 //!
-//! INVARIANT: the stream is dropped with its [`Loan`], whether anybody polls it or not. Tested by `a_stream_that_nobody_polls_is_taken_back`.
+//! INVARIANT: what the stream has begun comes to its end, and the stream is dropped with its loan, whether anybody polls or not. Tested by
+//! `what_is_begun_ends_though_nobody_polls` and `a_stream_that_nobody_polls_is_taken_back`.
 
+use crate::raft::Types;
 use futures::{Stream, StreamExt, stream};
-use parking_lot::Mutex;
-use std::sync::Arc;
-use std::task::{Poll, Waker};
+use openraft::type_config::TypeConfigExt;
+use tokio::sync::mpsc;
+use tokio_util::sync::{CancellationToken, DropGuard};
 
-/// Dropped, it drops the stream, and what was lent ends.
-pub(super) struct Loan<S>(Arc<Mutex<Option<Lent<S>>>>);
-
-struct Lent<S> {
-    stream: S,
-    /// Who polled last.
-    waker: Waker,
-}
-
-/// What `stream` yields, for as long as the loan is kept.
-pub(super) fn lend<S: Stream + Unpin>(stream: S) -> (impl Stream<Item = S::Item> + Unpin, Loan<S>) {
-    let waker = Waker::noop().clone();
-    let shared = Arc::new(Mutex::new(Some(Lent { stream, waker })));
-    let loan = Loan(Arc::clone(&shared));
-    let lent = stream::poll_fn(move |context| match &mut *shared.lock() {
-        Some(lent) => {
-            lent.waker.clone_from(context.waker());
-            lent.stream.poll_next_unpin(context)
+/// What `stream` yields, for as long as the loan is kept. It is one item ahead.
+pub(super) fn lend<S>(mut stream: S) -> (impl Stream<Item = S::Item> + Unpin, DropGuard)
+where
+    S: Stream<Item: Send> + Send + Unpin + 'static,
+{
+    let (sender, mut receiver) = mpsc::channel(1);
+    let loan = CancellationToken::new();
+    // Among Raft's own tasks, so that who proposes can run it.
+    drop(Types::spawn(loan.clone().run_until_cancelled_owned(async move {
+        while let Ok(room) = sender.reserve().await
+            && let Some(item) = stream.next().await
+        {
+            room.send(item);
         }
-        None => Poll::Ready(None),
-    });
-    (lent, loan)
-}
-
-impl<S> Drop for Loan<S> {
-    fn drop(&mut self) {
-        let lent = self.0.lock().take();
-        if let Some(lent) = lent {
-            lent.waker.wake();
-        }
-    }
+    })));
+    let lent = stream::poll_fn(move |context| receiver.poll_recv(context));
+    (lent, loan.drop_guard())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use futures::channel::mpsc::unbounded;
+    use std::time::Duration;
+    use tokio::sync::{Mutex, oneshot};
+    use tokio::time::timeout;
 
-    #[tokio::test]
-    async fn a_stream_that_nobody_polls_is_taken_back() {
-        let (sender, stream) = unbounded();
-        let (mut lent, loan) = lend(stream);
-        sender.unbounded_send(1).expect("it is open");
-        assert_eq!(lent.next().await, Some(1));
-        drop(loan);
-        assert!(sender.is_closed());
-        assert_eq!(lent.next().await, None);
+    const PATIENCE: Duration = Duration::from_secs(1);
+
+    #[tokio::test(start_paused = true)]
+    async fn what_is_begun_ends_though_nobody_polls() {
+        let reader = std::sync::Arc::new(Mutex::new(()));
+        let (reads, (disk, read)) = (reader.clone().lock_owned().await, oneshot::channel());
+        let (mut lent, _loan) = lend(Box::pin(stream::once(async move {
+            let _reads = reads;
+            read.await
+        })));
+        assert!(futures::poll!(lent.next()).is_pending());
+        disk.send(7).expect("it waits");
+        drop(timeout(PATIENCE, reader.lock()).await.expect("it is free"));
+        assert_eq!(lent.next().await, Some(Ok(7)));
     }
 
     #[tokio::test(start_paused = true)]
-    async fn who_waits_for_it_hears_of_its_end() {
-        let (mut lent, loan) = lend(stream::pending::<()>());
-        let waits = tokio::spawn(async move { lent.next().await });
-        tokio::task::yield_now().await;
+    async fn a_stream_that_nobody_polls_is_taken_back() {
+        let (sender, mut receiver) = mpsc::unbounded_channel();
+        let (mut lent, loan) = lend(stream::poll_fn(move |context| receiver.poll_recv(context)));
+        sender.send(1).expect("it is open");
+        assert_eq!(lent.next().await, Some(1));
         drop(loan);
-        let ended = tokio::time::timeout(std::time::Duration::from_secs(1), waits).await;
-        assert_eq!(ended.expect("it is woken").expect("no panic"), None);
+        timeout(PATIENCE, sender.closed()).await.expect("it is dropped");
+        assert_eq!(lent.next().await, None);
     }
 }

@@ -198,7 +198,7 @@ impl State {
 /// `trusted`; 0 where that is not known.
 ///
 /// INVARIANT: a leader that does not vote in each set trusts no promise: where one voter stays,
-/// openraft elects it at once. Tested by `a_leader_without_a_vote_trusts_no_promise`.
+/// openraft may elect it without waiting. Tested by `a_leader_without_a_vote_trusts_no_promise`.
 pub(super) fn until(
     own: u64,
     voters: &[BTreeSet<u64>],

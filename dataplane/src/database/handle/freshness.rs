@@ -2,8 +2,8 @@
 
 use super::Database;
 use crate::database::{Admission, Elsewhere, Error, RequestOptions};
+use orion_api::Code;
 use orion_api::hrana::ReadPolicy;
-use orion_api::{Code, LogIndex};
 use std::time::Duration;
 
 impl Database {
@@ -20,13 +20,6 @@ impl Database {
             true => Duration::ZERO,
             false => self.group.staleness().unwrap_or(Duration::MAX),
         })
-    }
-
-    /// Waits until this copy has applied its group's log up to there, for however long.
-    pub async fn wait_for_index(&self, index: LogIndex) {
-        self.group
-            .wait_applied(|| self.group.applied_index() >= index)
-            .await;
     }
 
     /// To be called when SQLite has shown that a request writes.
