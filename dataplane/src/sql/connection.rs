@@ -250,6 +250,8 @@ impl Connection {
         let result = self.enter(|connection| {
             connection.arm(budget, began);
             connection.admit_text(sql, For::Running)?;
+            // A module's own statements may ask for them, and none of a script is tried twice.
+            connection.internally(|_| connection.need_auxiliaries())?;
             // Behind a zero SQLite does not look: else it copies all that is left for each statement, and takes its length for the
             // statement's.
             let left = [&sql[*ran..], "\0"].concat();

@@ -127,11 +127,6 @@ pub(super) fn note(facts: &mut Facts, context: &AuthContext<'_>, runs: bool) {
         AuthAction::Function { function_name } => {
             facts.may_hold |= !is_prompt(function_name);
             facts.compares_polygons |= polygons::are_compared_by(function_name);
-            facts.asks_auxiliaries |= functions::is_auxiliary(function_name);
-        }
-        // FTS5's column, which calls `bm25`.
-        AuthAction::Read { column_name, .. } => {
-            facts.asks_auxiliaries |= column_name.eq_ignore_ascii_case("rank");
         }
         AuthAction::Transaction { operation } => {
             facts.transaction = Some(match operation {
@@ -166,6 +161,7 @@ pub(super) fn note(facts: &mut Facts, context: &AuthContext<'_>, runs: bool) {
         );
     facts.touches_connection |= touches_connection(&context.action);
     facts.asks_counters |= asks_counters(&context.action);
+    facts.asks_auxiliaries |= asks_auxiliaries(&context.action);
 }
 
 /// Pragmas too: a module has some of its own when a statement is the first to meet it.
@@ -272,6 +268,15 @@ pub(super) fn written_by<'a>(action: &AuthAction<'a>) -> Option<&'a str> {
         | AuthAction::Delete { table_name }
         | AuthAction::Update { table_name, .. } => Some(table_name),
         _ => None,
+    }
+}
+
+pub(super) fn asks_auxiliaries(action: &AuthAction<'_>) -> bool {
+    match *action {
+        AuthAction::Function { function_name } => functions::is_auxiliary(function_name),
+        // FTS5's column, which calls one of them.
+        AuthAction::Read { column_name, .. } => column_name.eq_ignore_ascii_case("rank"),
+        _ => false,
     }
 }
 

@@ -5,8 +5,8 @@
 //! ATTACH is prepared in `Prepare` and always denied; in `Step` only the empty name passes, which no client can
 //! get there, because its ATTACH was already denied.
 
-use super::facts::{Facts, Instead, note, written_by};
-use super::functions::{self, polygons};
+use super::facts::{Facts, Instead, asks_auxiliaries, note, written_by};
+use super::functions::polygons;
 use super::pragmas::{self, Rule};
 use crate::vfs::Link;
 use parking_lot::Mutex;
@@ -59,14 +59,12 @@ struct State {
 
 impl State {
     /// INVARIANT: what has limits of its own runs within them, also where a view got it after the statement was prepared. Tested by
-    /// `a_view_that_changed_under_a_cached_statement_has_its_limits`.
+    /// `a_view_that_changed_under_a_cached_statement_has_its_limits` and `a_view_that_has_come_to_rank_does_so_by_our_functions`.
     fn outgrows(&self, action: &AuthAction<'_>) -> bool {
-        let AuthAction::Function { function_name } = *action else {
-            return false;
-        };
+        let compares_polygons = matches!(*action, AuthAction::Function { function_name } if polygons::are_compared_by(function_name));
         self.phase == Phase::Step
-            && ((polygons::are_compared_by(function_name) && !self.runs.compares_polygons)
-                || (functions::is_auxiliary(function_name) && !self.runs.asks_auxiliaries))
+            && ((compares_polygons && !self.runs.compares_polygons)
+                || (asks_auxiliaries(action) && !self.runs.asks_auxiliaries))
     }
 }
 

@@ -70,10 +70,8 @@ impl Connection {
             self.link.set_wants_patience();
             return Err(Error::interrupted());
         }
-        if facts.asks_auxiliaries && !self.has_auxiliaries.get() {
-            let installed = functions::install_auxiliaries(&self.inner, &self.watch);
-            installed.map_err(|error| self.failed(error))?;
-            self.has_auxiliaries.set(true);
+        if facts.asks_auxiliaries {
+            self.need_auxiliaries()?;
         }
         // Only with the turn, if it needs one: this takes the snapshot of an open transaction.
         if facts.checks_integrity {
@@ -93,7 +91,11 @@ impl Connection {
         if facts.transaction.is_none() {
             self.watch.include_reads();
         }
-        self.policy.begin_run(facts, is_brief);
+        let runs = Facts {
+            asks_auxiliaries: self.has_auxiliaries.get(),
+            ..facts
+        };
+        self.policy.begin_run(runs, is_brief);
         let was_open = !self.inner.is_autocommit();
         if !was_open {
             self.has_analyzed.set(false);
@@ -157,6 +159,16 @@ impl Connection {
             rows_written: written,
             duration: began.elapsed(),
         })
+    }
+
+    /// FTS5's functions are ours from now on.
+    pub(super) fn need_auxiliaries(&self) -> Result<(), Error> {
+        if !self.has_auxiliaries.get() {
+            let installed = functions::install_auxiliaries(&self.inner, &self.watch);
+            installed.map_err(|error| self.failed(error))?;
+            self.has_auxiliaries.set(true);
+        }
+        Ok(())
     }
 
     /// After a statement that succeeded. SQLite says of some pragmas that only answer, and of BEGIN IMMEDIATE, that they write; and of a

@@ -167,10 +167,12 @@ fn what_asks_for_ranks_or_marks_gets_ours() {
         "SELECT (SELECT snippet(f, 0, '', '', '', 1) FROM f WHERE f MATCH ?1)",
     ] {
         let (_, mut connection) = writer();
-        script(
-            &mut connection,
-            "CREATE VIRTUAL TABLE f USING fts5 (x); INSERT INTO f VALUES ('one')",
-        );
+        for sql in [
+            "CREATE VIRTUAL TABLE f USING fts5 (x)",
+            "INSERT INTO f VALUES ('one')",
+        ] {
+            rows(&mut connection, sql);
+        }
         assert!(!connection.has_auxiliaries.get(), "nothing has asked yet");
         let args = Args::positional(vec![Value::Text("one".to_owned())]);
         let budget = &mut Budget::lasting(Duration::from_secs(60), u64::MAX);
@@ -182,12 +184,16 @@ fn what_asks_for_ranks_or_marks_gets_ours() {
 
 #[test]
 fn ranks_are_there_after_a_write_to_an_r_tree() {
-    let (_, mut connection) = writer();
+    let (memory, mut first) = writer();
     script(
-        &mut connection,
-        "CREATE VIRTUAL TABLE r USING rtree(id, a, b); CREATE VIRTUAL TABLE f USING fts5(a); INSERT INTO f VALUES ('x');
-         BEGIN; INSERT INTO r VALUES (1, 1, 2)",
+        &mut first,
+        "CREATE VIRTUAL TABLE r USING rtree(id, a, b); CREATE VIRTUAL TABLE f USING fts5(a); INSERT INTO f VALUES ('x')",
     );
+    // One that has run no script has none of the functions yet.
+    let mut connection = open_writer(&memory);
+    for sql in ["BEGIN", "INSERT INTO r VALUES (1, 1, 2)"] {
+        rows(&mut connection, sql);
+    }
     assert_eq!(
         integer(&mut connection, "SELECT rowid FROM f('x') ORDER BY rank"),
         1
@@ -208,4 +214,36 @@ fn views_and_triggers_search_a_full_text_index() {
     let mut other = open_writer(&memory);
     script(&mut other, "INSERT INTO stop VALUES ('z')");
     assert_eq!(rows(&mut other, "SELECT * FROM found"), [[text("[x] y")]]);
+}
+
+#[test]
+fn a_view_that_has_come_to_rank_does_so_by_our_functions() {
+    let (memory, mut connection) = writer();
+    script(
+        &mut connection,
+        "CREATE VIRTUAL TABLE f USING fts5(a); INSERT INTO f VALUES ('x'); CREATE VIEW v AS SELECT 1 AS r",
+    );
+    let (mut other, cached) = (open_writer(&memory), "SELECT count(r) FROM v");
+    assert_eq!(integer(&mut other, cached), 1);
+    script(
+        &mut connection,
+        "DROP VIEW v; CREATE VIEW v AS SELECT rank AS r FROM f('x')",
+    );
+    assert!(!other.has_auxiliaries.get());
+    assert_eq!(integer(&mut other, cached), 1);
+    assert!(other.has_auxiliaries.get());
+}
+
+#[test]
+fn a_script_fills_an_index_from_a_column_that_is_named_rank() {
+    let (_, mut connection) = writer();
+    script(
+        &mut connection,
+        "CREATE TABLE t(rank); INSERT INTO t VALUES ('major');
+         CREATE VIRTUAL TABLE f USING fts4(rank, content=t); INSERT INTO f(f) VALUES ('rebuild')",
+    );
+    assert_eq!(
+        integer(&mut connection, "SELECT docid FROM f WHERE f MATCH 'major'"),
+        1
+    );
 }
