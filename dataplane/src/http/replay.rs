@@ -37,10 +37,8 @@ impl Recording {
         }
         let bytes = piece.len() as u64;
         self.kept = self.kept.saturating_add(bytes);
-        self.is_forgotten = self.kept > KEPT_BYTES_MAX || !self.share.try_take(bytes);
-        if self.is_forgotten {
-            (self.read, self.small) = (Vec::new(), BytesMut::new());
-            self.share = self.share.another();
+        if self.kept > KEPT_BYTES_MAX || !self.share.try_take(bytes) {
+            self.forget();
         } else if piece.len() < SMALL_BYTES {
             self.small.extend_from_slice(piece);
         } else {
@@ -48,6 +46,11 @@ impl Recording {
             // Copied: it may be a small part of the buffer that it was read into.
             self.read.push(Bytes::copy_from_slice(piece));
         }
+    }
+
+    fn forget(&mut self) {
+        (self.read, self.small) = (Vec::new(), BytesMut::new());
+        (self.share, self.is_forgotten) = (self.share.another(), true);
     }
 
     fn join_small(&mut self) {
@@ -92,7 +95,7 @@ impl Replay {
     /// INVARIANT: a body is not counted twice, which would wait for its own room. Tested by `what_its_reader_counts_is_not_kept`
     /// and `a_request_that_is_tried_here_again_needs_no_more_room`.
     pub(super) fn leave_to_reader(&self) {
-        self.0.lock().is_forgotten = true;
+        self.0.lock().forget();
     }
 
     /// It becomes [one that was read whole](Replay::of_whole).

@@ -23,6 +23,7 @@ use crate::signals::Signals;
 use crate::store::{ConfigError, Kind};
 use crate::{causes, http, metrics, views};
 use admin::NodeAdmin;
+use futures::future::{self, OptionFuture};
 use leaders::NodeLeaders;
 pub(crate) use manifests::check_is_for_here;
 use manifests::{Manifests, Reconciler, Scripts};
@@ -315,16 +316,12 @@ impl Server {
         // First: while another node begins to lead, requests go on to be passed to it.
         self.node.hand_over().await;
         self.stop.cancel();
-        let until = tokio::time::Instant::now() + DRAIN;
-        if tokio::time::timeout_at(until, self.serving).await.is_err() {
-            tracing::warn!("some requests did not end in time");
-        }
-        if let Some(peers) = self.node.peers()
-            && tokio::time::timeout_at(until, peers.finish_forwarded())
-                .await
-                .is_err()
+        let forwarded = OptionFuture::from(self.node.peers().map(|peers| peers.finish_forwarded()));
+        if tokio::time::timeout(DRAIN, future::join(self.serving, forwarded))
+            .await
+            .is_err()
         {
-            tracing::warn!("some requests of other nodes were not answered in time");
+            tracing::warn!("some requests did not end in time");
         }
         self.node.stop().await;
         drop(self.loops);

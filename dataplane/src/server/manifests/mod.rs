@@ -103,9 +103,13 @@ impl Manifests {
         catch_up(group).await?;
         let before = group.catalog.objects.get(&key);
         let old = before.as_deref().map(value);
+        let new = manifest.object(old.as_ref());
+        let new = kind
+            .admit(&new, old.as_ref())
+            .map_err(|why| invalid(why.to_string()))?;
         if let Some(old) = old.as_ref().filter(|_| key.kind == DATABASES)
             && old["status"]["databaseId"].is_null()
-            && manifest.group() != group.name.as_str()
+            && new["spec"]["groupRef"]["name"] != group.name.as_str()
         {
             return Err(invalid(format!(
                 "spec.groupRef: {} would still be made in the group {}; delete it, and apply it again",
@@ -113,10 +117,6 @@ impl Manifests {
                 group.name
             )));
         }
-        let new = manifest.object(old.as_ref());
-        let new = kind
-            .admit(&new, old.as_ref())
-            .map_err(|why| invalid(why.to_string()))?;
         // INVARIANT: from the moment on that it is acknowledged that the data goes with the object, the object goes only after
         // the data. Tested by `a_wish_to_delete_is_kept_from_the_moment_that_it_is_acknowledged`.
         let new = match key.kind == DATABASES && new["spec"]["deletionPolicy"] == "Delete" {
