@@ -36,7 +36,7 @@ pub use counters::{CodeLabel, Counters};
 pub use databases::Databases;
 pub use error::{Elsewhere, Error};
 pub use handle::Database;
-pub use options::{Admission, IdempotencyKey, Purpose, RequestOptions};
+pub use options::{Admission, IdempotencyKey, Purpose, Recheck, RequestOptions};
 pub use settings::Options;
 pub use stream::Stream;
 pub(crate) use threads::SqlThreads;

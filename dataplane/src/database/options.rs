@@ -1,7 +1,7 @@
 //! What a request asks of the database layer beyond its statements: how fresh its reads must be, and under
 //! which key it is to be remembered.
 
-use super::Position;
+use super::{Error, Position};
 use crate::entry::TokenKeys;
 use crate::sql::Access;
 use orion_api::LogIndex;
@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// Options of one unit.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug)]
 pub struct RequestOptions {
     /// Which reads it accepts.
     pub read_policy: ReadPolicy,
@@ -31,6 +31,8 @@ pub struct RequestOptions {
     pub access: Access,
     /// What it was let in by.
     pub admission: Admission,
+    /// Asked after its waits, where its client can make those long.
+    pub recheck: Option<Recheck>,
     /// Bytes of the body that it came in, which its database pays for.
     pub body_bytes: u64,
 }
@@ -56,6 +58,7 @@ impl Default for RequestOptions {
             purpose: Purpose::Run,
             access: Access::Write,
             admission: Admission::Within,
+            recheck: None,
             body_bytes: 0,
         }
     }
@@ -69,6 +72,31 @@ pub enum Admission {
     Within,
     /// A token, while the database had these keys of its own.
     Token(Option<Arc<TokenKeys>>),
+}
+
+/// Says whether a request's token still allows this access, where the database has these keys of its own.
+#[derive(Clone)]
+pub struct Recheck(Arc<Question>);
+
+type Question = dyn Fn(Option<&TokenKeys>, Access) -> Result<(), Error> + Send + Sync;
+
+impl Recheck {
+    /// By this question.
+    pub fn new(
+        ask: impl Fn(Option<&TokenKeys>, Access) -> Result<(), Error> + Send + Sync + 'static,
+    ) -> Recheck {
+        Recheck(Arc::new(ask))
+    }
+
+    pub(super) fn ask(&self, keys: Option<&TokenKeys>, access: Access) -> Result<(), Error> {
+        (self.0)(keys, access)
+    }
+}
+
+impl std::fmt::Debug for Recheck {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Recheck").finish_non_exhaustive()
+    }
 }
 
 /// A client's name for one write, so that a retry is not a second one.

@@ -186,12 +186,19 @@ impl Stream {
         self.finish(session, work, staleness).await
     }
 
+    /// INVARIANT: no read time-out keeps the writer's turn for longer than its transaction may be idle. Tested by
+    /// `a_wait_for_an_index_keeps_no_other_writer_out`.
     async fn wait_until_fresh(&self, options: &RequestOptions) -> Result<Duration, Error> {
-        // What follows its transaction in this unit will not ask for the turn.
-        if self.holds_turn() {
-            self.database.wait_to_write(options).await?;
+        if !self.holds_turn() {
+            return self.database.wait_for_policy(options).await;
         }
-        self.database.wait_for_policy(options).await
+        let options = RequestOptions {
+            read_timeout: options.read_timeout.min(self.database.options.transaction_idle),
+            ..options.clone()
+        };
+        // What follows its transaction in this unit will not ask for the turn.
+        self.database.wait_to_write(&options).await?;
+        self.database.wait_for_policy(&options).await
     }
 
     /// What a stream did before cannot be done again by another node; its first unit can. Tested by

@@ -10,7 +10,7 @@ use super::resolve::{self, Meant};
 use super::status::HttpError;
 use crate::alone;
 use crate::auth::{AuthError, Grant, SharedAuth};
-use crate::database::{Access, Admission, Elsewhere, Error, Position, Purpose, Recorded};
+use crate::database::{Access, Admission, Elsewhere, Error, Position, Purpose, Recheck, Recorded};
 use crate::hrana::{Answer, Databases, Service, Target, token};
 use crate::http::Pace;
 use crate::peer::Forwarded;
@@ -23,11 +23,10 @@ use futures::FutureExt;
 use http::request::Parts;
 use http::{HeaderMap, header};
 use orion_api::hrana::{Envelope, Freshness, Idempotency, IdempotencyStatus, ReadPolicy};
-use orion_api::{Code, Kind};
+use orion_api::{Code, DatabaseId, Kind};
 use std::fmt::Write;
 use std::pin::pin;
 use std::sync::Arc;
-use std::time::Instant;
 
 /// A body that takes long to parse: others on the thread would wait for a tenth of a millisecond and more.
 const LARGE_BYTES: usize = 64 << 10;
@@ -174,6 +173,8 @@ impl<D: Databases> Http<D> {
         let leader = || database.leader_elsewhere();
         let mut asked = headers::parse(&parts.headers, database.id(), unsaid, database.secret(), leader)?;
         asked.options.admission = Admission::Token(keys);
+        let waits = asked.options.min_applied.is_some();
+        asked.options.recheck = waits.then(|| self.recheck(&parts.headers, database.id(), &name));
         asked.options.purpose = purpose;
         asked.forwarded_from = parts.extensions.get::<Forwarded>().map(|forwarded| forwarded.0);
         Ok(Admitted {
@@ -199,24 +200,21 @@ impl<D: Databases> Http<D> {
         Ok(())
     }
 
-    /// Spends the read time-out on the index that a request waits for, if it names one. The database says it if that has not come.
-    ///
-    /// INVARIANT: a token counts as it does after this wait, and no stream is kept busy by it: a client can name an index that is yet to
-    /// come. Tested by `a_token_that_ends_while_its_request_waits_for_an_index_is_refused` and
-    /// `a_transaction_whose_request_waits_for_an_index_is_idle`.
-    pub(super) async fn wait_for_index(
-        &self,
-        admitted: &mut Admitted<D::Database>,
-        headers: &HeaderMap,
-    ) -> Result<(), HttpError> {
-        let options = &mut admitted.asked.options;
-        let Some(index) = options.min_applied.filter(|_| options.purpose != Purpose::Look) else {
-            return Ok(());
-        };
-        let began = Instant::now();
-        let _ = tokio::time::timeout(options.read_timeout, admitted.database.wait_for_index(index)).await;
-        options.read_timeout = options.read_timeout.saturating_sub(began.elapsed());
-        self.admit_again(admitted, headers)
+    /// How the token is asked again, for a request that names an index to wait for.
+    fn recheck(&self, headers: &HeaderMap, database: DatabaseId, name: &str) -> Recheck {
+        let (auth, token, name) = (
+            self.auth.clone(),
+            bearer(headers).map(str::to_owned),
+            name.to_owned(),
+        );
+        Recheck::new(move |keys, wanted| {
+            let grant = auth.verify_on(token.as_deref(), keys);
+            let allowed = grant.and_then(|grant| match grant.access(database, &name)? >= wanted {
+                true => Ok(()),
+                false => Err(AuthError::Forbidden("writes any more")),
+            });
+            allowed.map_err(|error| Error::new(error.code(), error.to_string()))
+        })
     }
 
     /// Who is a stranger here may be none to a node that knows the database, or newer keys of it.
@@ -282,7 +280,6 @@ impl<D: Databases> Http<D> {
             }
         };
         (admitted.body_share, admitted.asked.options.body_bytes) = (share, bytes.len() as u64);
-        self.wait_for_index(&mut admitted, &parts.headers).await?;
         // Only now: of those whose body comes later all would go on at once.
         fair::line_up(admitted.database.id()).await;
         let understand = || {

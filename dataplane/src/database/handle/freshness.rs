@@ -35,7 +35,8 @@ impl Database {
 
     /// INVARIANT: no token gets data that is newer than its end. A copy that lagged behind let it in by keys of then, and may have learned
     /// while it waited that they count no more: who leads lets it in, or does not. Tested by
-    /// `who_was_let_in_by_keys_of_before_is_answered_by_nobody_but_the_leader`.
+    /// `who_was_let_in_by_keys_of_before_is_answered_by_nobody_but_the_leader`. And a client can name an index that is yet to come:
+    /// `a_token_that_ends_while_its_request_waits_for_an_index_is_refused`.
     pub(in crate::database) fn check_admission(&self, options: &RequestOptions) -> Result<(), Error> {
         match &options.admission {
             Admission::Token(keys) if *keys != *self.entry.token_keys.load() => Err(Error {
@@ -45,7 +46,11 @@ impl Database {
                     "other keys count under the database's tokens since this one was checked; nothing was done, try again",
                 )
             }),
-            Admission::Within | Admission::Token(_) => Ok(()),
+            Admission::Token(keys) => match &options.recheck {
+                Some(recheck) => recheck.ask(keys.as_deref(), options.access),
+                None => Ok(()),
+            },
+            Admission::Within => Ok(()),
         }
     }
 

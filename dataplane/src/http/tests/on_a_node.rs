@@ -5,13 +5,12 @@ use crate::auth::{Auth, Grant, StaticToken, Verifier};
 use crate::database::{Access, Databases};
 use crate::entry::Limits;
 use crate::http::body::Arrival;
-use crate::http::status::HttpError;
 use crate::http::{HttpSettings, pipeline};
 use crate::node::tests::options;
 use crate::node::{self, Node};
 use axum::body::Body;
 use futures::future::join_all;
-use orion_api::Code;
+use orion_api::{Code, LogIndex};
 use serde_json::json;
 use std::pin::pin;
 use std::sync::Arc;
@@ -397,58 +396,60 @@ async fn a_token_that_reads_cannot_go_on_with_a_transaction_that_writes() {
     running.node.stop().await;
 }
 
-/// Answers a pipeline of the token "old" when the group has applied one more entry than it has now.
-async fn after_next_entry(
-    running: &Running,
+/// An index that the node does not reach by itself.
+fn far_index(running: &Running) -> LogIndex {
+    LogIndex(running.node.home.group.applied_index().0 + 20)
+}
+
+/// Answers a pipeline of the token "old" that waits for this index.
+async fn at_index(
     server: &Server<Arc<Databases>>,
+    index: LogIndex,
     pipeline: serde_json::Value,
-) -> Result<String, HttpError> {
+) -> Result<(), Code> {
     let request = http::Request::post("/app/v2/pipeline")
         .header("authorization", "Bearer old")
-        .header(
-            "x-orion-min-applied-index",
-            running.node.home.group.applied_index().0 + 1,
-        )
+        .header("x-orion-min-applied-index", index.0)
         .header("x-orion-read-timeout-ms", 60_000)
         .body(Body::from(pipeline.to_string()));
     let (parts, body) = request.expect("a request").into_parts();
-    let reply = pipeline::answer(&server.http, Some("app"), &parts, &mut Arrival::here(body)).await?;
-    let text = axum::body::to_bytes(reply.into_body(), usize::MAX).await;
-    Ok(String::from_utf8_lossy(&text.expect("a body")).into_owned())
+    let reply = pipeline::answer(&server.http, Some("app"), &parts, &mut Arrival::here(body)).await;
+    reply.map(drop).map_err(|error| error.code)
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_token_that_ends_while_its_request_waits_for_an_index_is_refused() {
     let running = start().await;
-    let server = serve_these(
-        Arc::clone(&running.node.databases),
-        HttpSettings::default(),
-        only("old"),
-    )
-    .await;
-    for (then, outcome, rows) in [("old", Ok(()), "2"), ("new", Err(Code::AuthInvalid), "3")] {
-        let insert = closed(&["INSERT INTO t VALUES (1)"]);
-        let mut waits = pin!(after_next_entry(&running, &server, insert.clone()));
+    let databases = Arc::clone(&running.node.databases);
+    let server = serve_these(databases, HttpSettings::default(), only("old")).await;
+    let other = closed(&["CREATE TABLE u(a)", "DROP TABLE u"]);
+    for (then, outcome) in [("old", Ok(())), ("new", Err(Code::AuthInvalid))] {
+        let index = far_index(&running);
+        let mut waits = pin!(at_index(&server, index, closed(&["INSERT INTO t VALUES (1)"])));
         assert!(futures::poll!(&mut waits).is_pending());
         server.http.auth.replace(only(then)).expect("replaced");
-        running.server.pipeline(&insert).await;
-        assert_eq!(waits.await.map(drop).map_err(|error| error.code), outcome);
-        assert_eq!(count(&running.server).await, rows);
+        for _ in 0..20 {
+            running.server.pipeline(&other).await;
+        }
+        assert_eq!(waits.await, outcome);
+        assert_eq!(count(&running.server).await, "1");
     }
     running.node.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_transaction_whose_request_waits_for_an_index_is_idle() {
+async fn a_wait_for_an_index_keeps_no_other_writer_out() {
     let running = start_with(|options| options.database.transaction_idle = Duration::from_millis(500)).await;
     let server = &running.server;
     let begun = server.pipeline(&open(None, &["BEGIN IMMEDIATE"])).await;
-    let commit = open(Some(&baton(&begun)), &["COMMIT"]);
-    let mut waits = pin!(after_next_entry(&running, server, commit));
-    assert!(futures::poll!(&mut waits).is_pending());
-    let other = server.pipeline(&closed(&["INSERT INTO t VALUES (1)"])).await;
+    let commit = at_index(
+        server,
+        far_index(&running),
+        open(Some(&baton(&begun)), &["COMMIT"]),
+    );
+    let insert = closed(&["INSERT INTO t VALUES (1)"]);
+    let (waited, other) = tokio::join!(commit, server.pipeline(&insert));
     assert_eq!(other.json()["results"][0]["type"], "ok", "{}", other.body);
-    let reply = waits.await.expect("its stream stays");
-    assert!(reply.contains("TRANSACTION_TIMEOUT"), "{reply}");
+    assert_eq!(waited, Ok(()), "a transaction that has begun goes on");
     running.node.stop().await;
 }
