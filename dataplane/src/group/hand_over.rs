@@ -112,7 +112,8 @@ impl Group {
     }
 
     /// A leader that openraft has told to hand over takes nothing more in its term, whether anybody took over or not, and ignores the
-    /// call for an election. It sends no heartbeats either, and campaigns when the time for it is over, if no other voter was elected. This is for one that has lost its term meanwhile.
+    /// call for an election. It sends no heartbeats either, and campaigns when the time for it is over, if no other voter was
+    /// elected. This is for one that has lost its term meanwhile.
     async fn take_back(&self) {
         self.leadership.take_back();
         if let Err(error) = self.raft.trigger().elect(false).await {
