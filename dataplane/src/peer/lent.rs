@@ -56,6 +56,16 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
+    async fn who_waits_for_it_hears_of_its_end() {
+        let (mut lent, loan) = lend(stream::pending::<()>());
+        let waits = tokio::spawn(async move { lent.next().await });
+        tokio::task::yield_now().await;
+        drop(loan);
+        let ended = timeout(PATIENCE, waits).await;
+        assert_eq!(ended.expect("it is woken").expect("no panic"), None);
+    }
+
+    #[tokio::test(start_paused = true)]
     async fn a_stream_that_nobody_polls_is_taken_back() {
         let (sender, mut receiver) = mpsc::unbounded_channel();
         let (mut lent, loan) = lend(stream::poll_fn(move |context| receiver.poll_recv(context)));

@@ -237,5 +237,8 @@ async fn a_request_that_is_tried_here_again_needs_no_more_room() {
         let reply = setup.lose(Elsewhere::Leader(group()), path, &[], &body).await;
         assert_eq!(reply.status, 200, "{path}: {}", reply.body);
         assert!(reply.body.contains(length), "{path}");
+        if path.ends_with("/pipeline") {
+            assert_eq!(value(&reply, 0)["value"], "100000");
+        }
     }
 }
