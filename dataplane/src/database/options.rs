@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// Options of one unit.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RequestOptions {
     /// Which reads it accepts.
     pub read_policy: ReadPolicy,
@@ -31,8 +31,6 @@ pub struct RequestOptions {
     pub access: Access,
     /// What it was let in by.
     pub admission: Admission,
-    /// Asked after its waits, where its client can make those long.
-    pub recheck: Option<Recheck>,
     /// Bytes of the body that it came in, which its database pays for.
     pub body_bytes: u64,
 }
@@ -58,7 +56,6 @@ impl Default for RequestOptions {
             purpose: Purpose::Run,
             access: Access::Write,
             admission: Admission::Within,
-            recheck: None,
             body_bytes: 0,
         }
     }
@@ -70,28 +67,40 @@ pub enum Admission {
     /// It comes from within the node, which asks itself for no token.
     #[default]
     Within,
-    /// A token, while the database had these keys of its own.
-    Token(Option<Arc<TokenKeys>>),
+    /// A token.
+    Token {
+        /// The keys that the database had of its own then.
+        keys: Option<Arc<TokenKeys>>,
+        /// Asked after the request's waits, where its client can make those long.
+        recheck: Option<Recheck>,
+    },
 }
 
-/// Says whether a request's token still allows this access, where the database has these keys of its own.
+/// Says what a request's token allows now, where the database has these keys of its own.
 #[derive(Clone)]
 pub struct Recheck(Arc<Question>);
 
-type Question = dyn Fn(Option<&TokenKeys>, Access) -> Result<(), Error> + Send + Sync;
+type Question = dyn Fn(Option<&TokenKeys>) -> Result<Access, Error> + Send + Sync;
 
 impl Recheck {
     /// By this question.
-    pub fn new(
-        ask: impl Fn(Option<&TokenKeys>, Access) -> Result<(), Error> + Send + Sync + 'static,
-    ) -> Recheck {
+    pub fn new(ask: impl Fn(Option<&TokenKeys>) -> Result<Access, Error> + Send + Sync + 'static) -> Recheck {
         Recheck(Arc::new(ask))
     }
 
-    pub(super) fn ask(&self, keys: Option<&TokenKeys>, access: Access) -> Result<(), Error> {
-        (self.0)(keys, access)
+    /// The answer.
+    pub fn access(&self, keys: Option<&TokenKeys>) -> Result<Access, Error> {
+        (self.0)(keys)
     }
 }
+
+impl PartialEq for Recheck {
+    fn eq(&self, other: &Recheck) -> bool {
+        Arc::ptr_eq(&self.0, &other.0)
+    }
+}
+
+impl Eq for Recheck {}
 
 impl std::fmt::Debug for Recheck {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {

@@ -7,6 +7,7 @@ use crate::room::{GRAIN, Room, Share};
 use axum::body::Body;
 use bytes::Bytes;
 use futures::FutureExt;
+use http::request::Parts;
 use http::{HeaderMap, header};
 use http_body_util::BodyExt;
 use orion_api::{Code, DatabaseId};
@@ -38,50 +39,77 @@ pub(super) type Whole = (Bytes, Share);
 /// A request's body on its way to who answers.
 pub(super) struct Arrival {
     body: Option<Body>,
-    /// Another node may have to answer: the bytes are kept until it is known that none has.
-    is_kept: bool,
-    /// Once it was read.
-    bytes: Option<Bytes>,
+    kept: Kept,
     /// Its room, where it was not done here.
     pub(super) share: Option<Share>,
 }
 
+/// Who keeps a body that was read, because another node may have to answer.
+enum Kept {
+    /// There is no other node.
+    Not,
+    /// Its arrival, once it was read.
+    Here(Option<Bytes>),
+    /// Who sent it to the router.
+    By(Replay),
+    /// It was read and counted before.
+    Already,
+}
+
 impl Arrival {
-    /// For this node only.
-    pub(super) fn here(body: Body) -> Arrival {
-        Arrival {
-            body: Some(body),
-            is_kept: false,
-            bytes: None,
-            share: None,
-        }
+    /// Of a request that came by the router, or that no other node can answer.
+    pub(super) fn of(parts: &Parts, body: Body) -> Arrival {
+        let kept = match parts.extensions.get::<Replay>() {
+            Some(replay) if replay.had_room() => Kept::Already,
+            Some(replay) => Kept::By(replay.clone()),
+            None => Kept::Not,
+        };
+        Arrival::new(body, kept)
     }
 
-    /// For this node or another one.
+    /// Of one that came past the router, for this node or another one.
     pub(super) fn anywhere(body: Body) -> Arrival {
+        Arrival::new(body, Kept::Here(None))
+    }
+
+    fn new(body: Body, kept: Kept) -> Arrival {
         Arrival {
             body: Some(body),
-            is_kept: true,
-            bytes: None,
+            kept,
             share: None,
         }
     }
 
-    /// To be read.
+    /// Whether it has its room already, also for what is made of it.
+    pub(super) fn had_room(&self) -> bool {
+        matches!(self.kept, Kept::Already)
+    }
+
+    /// To be read, and counted, by the caller.
     pub(super) fn read(&mut self) -> Body {
+        if let Kept::By(replay) = &self.kept {
+            replay.leave_to_reader();
+        }
         self.body.take().unwrap_or_default()
     }
 
-    /// What was read, all of it.
-    pub(super) fn was(&mut self, bytes: Bytes) {
-        self.bytes = self.is_kept.then_some(bytes);
+    /// What was read, all of it. A keeper that outlives the caller takes its room along.
+    pub(super) fn was(&mut self, bytes: Bytes, share: &mut Share) {
+        match &mut self.kept {
+            Kept::Here(kept) => *kept = Some(bytes),
+            Kept::By(replay) => {
+                let none = share.another();
+                replay.set_whole(bytes, std::mem::replace(share, none));
+            }
+            Kept::Not | Kept::Already => {}
+        }
     }
 
     /// The whole body, for another node; none if it was begun to be read and not ended.
     pub(super) fn whole(self, room: &Arc<Room>) -> Option<Replay> {
-        match self.bytes.zip(self.share) {
-            Some((bytes, share)) => Some(Replay::of_whole(room, bytes, share)),
-            None => self.body.map(|body| Replay::new(room, body)),
+        match (self.kept, self.share) {
+            (Kept::Here(Some(bytes)), Some(share)) => Some(Replay::of_whole(room, bytes, share)),
+            _ => self.body.map(|body| Replay::new(room, body)),
         }
     }
 }

@@ -56,7 +56,7 @@ impl<D: Databases> Front<D> {
         let (parts, body) = request.into_parts();
         let mut body = match &self.leaders {
             Some(_) => Arrival::anywhere(body),
-            None => Arrival::here(body),
+            None => Arrival::of(&parts, body),
         };
         let answer = pipeline::answer(&self.http, name.as_deref(), &parts, &mut body).await;
         let response = answer.unwrap_or_else(IntoResponse::into_response);

@@ -240,10 +240,7 @@ mod tests {
     #[test]
     fn nothing_said_is_strong() {
         let asked = read(&[]).expect("no headers");
-        assert_eq!(
-            format!("{:?}", asked.options),
-            format!("{:?}", RequestOptions::default())
-        );
+        assert_eq!(asked.options, RequestOptions::default());
         assert_eq!(asked.idempotency_key, None);
     }
 

@@ -90,7 +90,7 @@ pub(super) async fn batch<D: Databases>(
     request: Request,
 ) -> Result<Response, HttpError> {
     let (parts, body) = request.into_parts();
-    let mut body = Arrival::here(body);
+    let mut body = Arrival::of(&parts, body);
     let understand = |asked: &mut Asked, body: &[u8]| {
         asked.refuse_key()?;
         read(parse::<&RawValue>(body, BODY)?.get())

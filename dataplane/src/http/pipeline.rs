@@ -42,7 +42,7 @@ pub(super) async fn run<D: Databases>(
     request: Request,
 ) -> Result<Response, HttpError> {
     let (parts, body) = request.into_parts();
-    answer(&http, path.as_deref(), &parts, &mut Arrival::here(body)).await
+    answer(&http, path.as_deref(), &parts, &mut Arrival::of(&parts, body)).await
 }
 
 pub(super) async fn answer<D: Databases>(

@@ -5,7 +5,6 @@ use super::browsers;
 use super::fair;
 use super::headers::{self, Asked};
 use super::health::Readiness;
-use super::replay::Replay;
 use super::resolve::{self, Meant};
 use super::status::HttpError;
 use crate::alone;
@@ -172,9 +171,9 @@ impl<D: Databases> Http<D> {
         };
         let leader = || database.leader_elsewhere();
         let mut asked = headers::parse(&parts.headers, database.id(), unsaid, database.secret(), leader)?;
-        asked.options.admission = Admission::Token(keys);
         let waits = asked.options.min_applied.is_some();
-        asked.options.recheck = waits.then(|| self.recheck(&parts.headers, database.id(), &name));
+        let recheck = waits.then(|| self.recheck(&parts.headers, database.id(), &name));
+        asked.options.admission = Admission::Token { keys, recheck };
         asked.options.purpose = purpose;
         asked.forwarded_from = parts.extensions.get::<Forwarded>().map(|forwarded| forwarded.0);
         Ok(Admitted {
@@ -193,27 +192,24 @@ impl<D: Databases> Http<D> {
         headers: &HeaderMap,
     ) -> Result<(), HttpError> {
         let (options, keys) = (&mut admitted.asked.options, admitted.database.token_keys());
-        let grant = self.auth.verify_on(bearer(headers), keys.as_deref());
-        let access = grant.and_then(|grant| grant.access(admitted.database.id(), &admitted.name));
-        options.access = options.access.min(access.map_err(refused)?);
-        options.admission = Admission::Token(keys);
+        let recheck = self.recheck(headers, admitted.database.id(), &admitted.name);
+        options.access = options.access.min(recheck.access(keys.as_deref())?);
+        let recheck = options.min_applied.is_some().then_some(recheck);
+        options.admission = Admission::Token { keys, recheck };
         Ok(())
     }
 
-    /// How the token is asked again, for a request that names an index to wait for.
+    /// How the token is asked again, after a wait that its client can make long.
     fn recheck(&self, headers: &HeaderMap, database: DatabaseId, name: &str) -> Recheck {
         let (auth, token, name) = (
             self.auth.clone(),
             bearer(headers).map(str::to_owned),
             name.to_owned(),
         );
-        Recheck::new(move |keys, wanted| {
+        Recheck::new(move |keys| {
             let grant = auth.verify_on(token.as_deref(), keys);
-            let allowed = grant.and_then(|grant| match grant.access(database, &name)? >= wanted {
-                true => Ok(()),
-                false => Err(AuthError::Forbidden("writes any more")),
-            });
-            allowed.map_err(|error| Error::new(error.code(), error.to_string()))
+            let access = grant.and_then(|grant| grant.access(database, &name));
+            access.map_err(|error| Error::new(error.code(), error.to_string()))
         })
     }
 
@@ -258,12 +254,7 @@ impl<D: Databases> Http<D> {
         parts_of: impl FnOnce(&T) -> usize,
     ) -> Result<(Admitted<D::Database>, T), HttpError> {
         let mut admitted = self.admit(parts, path).await?;
-        let replay = parts.extensions.get::<Replay>();
-        let counts_nothing = replay.is_some_and(Replay::had_room).then(Room::unlimited);
-        let replay = replay.filter(|replay| !replay.had_room());
-        if let Some(replay) = replay {
-            replay.leave_to_reader();
-        }
+        let counts_nothing = body.had_room().then(Room::unlimited);
         let reading = Reading {
             bytes_max: self.settings.body_bytes_max as u64,
             pace: self.settings.body_pace,
@@ -293,13 +284,7 @@ impl<D: Databases> Http<D> {
             .await
         {
             Ok(understood) => {
-                match replay {
-                    Some(replay) => {
-                        let share = std::mem::replace(&mut admitted.body_share, Share::of(&self.bodies));
-                        replay.set_whole(bytes, share);
-                    }
-                    None => body.was(bytes),
-                }
+                body.was(bytes, &mut admitted.body_share);
                 Ok((admitted, understood))
             }
             Err(error) => {

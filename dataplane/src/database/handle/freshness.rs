@@ -38,19 +38,24 @@ impl Database {
     /// `who_was_let_in_by_keys_of_before_is_answered_by_nobody_but_the_leader`. And a client can name an index that is yet to come:
     /// `a_token_that_ends_while_its_request_waits_for_an_index_is_refused`.
     pub(in crate::database) fn check_admission(&self, options: &RequestOptions) -> Result<(), Error> {
-        match &options.admission {
-            Admission::Token(keys) if *keys != *self.entry.token_keys.load() => Err(Error {
+        let Admission::Token { keys, recheck } = &options.admission else {
+            return Ok(());
+        };
+        if *keys != *self.entry.token_keys.load() {
+            return Err(Error {
                 elsewhere: Some(Elsewhere::Leader(self.group.name.clone())),
                 ..Error::new(
                     Code::Unavailable,
                     "other keys count under the database's tokens since this one was checked; nothing was done, try again",
                 )
-            }),
-            Admission::Token(keys) => match &options.recheck {
-                Some(recheck) => recheck.ask(keys.as_deref(), options.access),
-                None => Ok(()),
-            },
-            Admission::Within => Ok(()),
+            });
+        }
+        match recheck {
+            Some(recheck) if recheck.access(keys.as_deref())? < options.access => Err(Error::new(
+                Code::AuthForbidden,
+                "the token does not allow writes any more",
+            )),
+            _ => Ok(()),
         }
     }
 

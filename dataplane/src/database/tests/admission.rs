@@ -15,6 +15,14 @@ async fn revoke(setup: &Setup) {
     setup.node.set_token_keys("app", keys).await.expect("set");
 }
 
+/// By the keys that count now.
+fn by_token(setup: &Setup) -> Admission {
+    Admission::Token {
+        keys: setup.database.token_keys(),
+        recheck: None,
+    }
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn who_was_let_in_by_keys_of_before_is_answered_by_nobody_but_the_leader() {
     let dir = tempfile::tempdir().expect("a folder");
@@ -28,14 +36,14 @@ async fn who_was_let_in_by_keys_of_before_is_answered_by_nobody_but_the_leader()
         let asked = setup.database.run(Script::new(&["SELECT 1"]), &options).await;
         asked.map(drop).map_err(|error| error.elsewhere)
     };
-    let before = Admission::Token(setup.database.token_keys());
+    let before = by_token(&setup);
     assert_eq!(ask(before.clone()).await, Ok(()));
     revoke(&setup).await;
     assert_eq!(
         ask(before).await,
         Err(Some(Elsewhere::Leader(group.name.clone())))
     );
-    assert_eq!(ask(Admission::Token(setup.database.token_keys())).await, Ok(()));
+    assert_eq!(ask(by_token(&setup)).await, Ok(()));
     assert_eq!(ask(Admission::Within).await, Ok(()));
     setup.node.stop().await;
 }
@@ -45,7 +53,7 @@ async fn who_was_let_in_by_keys_of_before_commits_nothing() {
     let dir = tempfile::tempdir().expect("a folder");
     let setup = Setup::start(dir.path(), |_| {}).await;
     let before = RequestOptions {
-        admission: Admission::Token(setup.database.token_keys()),
+        admission: by_token(&setup),
         ..RequestOptions::default()
     };
     let stream = setup.stream();

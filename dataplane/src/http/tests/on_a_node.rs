@@ -413,7 +413,7 @@ async fn at_index(
         .header("x-orion-read-timeout-ms", 60_000)
         .body(Body::from(pipeline.to_string()));
     let (parts, body) = request.expect("a request").into_parts();
-    let reply = pipeline::answer(&server.http, Some("app"), &parts, &mut Arrival::here(body)).await;
+    let reply = pipeline::answer(&server.http, Some("app"), &parts, &mut Arrival::of(&parts, body)).await;
     reply.map(drop).map_err(|error| error.code)
 }
 
