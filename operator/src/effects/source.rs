@@ -89,16 +89,17 @@ async fn run(shared: &Shared, database: &Database, node: &Client, made: &Made) -
         return Ok(SourceSeen::Untried);
     }
     let (what, found) = read(shared, database, script).await?;
-    let load = match found.and_then(|bytes| Load::new(database, script, &what, bytes)) {
-        Ok(load) => load,
-        Err(why) => return Ok(refused_script(why, node.get_database(&made.name).await?.version)),
-    };
-    shared.writes.next()?;
+    let load = found.and_then(|bytes| Load::new(database, script, &what, bytes));
     let named = node.get_database(&made.name).await?;
     if named.id != made.id {
         return Ok(SourceSeen::Refused("another database has its name".into()));
     }
     let before = named.version;
+    let load = match load {
+        Ok(load) => load,
+        Err(why) => return Ok(refused_script(why, before)),
+    };
+    shared.writes.next()?;
     let options = SqlOptions {
         idempotency_key: Some(load.idempotency_key.clone()),
         ..SqlOptions::default()

@@ -18,10 +18,10 @@ pub(super) struct Observed<'a> {
     pub(super) group: &'a Group,
     /// The members that answer.
     pub(super) reached: &'a BTreeSet<NodeId>,
-    /// The names of all databases in the group.
-    pub(super) databases: &'a BTreeSet<String>,
-    /// The names of those that an object manages.
-    pub(super) managed: &'a BTreeSet<String>,
+    /// How many databases the group has.
+    pub(super) databases: usize,
+    /// The names of those that no object manages.
+    pub(super) unmanaged: &'a BTreeSet<String>,
 }
 
 /// The status.
@@ -30,7 +30,7 @@ pub(super) fn status(object: &ReplicationGroup, observed: Observed<'_>, now: &st
         group,
         reached,
         databases,
-        managed,
+        unmanaged,
     } = observed;
     let before = object.status.clone().unwrap_or_default();
     let generation = object.metadata.generation;
@@ -89,7 +89,6 @@ pub(super) fn status(object: &ReplicationGroup, observed: Observed<'_>, now: &st
         .into_iter()
         .find(|finding| finding.status != Status::True);
     let message = failing.map(|finding| orion_plan::shortened(&finding.message, 256));
-    let unmanaged: Vec<String> = databases.difference(managed).cloned().collect();
     ReplicationGroupStatus {
         phase: Some(phase),
         observed_generation: generation,
@@ -103,9 +102,9 @@ pub(super) fn status(object: &ReplicationGroup, observed: Observed<'_>, now: &st
         }),
         members,
         databases: Some(Databases {
-            total: u32::try_from(databases.len()).ok(),
+            total: u32::try_from(databases).ok(),
             unmanaged: u32::try_from(unmanaged.len()).ok(),
-            unmanaged_sample: unmanaged.into_iter().take(SAMPLE_MAX).collect(),
+            unmanaged_sample: unmanaged.iter().take(SAMPLE_MAX).cloned().collect(),
         }),
         version: Some(env!("CARGO_PKG_VERSION").to_owned()),
         format_version: Some(group.format_level),

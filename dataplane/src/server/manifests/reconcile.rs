@@ -144,16 +144,15 @@ impl Reconciler {
         let had: HashSet<String> = databases_of(hosted)
             .filter_map(|object| object.status?.database_id)
             .collect();
-        let names = databases.iter().map(|database| database.name.to_string());
-        let managed = databases
+        let unmanaged = databases
             .iter()
-            .filter(|database| had.contains(&database.id.to_string()))
+            .filter(|database| !had.contains(&database.id.to_string()))
             .map(|database| database.name.to_string());
         let observed = group_status::Observed {
             group: &group,
             reached,
-            databases: &names.collect(),
-            managed: &managed.collect(),
+            databases: databases.len(),
+            unmanaged: &unmanaged.collect(),
         };
         let status = group_status::status(&wish, observed, &now());
         self.write_status(hosted, object, old, &status).await?;

@@ -159,14 +159,9 @@ impl Scripts {
         };
         let bytes = self.downloads.read(url).await.map_err(|why| not_read(&why));
         let load = alone::aside_if(true, || Load::new(database, script, "the script", bytes?));
-        match is_wanted() {
-            // Objects are shown to who has the admin API, and may do anything here.
-            true => self.run(load.map(Load::open), made).await,
-            false => Ok(SourceSeen::Untried),
+        if !is_wanted() {
+            return Ok(SourceSeen::Untried);
         }
-    }
-
-    async fn run(&self, load: Result<Load, String>, made: &Made) -> Result<SourceSeen, Error> {
         let target = self.databases.find(made.name.as_str())?;
         if target.id() != made.id {
             return Err(Error::new(
@@ -174,18 +169,22 @@ impl Scripts {
                 "another database has its name",
             ));
         }
+        match load {
+            // Objects are shown to who has the admin API, and may do anything here.
+            Ok(load) => self.run(&load.open(), &target).await,
+            Err(why) => Ok(refused_script(why, target.position().version)),
+        }
+    }
+
+    async fn run(&self, load: &Load, target: &Arc<crate::database::Database>) -> Result<SourceSeen, Error> {
         let before = target.position().version;
-        let load = match load {
-            Ok(load) => load,
-            Err(why) => return Ok(refused_script(why, before)),
-        };
         let key = idempotency_key(load.idempotency_key.clone(), &load.request)?;
         let options = RequestOptions {
             idempotency: Some(key),
             ..RequestOptions::default()
         };
         let request = load.request.clone();
-        match self.service.pipeline(&target, request, &options).await {
+        match self.service.pipeline(target, request, &options).await {
             Ok(answer) => {
                 let results = match answer.outcomes {
                     Outcomes::Fresh(results) => results,
