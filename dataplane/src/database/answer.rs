@@ -21,6 +21,10 @@ impl Answers {
         self.0.push(answer);
     }
 
+    pub(super) fn len(&self) -> usize {
+        self.0.len()
+    }
+
     pub(super) fn send(&mut self, result: &Result<Position, Error>) {
         for answer in self.0.drain(..) {
             answer(result.clone());

@@ -30,7 +30,7 @@ pub(super) struct Convoy {
     state: Mutex<State>,
 }
 
-type End = dyn FnOnce(Result<(), Error>) + Send;
+type End = dyn FnOnce(Result<Arc<Convoy>, Error>) + Send;
 
 struct State {
     parts: std::vec::IntoIter<Part>,
@@ -52,7 +52,7 @@ impl Convoy {
     pub(super) fn set_out(
         queue: Arc<Queue>,
         parts: Vec<Part>,
-        end: impl FnOnce(Result<(), Error>) + Send + 'static,
+        end: impl FnOnce(Result<Arc<Convoy>, Error>) + Send + 'static,
     ) {
         let convoy = Arc::new(Convoy {
             queue,
@@ -96,7 +96,7 @@ impl Convoy {
         state.is_proposing = false;
         let result = match &state.failed {
             Some(error) => Err(error.clone()),
-            None if state.parts.as_slice().is_empty() && state.permits == IN_THE_AIR => Ok(()),
+            None if state.parts.as_slice().is_empty() && state.permits == IN_THE_AIR => Ok(Arc::clone(self)),
             None => return,
         };
         // What is left of a transaction that failed is of no use.
@@ -105,11 +105,18 @@ impl Convoy {
         drop(state);
         let Some(end) = end else { return };
         if result.is_err() {
-            // Where this is not taken either, a new leader's first entry does the same.
-            let proposal = Proposal::new(Kind::Pages(self.nothing_more.clone()));
-            let _ = self.queue.group.propose(proposal, drop);
+            self.abandon();
         }
         end(result);
+    }
+
+    /// Members are to drop the parts. Where this is not taken, the database's next commit or a new leader's first entry does the same.
+    ///
+    /// INVARIANT: also where only the commit failed: on a full disk they would be in the snapshot that is to make room. Tested by
+    /// `the_parts_of_a_commit_that_is_refused_are_dropped`.
+    pub(super) fn abandon(&self) {
+        let proposal = Proposal::new(Kind::Pages(self.nothing_more.clone()));
+        let _ = self.queue.group.propose(proposal, drop);
     }
 
     fn permit(self: &Arc<Convoy>, mut state: MutexGuard<'_, State>) {

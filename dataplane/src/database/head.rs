@@ -192,6 +192,12 @@ impl Head {
         }
     }
 
+    /// Requests and streams that have run, and are not answered yet.
+    pub(super) fn answers(&self) -> usize {
+        let of_flights = self.flights.iter().map(|waiting| waiting.answers.len());
+        self.fresh_answers.len() + of_flights.sum::<usize>()
+    }
+
     /// True when the published snapshot is all there is.
     pub(super) fn is_clean(&self) -> bool {
         self.fresh.is_none() && self.flights.is_empty() && self.fresh_records.is_empty()

@@ -1,10 +1,12 @@
 //! A unit of work with the way back to its client, without its type.
 
+use super::answer::Answer;
 use super::interrupt::Running;
 use super::queue::Queue;
 use super::{Error, Finished, Position, Progress, Recorded, Work};
 use crate::sql::Connection;
 use bytes::Bytes;
+use parking_lot::Mutex;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
 use std::time::Duration;
@@ -58,6 +60,30 @@ struct Shared {
     state: AtomicU8,
     was_long: AtomicBool,
     running: Running,
+    lodging: Mutex<Lodging>,
+}
+
+/// Where a request is that has run, until its entry lands.
+#[derive(Default)]
+struct Lodging {
+    answer: Option<Answer>,
+    /// Its client has left.
+    is_closed: bool,
+}
+
+/// The queue's way to an answer that is lodged. Dropped, it tells the client that none will come.
+struct Claim(Ticket);
+
+impl Claim {
+    fn take(&self) -> Option<Answer> {
+        self.0.0.lodging.lock().answer.take()
+    }
+}
+
+impl Drop for Claim {
+    fn drop(&mut self) {
+        drop(self.take());
+    }
 }
 
 impl Ticket {
@@ -87,6 +113,34 @@ impl Ticket {
     /// It was tried where its request is, and was not brief.
     pub(super) fn was_long(&self) -> bool {
         self.0.was_long.load(Ordering::Relaxed)
+    }
+
+    /// Keeps `answer`, with all that it holds, for as long as the client waits. What is answered in its place is small.
+    ///
+    /// INVARIANT: texts, arguments and results go with their client, who alone counts them: an entry may not land for minutes. Tested by
+    /// `what_has_run_for_a_client_that_left_is_not_kept`.
+    pub(super) fn lodge(self, answer: Answer) -> Answer {
+        let mut lodging = self.0.lodging.lock();
+        if !lodging.is_closed {
+            lodging.answer = Some(answer);
+        }
+        drop(lodging);
+        let claim = Claim(self);
+        Box::new(move |at| {
+            if let Some(answer) = claim.take() {
+                answer(at);
+            }
+        })
+    }
+
+    fn close(&self) {
+        let closed = Lodging {
+            answer: None,
+            is_closed: true,
+        };
+        // What it holds is let go outside of the lock, for which Raft may wait.
+        let lodged = std::mem::replace(&mut *self.0.lodging.lock(), closed);
+        drop(lodged);
     }
 
     fn give_up(&self) -> GivenUp {
@@ -123,11 +177,14 @@ impl Wait<'_> {
 impl Drop for Wait<'_> {
     fn drop(&mut self) {
         self.give_up();
+        self.ticket.close();
     }
 }
 
 /// What the queue needs of a request.
 pub(super) trait Erased: Send {
+    /// What it shares with its client.
+    fn ticket(&self) -> Ticket;
     /// To be called before anything of it runs.
     fn start(&self) -> Started;
     /// See [`Work::resume`].
@@ -159,6 +216,10 @@ pub(super) enum Reply<W> {
 }
 
 impl<W: Work> Erased for Request<W> {
+    fn ticket(&self) -> Ticket {
+        self.ticket.clone()
+    }
+
     fn start(&self) -> Started {
         self.ticket.start()
     }

@@ -18,7 +18,7 @@ pub struct Options {
     pub merge_requests: usize,
     /// Time after which what is merged is proposed, though more requests wait.
     pub merge_time: Duration,
-    /// Requests that wait for one database, at most.
+    /// Requests that wait for one database's turn, at most; as many may wait for their commit.
     pub waiting_max: usize,
     /// Threads that reads of one database may use at once.
     pub read_threads_max: usize,

@@ -84,6 +84,13 @@ impl Fault {
         fail::cfg(point, action).expect("a valid action");
         Fault { point, _alone: alone }
     }
+
+    /// Another fault in its place, with no moment in between.
+    pub(crate) fn turn_into(mut self, point: &'static str, action: &str) -> Fault {
+        fail::cfg(point, action).expect("a valid action");
+        fail::remove(std::mem::replace(&mut self.point, point));
+        self
+    }
 }
 
 #[cfg(test)]

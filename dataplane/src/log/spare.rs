@@ -112,6 +112,7 @@ impl Spare {
 
     /// True when a spare is there, or is being made and nothing failed so far.
     pub(super) fn is_expected(&self) -> bool {
+        fail::fail_point!("log::no_spare", crate::failpoints::strikes(&self.dir), |_| false);
         let state = self.state.lock();
         !state.ready.is_empty() || !state.failed
     }

@@ -145,8 +145,7 @@ impl Queue {
         if state.turn_is_taken || state.head.failed.is_some() {
             return None;
         }
-        if state.head.fresh_bytes >= self.options.entry_bytes {
-            // Full: what is in the air must land first.
+        if self.is_full(&state.head) {
             return None;
         }
         let job = state.jobs.pop()?;

@@ -11,7 +11,7 @@
 //!    event loop has ready (`boarding`).
 //! 5. Raft reports the outcome (`landing`): those who waited for the entry are answered, the next one takes off, and the queue is driven on.
 //!
-//! LIMIT: requests that wait; bytes of an entry, beyond which it goes in parts; entries in the air.
+//! LIMIT: requests that wait for the turn, and for their entry; bytes of an entry, beyond which it goes in parts; entries in the air.
 
 mod boarding;
 mod driver;
@@ -289,6 +289,12 @@ impl Queue {
     #[cfg(test)]
     pub(super) fn fresh_requests(&self) -> usize {
         self.state.lock().head.fresh_requests
+    }
+
+    /// Whether a driver runs or is about to.
+    #[cfg(test)]
+    pub(super) fn is_driven(&self) -> bool {
+        self.state.lock().is_driven
     }
 
     /// Requests and streams that wait for the turn.

@@ -8,8 +8,9 @@
 use super::entry::Load;
 use super::landing::{landing, not_applied, not_proposed};
 use super::{Queue, State};
+use crate::database::Error;
 use crate::database::convoy::Convoy;
-use crate::database::head::{Below, Flight};
+use crate::database::head::{Below, Flight, Head};
 use crate::entry::{Commit, Kind, Proposal};
 use crate::page::{Image, PageNo};
 use orion_api::Version;
@@ -31,6 +32,13 @@ pub(super) struct Takeoff {
 }
 
 impl Queue {
+    /// Whether nobody gets the turn until something has landed.
+    ///
+    /// INVARIANT: also writes that add no page come to an end. Tested by `no_more_run_than_may_wait_while_nothing_lands`.
+    pub(super) fn is_full(&self, head: &Head) -> bool {
+        head.fresh_bytes >= self.options.entry_bytes || head.answers() >= self.options.waiting_max
+    }
+
     pub(super) fn prepare_takeoff(&self, state: &mut State) -> Option<Takeoff> {
         self.rebase(&mut state.head);
         if state.head.failed.is_some() {
@@ -56,7 +64,7 @@ impl Queue {
         let gains_by_haste = in_the_air == 0 || self.group.has_peers();
         let is_due = (gains_by_haste && !state.is_held() && (state.jobs.is_empty() || state.turn_is_taken))
             || state.head.fresh_requests >= self.options.merge_requests
-            || state.head.fresh_bytes >= self.options.entry_bytes
+            || self.is_full(&state.head)
             || state
                 .first_fresh
                 .is_some_and(|first| first.elapsed() >= self.options.merge_time);
@@ -135,28 +143,36 @@ impl Queue {
         fail::fail_point!("queue::propose");
         if parts.is_empty() {
             let bytes = commit.encoded_len() / requests;
-            return self.propose(version, commit, images, bytes);
+            return self.propose(version, commit, images, bytes, None);
         }
         self.state.lock().is_in_parts = true;
         let queue = Arc::clone(self);
         Convoy::set_out(Arc::clone(self), parts, move |way| match way {
             // It counts as one more part.
-            Ok(()) => {
+            Ok(convoy) => {
                 let bytes = queue.options.entry_bytes as usize / requests;
-                queue.propose(version, commit, images, bytes);
+                queue.propose(version, commit, images, bytes, Some(convoy));
             }
             Err(error) => queue.landed(version, Err(error)),
         });
     }
 
-    /// Each of its requests had about `bytes`.
+    /// Each of its requests had about `bytes`; `convoy` has brought its parts.
     fn propose(
         self: &Arc<Self>,
         version: Version,
         commit: Commit,
         images: Vec<(PageNo, Image)>,
         bytes: usize,
+        convoy: Option<Arc<Convoy>>,
     ) {
+        let land = move |queue: &Arc<Queue>, result: Result<(), Error>| {
+            if let Some(convoy) = convoy.filter(|_| result.is_err()) {
+                convoy.abandon();
+            }
+            queue.landed(version, result);
+        };
+        let refuse = land.clone();
         let images = Arc::new(images);
         let proposal = Proposal::with_images(Kind::Commit(commit), Arc::downgrade(&images));
         let (queue, entry) = (Arc::clone(self), self.proposed(proposal.len(), bytes));
@@ -167,10 +183,10 @@ impl Queue {
                 .commit_seconds
                 .observe(entry.at.elapsed().as_secs_f64());
             queue.pause(queue.pause_after(&entry));
-            queue.landed(version, landing(&queue.group, outcome));
+            land(&queue, landing(&queue.group, outcome));
         });
         if let Err(why) = proposed {
-            self.landed(version, Err(not_proposed(&self.group, why)));
+            refuse(self, Err(not_proposed(&self.group, why)));
         }
     }
 }

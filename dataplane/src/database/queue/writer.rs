@@ -8,7 +8,7 @@ use crate::database::backend::ConnectionBackend;
 use crate::database::brief::briefly;
 use crate::database::counters::Counted;
 use crate::database::request::{Erased, Started};
-use crate::database::{Error, Progress};
+use crate::database::{Error, Position, Progress};
 use crate::entry::Limits;
 use crate::sql::{Connection, Role};
 use orion_api::Code;
@@ -168,15 +168,13 @@ impl Queue {
             Ok(None) => {}
             Ok(Some(recorded)) => {
                 request.keep();
-                let answer = Box::new(move |at| request.reply(at, Some(recorded)));
-                self.answer_when_visible(Holder::Request, answer);
+                self.reply_when_visible(request, |request, at| request.reply(at, Some(recorded)));
                 return Ran::Done;
             }
             // INVARIANT: not before the record that it conflicts with is durable. Tested by `a_conflict_waits_for_the_first_request`.
             Err(error) if error.code == Code::IdempotencyConflict => {
                 request.keep();
-                let answer = Box::new(move |at: Result<_, _>| request.reply(at.and(Err(error)), None));
-                self.answer_when_visible(Holder::Request, answer);
+                self.reply_when_visible(request, |request, at| request.reply(at.and(Err(error)), None));
                 return Ran::Done;
             }
             Err(error) => {
@@ -232,10 +230,20 @@ impl Queue {
         }
         let recorded = key.map(|key| self.record(&key, before.step, &*request));
         drop(before);
-        self.answer_when_visible(Holder::Request, Box::new(move |at| request.reply(at, recorded)));
+        self.reply_when_visible(request, |request, at| request.reply(at, recorded));
         self.state.lock().head.fresh_requests += 1;
         self.counters.units.fetch_add(1, Ordering::Relaxed);
         Ran::Done
+    }
+
+    /// Calls `reply` when all that the request saw is applied, if its client still waits then.
+    fn reply_when_visible(
+        &self,
+        request: Box<dyn Erased>,
+        reply: impl FnOnce(Box<dyn Erased>, Result<Position, Error>) + Send + 'static,
+    ) {
+        let answer = request.ticket().lodge(Box::new(move |at| reply(request, at)));
+        self.answer_when_visible(Holder::Request, answer);
     }
 
     /// Closes the shared writer's connection if no request ran on it for `time`.

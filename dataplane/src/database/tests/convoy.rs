@@ -36,7 +36,7 @@ async fn a_convoy_ends_with_the_first_part_that_is_refused() {
     let (sender, ended) = oneshot::channel();
     let parts = setup.parts(&[0, 1, 9, 2, 3, 4, 5]);
     Convoy::set_out(Arc::clone(queue), parts, move |way| {
-        drop(sender.send(way));
+        drop(sender.send(way.map(drop)));
     });
     let error = ended.await.expect("once").expect_err("the third part is refused");
     assert_eq!(error.code, Code::NotLeader, "nothing was applied: {error:?}");
@@ -61,7 +61,7 @@ async fn a_convoy_ends_when_all_parts_are_applied() {
     let (sender, ended) = oneshot::channel();
     let numbers: Vec<u32> = (0..50).collect();
     Convoy::set_out(Arc::clone(queue), setup.parts(&numbers), move |way| {
-        drop(sender.send(way))
+        drop(sender.send(way.map(drop)))
     });
     ended.await.expect("once").expect("all are taken");
     assert_eq!(setup.database.entry.pages_in_parts(), 50);
@@ -146,7 +146,7 @@ async fn a_convoy_pauses_between_parts_while_others_write() {
         .iter_mut()
         .for_each(|part| part.pages = vec![part.pages[0].clone(); 16]);
     Convoy::set_out(Arc::clone(queue), parts, move |way| {
-        drop(sender.send(way));
+        drop(sender.send(way.map(drop)));
     });
     until("two parts are on their way", || group.on_their_way() == 2).await;
     counters.small.fetch_add(1_000, Ordering::Relaxed);
@@ -154,5 +154,32 @@ async fn a_convoy_pauses_between_parts_while_others_write() {
     ended.await.expect("once").expect("all are taken");
     assert!(counters.pauses_micros.load(Ordering::Relaxed) > 0);
     assert_eq!(setup.database.entry.pages_in_parts(), 4 * 16);
+    setup.node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_parts_of_a_commit_that_is_refused_are_dropped() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let setup = Setup::start(dir.path(), |_| {}).await;
+    let stalls = crate::failpoints::Fault::inject("log::sync_error", "pause", dir.path());
+    let fills = async {
+        until("both parts are on their way", || {
+            setup.node.home.group.on_their_way() == 2
+        })
+        .await;
+        // The first segment is smaller than the reserve.
+        stalls.turn_into("log::no_spare", "return")
+    };
+    let (refused, no_room) = tokio::join!(
+        setup.try_run(&["INSERT INTO t (v) VALUES (randomblob(1900000))"]),
+        fills
+    );
+    assert_eq!(refused.expect_err("the disk is full").code, Code::Overloaded);
+    assert_eq!(setup.database.queue.parts_arrived(), 2);
+    until("the parts are dropped", || {
+        setup.database.entry.pages_in_parts() == 0
+    })
+    .await;
+    drop(no_room);
     setup.node.stop().await;
 }

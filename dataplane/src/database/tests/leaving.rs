@@ -2,9 +2,12 @@
 
 use super::{Setup, on, run, until};
 use crate::database::{IdempotencyKey, Progress, Recorded, RequestOptions, Work};
+use crate::failpoints::Fault;
+use crate::node::tests::Script;
 use crate::sql::{Args, Budget, Connection, Kind};
 use orion_api::Code;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::sync::mpsc;
 
@@ -243,5 +246,80 @@ async fn who_leaves_the_line_takes_its_request_along() {
     assert!(!endless.is_finished());
     endless.abort();
     stream.close();
+    setup.node.stop().await;
+}
+
+/// Says by its end that it was dropped.
+struct Watched {
+    script: Script,
+    _alive: Arc<()>,
+}
+
+impl Work for Watched {
+    fn statements(&self, visit: &mut dyn FnMut(&str)) {
+        self.script.statements(visit);
+    }
+
+    fn resume(&mut self, connection: &mut Connection) -> Progress {
+        self.script.resume(connection)
+    }
+
+    fn restart(&mut self) {
+        self.script.restart();
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn what_has_run_for_a_client_that_left_is_not_kept() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let setup = Setup::start(dir.path(), |_| {}).await;
+    let stalls = Fault::inject("log::sync_error", "pause", dir.path());
+    let (database, alive) = (Arc::clone(&setup.database), Arc::new(()));
+    let work = Watched {
+        script: Script::new(&[INSERT]),
+        _alive: Arc::clone(&alive),
+    };
+    let client = tokio::spawn(async move { database.run(work, &RequestOptions::default()).await.map(drop) });
+    until("it is on its way", || setup.node.home.group.on_their_way() == 1).await;
+    client.abort();
+    until("it is let go", || Arc::strong_count(&alive) == 1).await;
+    drop(stalls);
+    until("it is applied", || setup.database.queue.is_idle()).await;
+    assert_eq!(setup.number(COUNT).await, 1);
+    setup.node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn no_more_run_than_may_wait_while_nothing_lands() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let setup = Setup::start(dir.path(), |options| {
+        (options.database.waiting_max, options.database.merge_time) = (3, Duration::MAX);
+    })
+    .await;
+    let queue = &setup.database.queue;
+    let write = || {
+        let database = Arc::clone(&setup.database);
+        tokio::spawn(async move { run(&database, &[INSERT]).await })
+    };
+    let stalls = Fault::inject("log::sync_error", "pause", dir.path());
+    let first = write();
+    until("it is on its way", || setup.node.home.group.on_their_way() == 1).await;
+    first.abort();
+    for merged in 1..=2 {
+        let client = write();
+        until("it has run", || {
+            setup.database.counters.units.load(Ordering::Relaxed) == 2 + merged
+        })
+        .await;
+        client.abort();
+    }
+    let last = write();
+    until("it is in line, and nobody drives", || {
+        queue.waiting() == 1 && !queue.is_driven()
+    })
+    .await;
+    drop(stalls);
+    last.await.expect("no panic").expect("it runs");
+    assert_eq!(setup.number(COUNT).await, 4);
     setup.node.stop().await;
 }
