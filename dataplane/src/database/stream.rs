@@ -186,18 +186,20 @@ impl Stream {
         self.finish(session, work, staleness).await
     }
 
-    /// INVARIANT: no read time-out keeps the writer's turn for longer than its transaction may be idle. Tested by
-    /// `a_wait_for_an_index_keeps_no_other_writer_out`.
+    /// INVARIANT: no read time-out keeps the writer's turn, or an old version, for longer than its transaction may be idle. Tested by
+    /// `a_wait_for_an_index_keeps_no_other_writer_out` and `a_wait_for_an_index_keeps_no_old_version_for_long`.
     async fn wait_until_fresh(&self, options: &RequestOptions) -> Result<Duration, Error> {
-        if !self.holds_turn() {
+        if self.is_autocommit() && !self.holds_turn() {
             return self.database.wait_for_policy(options).await;
         }
         let options = RequestOptions {
             read_timeout: options.read_timeout.min(self.database.options.transaction_idle),
             ..options.clone()
         };
-        // What follows its transaction in this unit will not ask for the turn.
-        self.database.wait_to_write(&options).await?;
+        if self.holds_turn() {
+            // What follows its transaction in this unit will not ask for the turn.
+            self.database.wait_to_write(&options).await?;
+        }
         self.database.wait_for_policy(&options).await
     }
 

@@ -453,3 +453,18 @@ async fn a_wait_for_an_index_keeps_no_other_writer_out() {
     assert_eq!(waited, Ok(()), "a transaction that has begun goes on");
     running.node.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_wait_for_an_index_keeps_no_old_version_for_long() {
+    let running = start_with(|options| options.database.transaction_idle = Duration::from_millis(500)).await;
+    let server = &running.server;
+    let begun = server.pipeline(&open(None, &["BEGIN", "SELECT * FROM t"])).await;
+    let next = open(Some(&baton(&begun)), &["SELECT * FROM t"]);
+    let waited = tokio::time::timeout(
+        Duration::from_secs(20),
+        at_index(server, far_index(&running), next),
+    )
+    .await;
+    assert_eq!(waited.expect("not for its read time-out"), Ok(()));
+    running.node.stop().await;
+}
