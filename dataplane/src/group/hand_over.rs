@@ -98,11 +98,9 @@ impl Group {
             self.take_back().await;
             return false;
         }
-        let is_taken = async {
-            while self.leader().is_none_or(|leader| leader == self.node) {
-                self.leader_changed().await;
-            }
-        };
+        // Not by `leader`, which is a moment ahead of the metrics that the caller may show.
+        let is_other = |leader| leader != self.node.0;
+        let is_taken = self.leadership.until(|now| now.leader.is_some_and(is_other));
         let taken = tokio::time::timeout(HAND_OVER, is_taken).await.is_ok();
         if !taken {
             tracing::warn!(group = %self.name, "member {} did not take over", NodeId(successor));

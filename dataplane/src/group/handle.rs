@@ -16,7 +16,6 @@ use crate::raft::{
     Applied, Callback, FORGOTTEN_VOTE, LEASE, Lease, Place, Solitary, Tasks, Types, WriteResult,
 };
 use futures::FutureExt;
-use openraft::metrics::RaftServerMetrics;
 use openraft::storage::RaftLogStorage;
 use openraft::{Raft, SnapshotPolicy};
 use orion_api::admin::Role;
@@ -375,25 +374,8 @@ impl Group {
 
     /// Waits until somebody else leads the group, or nobody does.
     pub(crate) fn leader_changed(&self) -> impl Future<Output = ()> + use<> {
-        self.changed(|metrics| metrics.current_leader)
-    }
-
-    /// Waits until what a part of Raft's metrics says is something else than now; for ever, when the group has stopped.
-    pub(super) fn changed<T, P>(&self, part: P) -> impl Future<Output = ()> + use<T, P>
-    where
-        T: PartialEq,
-        P: Fn(&RaftServerMetrics<Types>) -> T,
-    {
-        use openraft::async_runtime::watch::WatchReceiver;
-        let mut metrics = self.raft.server_metrics();
-        let before = part(&metrics.borrow_watched());
-        async move {
-            while part(&metrics.borrow_watched()) == before {
-                if metrics.changed().await.is_err() {
-                    return std::future::pending().await;
-                }
-            }
-        }
+        let before = self.leadership.roster().leader;
+        self.leadership.until(move |now| now.leader != before)
     }
 
     /// False while the log's disk is full: proposals are refused.

@@ -3,7 +3,7 @@
 use super::Machine;
 use crate::clock::Boottime;
 use crate::peer::{Peers, Retired};
-use crate::raft::{Lease, Types};
+use crate::raft::{Lease, LogId, Types};
 use openraft::async_runtime::WatchSender;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::type_config::TypeConfigExt;
@@ -19,6 +19,26 @@ use std::time::Duration;
 /// So long may members take to answer before they are taken to be away: many heartbeats.
 const ANSWER: Duration = Duration::from_secs(1);
 
+/// Who leads and who belongs to the group.
+///
+/// INVARIANT: it changes seldom. Each of openraft's own channels changes with every append at a follower, and would wake another thread for it.
+/// Tested by `entries_wake_nobody_who_waits_for_other_members`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Roster {
+    pub(super) leader: Option<u64>,
+    /// The entry that says who the members are.
+    pub(super) members: Option<LogId>,
+}
+
+impl Roster {
+    fn of(metrics: &openraft::RaftMetrics<Types>) -> Roster {
+        Roster {
+            leader: metrics.current_leader,
+            members: *metrics.membership_config.log_id(),
+        }
+    }
+}
+
 /// What follows from Raft's state for whoever serves.
 pub(super) struct Leadership {
     /// The term in which it leads and serves; 0 for none.
@@ -31,6 +51,8 @@ pub(super) struct Leadership {
     saying: Mutex<()>,
     /// Whether it serves. openraft's kind of channel, as for what Raft says of itself.
     changed: WatchSenderOf<Types, bool>,
+    /// Never newer than all of Raft's metrics.
+    roster: WatchSenderOf<Types, Roster>,
     /// Why Raft stopped, once it has.
     stopped: OnceLock<String>,
     lease: Arc<Lease>,
@@ -51,6 +73,7 @@ impl Leadership {
             retired,
             saying: Mutex::default(),
             changed: Types::watch_channel(false).0,
+            roster: Types::watch_channel(Roster::of(&raft.metrics().borrow_watched())).0,
             stopped: OnceLock::new(),
             lease,
         });
@@ -76,7 +99,12 @@ impl Leadership {
                     if let Err(fatal) = &metrics.running_state {
                         return watched.end(&fatal.to_string());
                     }
-                    watched.note(&metrics)
+                    let waits_for_entry = watched.note(&metrics);
+                    let now = Roster::of(&metrics);
+                    watched
+                        .roster
+                        .send_if_modified(|before| std::mem::replace(before, now) != now);
+                    waits_for_entry
                 };
                 if is_over {
                     return watched.end("it was dropped");
@@ -225,6 +253,23 @@ impl Leadership {
     pub(super) async fn wait_until_stopped(&self) -> String {
         self.changes().until(|_| self.stopped.get().is_some()).await;
         self.stopped.get().cloned().unwrap_or_default()
+    }
+
+    /// Who leads and who belongs.
+    pub(super) fn roster(&self) -> Roster {
+        *self.roster.borrow_watched()
+    }
+
+    /// Waits until `wished` holds of that; for ever, when the group has stopped.
+    pub(super) fn until<W: Fn(&Roster) -> bool>(&self, wished: W) -> impl Future<Output = ()> + use<W> {
+        let mut roster = self.roster.subscribe();
+        async move {
+            while !wished(&roster.borrow_watched()) {
+                if roster.changed().await.is_err() {
+                    return std::future::pending().await;
+                }
+            }
+        }
     }
 
     /// Tells of each change.

@@ -391,7 +391,8 @@ impl Group {
 
     /// Waits until the members or their places are others than now.
     pub(crate) fn members_changed(&self) -> impl Future<Output = ()> + use<> {
-        self.changed(|metrics| *metrics.membership_config.log_id())
+        let before = self.leadership.roster().members;
+        self.leadership.until(move |now| now.members != before)
     }
 
     /// Whether `voters`, once they are those who vote, can commit anything: a majority answers, and has on its disks what is in

@@ -32,6 +32,12 @@ use tokio::time::Instant;
 /// Pause before a peer that could not be reached is called again.
 const PAUSE: Duration = Duration::from_millis(100);
 
+/// How long a single call may take at least.
+///
+/// INVARIANT: more than openraft grants, which is its interval of heartbeats and its shortest election. A late answer counts all the same, and where
+/// all are late nobody would lead. Tested by `members_that_are_far_apart_write_and_read` and `voters_with_slow_disks_elect_a_leader`.
+const CALL: Duration = Duration::from_secs(1);
+
 /// Why a group serves no more, once that is so.
 pub(crate) type Retired = Arc<OnceLock<String>>;
 
@@ -109,7 +115,7 @@ async fn in_time<T>(
     option: &RPCOption,
     call: impl Future<Output = Result<tonic::Response<T>, tonic::Status>>,
 ) -> Result<T, CallError> {
-    match tokio::time::timeout(option.hard_ttl(), call).await {
+    match tokio::time::timeout(option.hard_ttl().max(CALL), call).await {
         Ok(answer) => answer.map(tonic::Response::into_inner).map_err(refused),
         Err(late) => Err(RPCError::Network(NetworkError::new(&late))),
     }
@@ -321,6 +327,9 @@ impl RaftNetworkV2<Types> for Connection {
         request: TransferLeaderRequest<Types>,
         option: RPCOption,
     ) -> Result<TransferLeaderResponse<Types>, CallError> {
+        // INVARIANT: no follower is freed of its promise in a term whose lease is trusted. Who asked for this may have done so in an earlier
+        // one. Tested by `a_hand_over_ends_the_lease_of_the_term_that_it_is_sent_in`.
+        self.network.lease.give_away(request.from_leader().leader_id.term);
         let link = self.link()?;
         let message = self.request(&link, Transfer::from(&request));
         let transferred = in_time(&option, link.control.clone().transfer(message)).await?;

@@ -376,14 +376,25 @@ async fn a_heartbeat_that_nobody_answers_ends() {
     assert!(matches!(answers[..], [Err(RPCError::Network(_))]), "{answers:?}");
 }
 
-/// What comes of one that node 2 is sent there, and has so long for.
-async fn heartbeat(
-    one: &Arc<Peers>,
-    at_two: String,
-    time: Duration,
-) -> Vec<Result<AppendResult<Types>, RPCError<Types>>> {
-    let group: GroupName = "default".parse().expect("a name");
+#[tokio::test]
+async fn a_hand_over_ends_the_lease_of_the_term_that_it_is_sent_in() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let (one, _, _stop) = peer(1, dir.path(), None).await;
+    let (_two, at_two, _stop) = peer(2, dir.path(), None).await;
     let lease = Arc::new(Lease::new(1, Clock::default()));
+    lease.give_away(1);
+    lease.set_voters(2, vec![[1].into()]);
+    assert!(lease.holds(2));
+    let mut connection = to_two(&one, at_two, Arc::clone(&lease)).await;
+    let request = openraft::raft::TransferLeaderRequest::new(Vote::new_committed(2, 1), 2, None);
+    let _ = connection
+        .transfer_leader(request, RPCOption::new(Duration::ZERO))
+        .await;
+    assert!(!lease.holds(2));
+}
+
+async fn to_two(one: &Arc<Peers>, at_two: String, lease: Arc<Lease>) -> super::network::Connection {
+    let group: GroupName = "default".parse().expect("a name");
     let (_goes, log_goes) = watch::channel(0);
     let mut network = Network::new(
         Arc::clone(one),
@@ -396,7 +407,16 @@ async fn heartbeat(
         address: at_two,
         ..Place::default()
     };
-    let mut connection = network.new_client(2, &place).await;
+    network.new_client(2, &place).await
+}
+
+/// What comes of one that node 2 is sent there, and has so long for.
+async fn heartbeat(
+    one: &Arc<Peers>,
+    at_two: String,
+    time: Duration,
+) -> Vec<Result<AppendResult<Types>, RPCError<Types>>> {
+    let mut connection = to_two(one, at_two, Arc::new(Lease::new(1, Clock::default()))).await;
     // As openraft's workers send them.
     let request = AppendEntriesRequest {
         vote: Vote::new_committed(1, 1),

@@ -317,7 +317,8 @@ async fn the_wished_member_leads() {
             .nodes[0]
             .id;
         let any = cluster.nodes[(node + 1) % 3].client();
-        any.change_leader(&name, id).await.expect("it leads");
+        let answered = any.change_leader(&name, id).await.expect("it leads");
+        assert_eq!(answered.leader, Some(id));
         cluster
             .wait_for_group(node, "it says so itself", |group| group.leader == Some(id))
             .await;

@@ -31,8 +31,10 @@ const MESSAGE_BYTES: usize = 4 << 10;
 #[derive(Debug, Default)]
 pub(super) struct Platter {
     stored: Mutex<Stored>,
-    /// Milliseconds that each flush takes besides.
+    /// Milliseconds that each flush takes besides, at most.
     slow: AtomicU64,
+    /// And those that it takes on top, for certain.
+    crawl: AtomicU64,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -45,6 +47,11 @@ struct Stored {
 
 impl Platter {
     /// Each flush takes so much longer from now on.
+    pub(super) fn crawl(&self, millis: u64) {
+        self.crawl.store(millis, Ordering::Relaxed);
+    }
+
+    /// Each flush takes up to so much longer from now on.
     pub(super) fn slow(&self, millis: u64) {
         self.slow.store(millis, Ordering::Relaxed);
     }
@@ -139,7 +146,8 @@ impl Flusher {
                 taken.push(more);
             }
             let slow = self.platter.slow.load(Ordering::Relaxed);
-            let takes = self.chance.millis(1..4 + slow);
+            let least = self.platter.crawl.load(Ordering::Relaxed);
+            let takes = self.chance.millis(least + 1..least + 4 + slow);
             let is_over = ends
                 .run_until_cancelled(tokio::time::sleep(takes))
                 .await

@@ -11,8 +11,10 @@ use crate::raft::{LEASE, Vote};
 use openraft::raft::VoteRequest;
 use orion_api::NodeId;
 use parking_lot::Mutex;
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::task::{Context, Wake, Waker};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -335,5 +337,75 @@ fn a_member_that_is_away_is_not_handed_over_to() {
         assert_eq!(leader.group.reachable().len(), 2);
         assert!(!leader.group.hand_over_to(move |node| node.0 == away).await);
         assert_eq!(commit(&leader, 0, 2).await, Told::Done, "it leads on");
+    });
+}
+
+#[test]
+fn members_that_are_far_apart_write_and_read() {
+    const ONE_WAY_MS: u64 = 90;
+    for seed in 0..5 {
+        on_one_thread(seed, async {
+            let (world, leader) = three_voters(seed).await;
+            for (from, to) in (world.lives().iter())
+                .flat_map(|from| world.lives().into_iter().map(|to| (from.node, to.node)))
+            {
+                world.net.slow((from, to), ONE_WAY_MS);
+            }
+            for element in 2..10 {
+                tokio::time::sleep(3 * LEASE).await;
+                assert_eq!(commit(&leader, 0, element).await, Told::Done, "seed {seed}");
+                leader.group.catch_up(true).await.expect("a quorum confirms it");
+            }
+            assert_eq!(leader.group.reachable().len(), 3, "seed {seed}");
+        });
+    }
+}
+
+#[test]
+fn voters_with_slow_disks_elect_a_leader() {
+    for seed in 0..10 {
+        on_one_thread(seed, async {
+            let (world, leader) = three_voters(seed).await;
+            for life in world.lives() {
+                world.member(life.node).expect("a member").platter.crawl(200);
+            }
+            world.member(leader.node).expect("a member").crash(&world);
+            let end = Instant::now() + Duration::from_secs(10);
+            while world.leader().is_none() {
+                assert!(Instant::now() < end, "seed {seed}: nobody was elected");
+                tokio::time::sleep(LOOKS).await;
+            }
+        });
+    }
+}
+
+#[test]
+fn entries_wake_nobody_who_waits_for_other_members() {
+    struct Woken(AtomicU64);
+    impl Wake for Woken {
+        fn wake(self: Arc<Self>) {
+            self.0.fetch_add(1, Ordering::Relaxed);
+        }
+    }
+    on_one_thread(0, async {
+        let (world, leader) = three_voters(0).await;
+        tokio::time::sleep(4 * LEASE).await;
+        let follower = world.lives().into_iter().find(|life| life.node != leader.node);
+        let mut change = pin!(follower.expect("a follower").group.members_changed());
+        let woken = Arc::new(Woken(AtomicU64::new(0)));
+        let waker = Waker::from(Arc::clone(&woken));
+        assert!(
+            change
+                .as_mut()
+                .poll(&mut Context::from_waker(&waker))
+                .is_pending()
+        );
+        assert_eq!(commit(&leader, 0, 2).await, Told::Done);
+        tokio::time::sleep(LEASE).await;
+        assert_eq!(woken.0.load(Ordering::Relaxed), 0);
+        world.add(None, false).await;
+        tokio::time::timeout(Duration::from_secs(5), change)
+            .await
+            .expect("a newcomer does");
     });
 }
