@@ -120,7 +120,9 @@ pub enum Error {
     #[error("a database was not materialized")]
     Materialize(#[from] materialize::Error),
     /// There never was such a group.
-    #[error("no group {0} was ever begun in this object store")]
+    #[error(
+        "no group {0} was ever begun in this object store: check `object_store.url`; without one the store is `objects` in the data directory"
+    )]
     NeverBegun(GroupName),
     /// A group without an archive, or without its beginning.
     #[error(

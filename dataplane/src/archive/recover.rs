@@ -84,7 +84,14 @@ impl Recovery {
     }
 
     /// What the archive of an incarnation holds. Changes nothing.
+    ///
+    /// INVARIANT: a wrong object store does not look like a group that has lost everything. Tested by `a_look_into_another_store_fails`.
     pub(crate) async fn look(&self, incarnation: Incarnation) -> Result<Replayed, Error> {
+        if incarnation == owner::Life::First.incarnation()
+            && self.chains.founder(&self.group, incarnation).await?.is_none()
+        {
+            return Err(Error::NeverBegun(self.group.clone()));
+        }
         self.replay(incarnation, u64::MAX).await
     }
 

@@ -92,7 +92,9 @@ impl Grant {
         match self.admin {
             Some(held) if held >= wanted => Ok(()),
             Some(_) => Err(AuthError::Forbidden("changes by the admin API: it only reads")),
-            None => Err(AuthError::Forbidden("the admin API")),
+            None => Err(AuthError::Forbidden(
+                "the admin API; one of `orion token create --admin` does",
+            )),
         }
     }
 }

@@ -131,7 +131,7 @@ enum Command {
     /// Show replication groups.
     #[command(subcommand)]
     Groups(GroupCommand),
-    /// Show nodes.
+    /// Show the node that is asked; `groups members` shows the others.
     Nodes,
     /// Show the node's numbers.
     Metrics,
@@ -448,7 +448,10 @@ pub(super) fn groups(all: &[Group]) -> Rows {
     for group in all {
         rows.add(vec![
             group.name.to_string(),
-            format!("{:?}", group.state).to_lowercase(),
+            match group.ended {
+                true => "ended".to_owned(),
+                false => format!("{:?}", group.state).to_lowercase(),
+            },
             group.term.to_string(),
             group
                 .leader
@@ -464,7 +467,9 @@ pub(super) fn groups(all: &[Group]) -> Rows {
 
 /// A line for each member.
 fn members(group: &Group) -> Rows {
-    let mut rows = Rows::new(&["NODE", "ROLE", "VOTES", "LEADS", "LACKS", "FORMAT", "ADDRESS"]);
+    let mut rows = Rows::new(&[
+        "NODE", "ROLE", "VOTES", "LEADS", "ANSWERS", "LACKS", "FORMAT", "ADDRESS",
+    ]);
     let yes = |flag: bool| if flag { "yes" } else { "-" }.to_owned();
     for member in &group.members {
         let role = serde_json::to_value(member.role).unwrap_or_default();
@@ -473,6 +478,11 @@ fn members(group: &Group) -> Rows {
             role.as_str().unwrap_or_default().to_owned(),
             yes(member.votes),
             yes(group.leader == Some(member.node)),
+            // Only the leader knows.
+            member
+                .reachable
+                .map_or("?", |answers| if answers { "yes" } else { "NO" })
+                .to_owned(),
             member.matched_index.map_or_else(
                 || "-".into(),
                 |matched| group.last_log_index.0.saturating_sub(matched.0).to_string(),

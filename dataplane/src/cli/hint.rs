@@ -27,7 +27,9 @@ pub(super) fn for_client(error: &Error) -> Option<&'static str> {
         );
     }
     match error.kind() {
-        Kind::Unauthenticated => Some("Set ORION_AUTH_TOKEN to a token; `orion token create` makes one."),
+        Kind::Unauthenticated => {
+            Some("Set ORION_AUTH_TOKEN to a token; `orion token create --admin` makes one for everything.")
+        }
         // Not of an object, a group or a path.
         Kind::NotFound if error.code() != Some(Code::NotFound) => {
             Some("`orion db list` shows what is there, `orion db create <name>` makes a database.")

@@ -16,6 +16,14 @@ pub enum Error {
     /// Not YAML, an unknown key, or a value of the wrong type; the text says where.
     #[error("the configuration is not as it must be: {0}")]
     Parse(Box<serde_saphyr::Error>),
+    /// A key is written twice, as when a section is appended to a file that has it.
+    #[error("the configuration has `{key}` for a second time in line {line}: write all of it in one place")]
+    Twice {
+        /// The key.
+        key: String,
+        /// Where its second time is.
+        line: u64,
+    },
     /// A value that cannot be used.
     #[error("configuration key `{key}`: {reason}")]
     Value {
@@ -27,6 +35,19 @@ pub enum Error {
 }
 
 impl Error {
+    pub(super) fn parse(error: serde_saphyr::Error) -> Error {
+        match error.without_snippet() {
+            serde_saphyr::Error::DuplicateMappingKey {
+                key: Some(key),
+                location,
+            } => Error::Twice {
+                key: key.clone(),
+                line: location.line(),
+            },
+            _ => Error::Parse(Box::new(error)),
+        }
+    }
+
     pub(super) fn value(key: &'static str, reason: impl ToString) -> Error {
         Error::Value {
             key,

@@ -130,7 +130,7 @@ impl Config {
         }
         // Its errors would quote the lines around the mistake, where a token may be.
         let options = serde_saphyr::options! { with_snippet: false };
-        serde_saphyr::from_str_with_options(text, options).map_err(|error| Error::Parse(Box::new(error)))
+        serde_saphyr::from_str_with_options(text, options).map_err(Error::parse)
     }
 
     pub(super) fn with(self, overrides: super::Overrides) -> Config {

@@ -75,6 +75,15 @@ fn unknown_keys_are_refused_by_name() {
 }
 
 #[test]
+fn a_section_that_is_there_twice_is_named() {
+    let error = Config::parse("auth: {}\ngroup: a\nauth: {}").expect_err("twice");
+    assert!(
+        error.to_string().contains("`auth` for a second time in line 3"),
+        "{error}"
+    );
+}
+
+#[test]
 fn values_that_cannot_be_used_are_refused_with_their_key() {
     let cases = [
         ("object_store: {endpoint: 'minio:9000'}", "object_store.endpoint"),

@@ -54,7 +54,7 @@ enum Error {
     #[error("the group was begun by node {0}, and none of the peers knows its leader")]
     NobodyLeads(NodeId),
     #[error(
-        "the group of this name in the object store was begun by node {0}, which is none of those that answer here"
+        "the group of this name in the object store was begun by node {0}, which is none of those that answer here: start the members that have their disks, or, if no disk is left, see `orion recover`"
     )]
     Elsewhere(NodeId),
     #[error(

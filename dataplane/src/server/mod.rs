@@ -274,7 +274,11 @@ impl Server {
     )]
     fn announce(&self) {
         let url = &self.url;
-        println!("Orion {} is ready", env!("CARGO_PKG_VERSION"));
+        let state = match self.config.cluster {
+            None => "is ready",
+            Some(_) => "listens; /readyz says when it is in its group",
+        };
+        println!("Orion {} {state}", env!("CARGO_PKG_VERSION"));
         println!("  endpoint      {url}");
         println!("  data          {}", self.config.data_dir.display());
         println!("  object store  {}", self.config.object_store.url);

@@ -134,7 +134,7 @@ impl Error {
         Error::new(
             Code::TransactionTimeout,
             Kind::Deadline,
-            "the transaction was open for too long, or kept too much of old versions in memory, and was rolled back; begin it again",
+            "the transaction waited too long for its next statement (transactions.idle_timeout_ms), was open for too long, or kept too much of old versions in memory, and was rolled back; begin it again",
         )
     }
 

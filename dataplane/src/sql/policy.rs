@@ -286,6 +286,12 @@ impl Policy {
             AuthAction::Pragma {
                 pragma_name,
                 pragma_value: Some(_),
+            } if pragma_name.eq_ignore_ascii_case("writable_schema") => Some(format!(
+                "PRAGMA {pragma_name} cannot be set here: a dump of sqlite3 does so for virtual tables, but `orion db import` can copy its file"
+            )),
+            AuthAction::Pragma {
+                pragma_name,
+                pragma_value: Some(_),
             } if matches!(pragmas::rule(pragma_name).1, Rule::Refused | Rule::Off) => Some(format!(
                 "PRAGMA {pragma_name} cannot be set here: it reaches past what a database's SQL may do"
             )),

@@ -19,6 +19,9 @@ async fn members_and_leader_are_changed_from_the_command_line() {
         cluster.wait_for_group(old, what, wished).await
     };
 
+    let table = groups(&["members", "default"]).await;
+    assert!(table.contains("ANSWERS") && !table.contains('?'), "{table}");
+
     // Each twice: they may be repeated.
     for _ in 0..2 {
         groups(&["set-leader", "default", &next.to_string()]).await;

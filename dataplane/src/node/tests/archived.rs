@@ -1441,3 +1441,14 @@ async fn a_look_under_load_writes_one_object() {
     assert_replays(&node, dir.path()).await;
     node.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_look_into_another_store_fails() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let store = Store::open(&options(dir.path()).store).expect("a store");
+    let looked = recovery(&store, dir.path()).look(Incarnation(1)).await.map(drop);
+    assert!(
+        matches!(looked, Err(crate::archive::Error::NeverBegun(_))),
+        "{looked:?}"
+    );
+}

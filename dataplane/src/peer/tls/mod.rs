@@ -124,7 +124,7 @@ impl Tls {
             let error = causes::text(&error);
             tracing::error!(
                 error,
-                "no other node will speak with this one until its certificate is renewed"
+                "no other node will speak with this one until its certificate is replaced"
             );
         }
         certificates::follow("peers", move || self.look(), stop).await;
