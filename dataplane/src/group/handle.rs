@@ -4,7 +4,7 @@ use super::assent::Assent;
 use super::deferred::{Deferred, outcome};
 use super::leadership::{Changes, Leadership};
 use super::read_index::ReadIndexes;
-use super::{Catalog, Error, Machine, Options, snapshot_file};
+use super::{Catalog, Change, Error, Machine, Options, snapshot_file};
 use crate::alone;
 use crate::clock::Clock;
 use crate::entry::{Kind, Proposal};
@@ -470,8 +470,21 @@ impl Group {
 
     /// Proposes and waits for the state machine's answer.
     pub(crate) async fn write(&self, kind: Kind) -> Result<Option<Version>, Error> {
+        self.write_within(None, kind).await
+    }
+
+    /// The same as a part of `change`, which lasts until the outcome, whether the caller waits for it or not.
+    pub(crate) async fn write_within(
+        &self,
+        change: Option<Change>,
+        kind: Kind,
+    ) -> Result<Option<Version>, Error> {
         let (sender, receiver) = oneshot::channel();
-        self.propose(Proposal::new(kind), move |outcome| drop(sender.send(outcome)))
+        let on_outcome = move |outcome| {
+            drop(change);
+            drop(sender.send(outcome));
+        };
+        self.propose(Proposal::new(kind), on_outcome)
             .map_err(|why| match why {
                 NotProposed::NotLeader => Error::NotLeader,
                 NotProposed::DiskFull | NotProposed::Overloaded => Error::Stopped(why.to_string()),

@@ -8,6 +8,7 @@
 mod archived;
 mod assent;
 mod catalog;
+mod change;
 mod contact;
 mod deferred;
 mod format_level;
@@ -31,6 +32,7 @@ pub(crate) mod tests;
 mod without_store;
 
 pub(crate) use catalog::{Catalog, Database, PartsHash, State};
+pub(crate) use change::{Change, ChangeLock};
 pub(crate) use groups::Groups;
 pub(crate) use handle::{Group, NotProposed, Outcome, Start};
 pub(crate) use machine::Machine;

@@ -8,7 +8,7 @@ use super::witness::Witness;
 use super::{Error, Options, first_entries, incarnation, twin};
 use crate::archive::{self, Archiver};
 use crate::clock::Clock;
-use crate::group::{self, Group, Groups};
+use crate::group::{self, ChangeLock, Group, Groups};
 use crate::log::Disk;
 use crate::materialize::Scheduler;
 use crate::overlay::Pages;
@@ -39,10 +39,10 @@ pub(crate) struct Hosted {
     pub(super) default_database: Option<DatabaseName>,
     /// LIMIT: databases that are served.
     pub(crate) databases_max: AtomicUsize,
-    /// Held while a database's limits or policies are read and changed.
-    pub(super) changing_limits: tokio::sync::Mutex<()>,
+    /// Held while a database's limits, policies or keys are read and changed.
+    pub(super) changing_settings: ChangeLock,
     /// Held while an object of a manifest is read and changed.
-    pub(crate) changing_objects: tokio::sync::Mutex<()>,
+    pub(crate) changing_objects: ChangeLock,
     pub(super) store: Store,
     /// Set when the store has shown that it is this group's.
     pub(super) trusted: Arc<SetOnce<()>>,
@@ -149,8 +149,8 @@ impl Shared {
             drop_retention: options.drop_retention,
             default_database: options.default_database.clone(),
             databases_max: options.databases_max.into(),
-            changing_limits: tokio::sync::Mutex::default(),
-            changing_objects: tokio::sync::Mutex::default(),
+            changing_settings: ChangeLock::default(),
+            changing_objects: ChangeLock::default(),
             store: self.store.clone(),
             trusted: Arc::clone(&trusted),
             archivers,

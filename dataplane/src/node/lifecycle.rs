@@ -498,7 +498,7 @@ impl Hosted {
     ) -> Result<DatabaseInfo, LifecycleError> {
         self.group.check_leads()?;
         // One after the other: each entry holds all limits.
-        let _one = self.changing_limits.lock().await;
+        let one = self.changing_settings.begin().await;
         let database = self.find_meant(meant).await?;
         let limits = change(&database.limits.load());
         if limits != **database.limits.load() {
@@ -506,7 +506,7 @@ impl Hosted {
                 database: Bytes::copy_from_slice(database.id.as_bytes()),
                 limits: Some(limits),
             };
-            self.group.write(Kind::SetLimits(set)).await?;
+            self.group.write_within(Some(one), Kind::SetLimits(set)).await?;
         }
         Ok(self.info(&database))
     }
@@ -518,6 +518,7 @@ impl Hosted {
         keys: TokenKeys,
     ) -> Result<DatabaseInfo, LifecycleError> {
         self.group.check_leads()?;
+        let one = self.changing_settings.begin().await;
         let database = self.find_meant(meant).await?;
         let before = database.token_keys.load_full();
         if before.as_deref() != Some(&keys).filter(|keys| !keys.own.is_empty()) {
@@ -526,7 +527,9 @@ impl Hosted {
                 database: Bytes::copy_from_slice(database.id.as_bytes()),
                 keys: Some(keys),
             };
-            self.group.write(Kind::SetTokenKeys(set)).await?;
+            self.group
+                .write_within(Some(one), Kind::SetTokenKeys(set))
+                .await?;
         }
         Ok(self.info(&database))
     }
@@ -539,7 +542,7 @@ impl Hosted {
     ) -> Result<DatabaseInfo, LifecycleError> {
         self.group.check_leads()?;
         // One after the other: each entry holds all policies.
-        let _one = self.changing_limits.lock().await;
+        let one = self.changing_settings.begin().await;
         let database = self.find_meant(meant).await?;
         let policy = change(database.policy());
         if policy != database.policy() {
@@ -548,7 +551,7 @@ impl Hosted {
                 database: Bytes::copy_from_slice(database.id.as_bytes()),
                 policy: Some(policy),
             };
-            self.group.write(Kind::SetPolicy(set)).await?;
+            self.group.write_within(Some(one), Kind::SetPolicy(set)).await?;
         }
         Ok(self.info(&database))
     }

@@ -1,10 +1,11 @@
 //! Keys of single databases on a whole node: they outlast restarts, and nobody gets them while a member may not know them.
 
-use super::{options, started};
+use super::{options, started, until};
 use crate::entry::{FORMAT_LEVEL, Limits, TokenKeys};
 use crate::node::Node;
 use crate::node::lifecycle::LifecycleError;
 use crate::node::options::Options;
+use futures::FutureExt;
 use orion_api::admin::TOKEN_KEYS_FORMAT;
 use std::path::Path;
 use std::sync::Arc;
@@ -68,5 +69,23 @@ async fn nobody_has_keys_that_a_member_may_not_know() {
     );
     let nothing = node.set_token_keys("app", TokenKeys::default()).await;
     nothing.expect("it is so already");
+    node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_change_that_is_taken_back_waits_for_the_one_whose_client_left() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let node = start(dir.path(), FORMAT_LEVEL).await;
+    let created = node.create(None, "app", Limits::default(), None).await;
+    created.expect("created");
+    let stalls = crate::failpoints::Fault::inject("log::sync_error", "pause", dir.path());
+    assert!(node.set_token_keys("app", keys()).now_or_never().is_none());
+    until("it is on its way", || node.home.group.on_their_way() > 0).await;
+    let mut taken_back = Box::pin(node.set_token_keys("app", TokenKeys::default()));
+    assert!(futures::poll!(&mut taken_back).is_pending());
+    drop(stalls);
+    assert_eq!(taken_back.await.expect("taken back").token_keys, None);
+    node.home.group.barrier().await.expect("it leads");
+    assert_eq!(node.databases.find("app").expect("there").token_keys(), None);
     node.stop().await;
 }

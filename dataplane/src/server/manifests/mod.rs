@@ -14,7 +14,7 @@ mod reconcile;
 mod scripts;
 
 use crate::entry::{Kind as Command, SetObject};
-use crate::group::{self, Group, Object, ObjectKey};
+use crate::group::{self, Change, Group, Object, ObjectKey};
 use crate::http::admin::Error;
 use crate::node::{Hosted, LifecycleError, Node};
 use crate::raft::Refused;
@@ -98,7 +98,7 @@ impl Manifests {
         };
         let group = &hosted.group;
         group.check_leads().map_err(|why| refused(group, why))?;
-        let _one = hosted.changing_objects.lock().await;
+        let one = hosted.changing_objects.begin().await;
         // What an earlier leader acknowledged is here, and nobody leads beside this one.
         catch_up(group).await?;
         let before = group.catalog.objects.get(&key);
@@ -152,7 +152,8 @@ impl Manifests {
             return Err(Error::new(Code::Quota, message));
         }
         let new = object::numbered(new, old.as_ref());
-        self.write(group, &key, before.as_deref(), Some(&new)).await?;
+        self.write(group, &one, &key, before.as_deref(), Some(&new))
+            .await?;
         let outcome = match before {
             None => Outcome::Created,
             Some(_) => Outcome::Configured,
@@ -170,7 +171,7 @@ impl Manifests {
         let (hosted, _) = self.find_newest(&key).await?.ok_or_else(|| missing(&key))?;
         let group = &hosted.group;
         group.check_leads().map_err(|why| refused(group, why))?;
-        let _one = hosted.changing_objects.lock().await;
+        let one = hosted.changing_objects.begin().await;
         catch_up(group).await?;
         let before = group.catalog.objects.get(&key).ok_or_else(|| missing(&key))?;
         if key.kind == GROUPS {
@@ -186,12 +187,12 @@ impl Manifests {
         }
         let object = value(&before);
         if object::finalizers(&object).is_empty() {
-            self.write(group, &key, Some(&before), None).await?;
+            self.write(group, &one, &key, Some(&before), None).await?;
             return Ok(shown(&before));
         }
         if !object::is_deleting(&object) {
             let going = object::deleting(object);
-            self.write(group, &key, Some(&before), Some(&going)).await?;
+            self.write(group, &one, &key, Some(&before), Some(&going)).await?;
         }
         let left = group.catalog.objects.get(&key);
         Ok(left.as_ref().map_or_else(|| shown(&before), shown))
@@ -201,6 +202,7 @@ impl Manifests {
     async fn write(
         &self,
         group: &Group,
+        change: &Change,
         key: &ObjectKey,
         before: Option<&Object>,
         object: Option<&Value>,
@@ -212,7 +214,10 @@ impl Manifests {
             before: before.map_or(0, |object| object.version),
             object: object.map(|object| object.to_string().into()).unwrap_or_default(),
         };
-        match group.write(Command::SetObject(set)).await {
+        match group
+            .write_within(Some(change.clone()), Command::SetObject(set))
+            .await
+        {
             Ok(_) => Ok(()),
             Err(group::Error::Refused(why @ Refused::Object)) => {
                 Err(Error::new(Code::ObjectConflict, format!("{}: {why}", title(key))))

@@ -295,7 +295,7 @@ impl Reconciler {
             DatabaseAction::Drop(name, id) => {
                 // INVARIANT: only by the object as it is: whoever calls the end off before the drop is heard. Tested by
                 // `a_drop_that_is_called_off_on_its_way_is_not_done`.
-                let _one = hosted.changing_objects.lock().await;
+                let _one = hosted.changing_objects.begin().await;
                 let newest = hosted.group.catalog.objects.get(&object.key);
                 if newest.is_none_or(|newest| newest.version != object.version) {
                     return Err(Error::new(
@@ -357,10 +357,10 @@ impl Reconciler {
     }
 
     async fn write(&self, hosted: &Hosted, before: &Object, object: Option<&Value>) -> Result<(), Error> {
-        let _one = hosted.changing_objects.lock().await;
+        let one = hosted.changing_objects.begin().await;
         let key = &before.key;
         self.manifests
-            .write(&hosted.group, key, Some(before), object)
+            .write(&hosted.group, &one, key, Some(before), object)
             .await
     }
 }
