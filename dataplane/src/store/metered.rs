@@ -1,7 +1,8 @@
-//! An object store that counts what is asked of another one. Changes nothing on the way.
+//! An object store that counts what is asked of another one, from when it is its turn (`uploads`). Changes nothing on the way.
 
 use super::Kind;
 use super::metrics::{Area, Metrics, Operation};
+use super::uploads::Uploads;
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::stream::{self, BoxStream};
@@ -22,11 +23,16 @@ type Listing = BoxStream<'static, Result<ObjectMeta>>;
 pub(super) struct Metered {
     inner: Arc<dyn ObjectStore>,
     metrics: Arc<Metrics>,
+    uploads: Uploads,
 }
 
 impl Metered {
-    pub(super) fn new(inner: Arc<dyn ObjectStore>, metrics: Arc<Metrics>) -> Metered {
-        Metered { inner, metrics }
+    pub(super) fn new(inner: Arc<dyn ObjectStore>, metrics: Arc<Metrics>, uploads: Uploads) -> Metered {
+        Metered {
+            inner,
+            metrics,
+            uploads,
+        }
     }
 
     async fn count<T>(
@@ -94,6 +100,7 @@ impl fmt::Display for Metered {
 impl ObjectStore for Metered {
     async fn put_opts(&self, path: &Path, payload: PutPayload, options: PutOptions) -> Result<PutResult> {
         let bytes = payload.content_length() as u64;
+        let _turn = self.uploads.clone().turn(bytes).await;
         self.metrics.moved(Operation::Put, Area::of(path), bytes);
         let put = self.inner.put_opts(path, payload, options);
         self.count(Operation::Put, path, put).await
@@ -109,6 +116,7 @@ impl ObjectStore for Metered {
             inner: self.count(Operation::Put, path, begin).await?,
             area: Area::of(path),
             metrics: self.metrics.clone(),
+            uploads: self.uploads.clone(),
         }))
     }
 
@@ -186,6 +194,7 @@ struct MeteredUpload {
     inner: Box<dyn MultipartUpload>,
     area: Area,
     metrics: Arc<Metrics>,
+    uploads: Uploads,
 }
 
 #[async_trait]
@@ -194,8 +203,11 @@ impl MultipartUpload for MeteredUpload {
         let bytes = payload.content_length() as u64;
         self.metrics.moved(Operation::Put, self.area, bytes);
         let (metrics, area) = (self.metrics.clone(), self.area);
-        let part = self.inner.put_part(payload);
-        Box::pin(async move { count(&metrics, Operation::Put, area, part).await })
+        let (turn, part) = (self.uploads.clone().turn(bytes), self.inner.put_part(payload));
+        Box::pin(async move {
+            let _turn = turn.await;
+            count(&metrics, Operation::Put, area, part).await
+        })
     }
 
     async fn complete(&mut self) -> Result<PutResult> {

@@ -18,6 +18,7 @@ mod metered;
 mod metrics;
 mod pieces;
 mod put_if_absent;
+mod uploads;
 
 use bytes::Bytes;
 use futures::TryStreamExt;
@@ -37,6 +38,7 @@ pub(crate) use pieces::{InPieces, read_in_pieces};
 pub use put_if_absent::PutOutcome;
 
 use metered::Metered;
+use uploads::Uploads;
 
 /// How long the object store has to say why a list failed.
 const EXPLANATION: Duration = Duration::from_secs(2);
@@ -53,7 +55,11 @@ impl Store {
     /// Opens the store that `config` names. Sends no request, except that `file://` creates its directory, and has what killed
     /// processes left in it deleted.
     pub fn open(config: &Config) -> Result<Store, ConfigError> {
-        let mut store = Store::wrap(config::open(config)?);
+        let uploads = match config.url.scheme() {
+            "file" | "memory" => Uploads::local(),
+            _ => Uploads::remote(),
+        };
+        let mut store = Store::over(config::open(config)?, uploads);
         store.timeout = config.retry.total;
         Ok(store)
     }
@@ -65,9 +71,13 @@ impl Store {
 
     /// Counts what goes to `objects`, which must be able to put if absent and to put if matching.
     pub fn wrap(objects: Arc<dyn ObjectStore>) -> Store {
+        Store::over(objects, Uploads::local())
+    }
+
+    fn over(objects: Arc<dyn ObjectStore>, uploads: Uploads) -> Store {
         let metrics = Arc::new(Metrics::default());
         Store {
-            objects: Arc::new(Metered::new(objects, metrics.clone())),
+            objects: Arc::new(Metered::new(objects, metrics.clone(), uploads)),
             metrics,
             timeout: Retry::default().total,
         }
