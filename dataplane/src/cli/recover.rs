@@ -239,7 +239,7 @@ async fn must_be_gone(
     let own = peer::own(NodeId(rand::random::<u64>() | 1), String::new(), FORMAT_LEVEL);
     let threads = peer::Threads::current();
     let tls = cluster.and_then(|cluster| cluster.tls.clone());
-    let peers = Peers::new(own, None, PathBuf::new(), threads, tls)?;
+    let peers = Peers::new(own, peer::Caller::new(tls), PathBuf::new(), threads)?;
     for address in addresses {
         let Ok(known) = peers.links.greet(&address).await else {
             // It may have certificates that this one does not believe, or be kept from those who ask.

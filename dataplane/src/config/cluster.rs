@@ -2,10 +2,11 @@
 
 use super::Error;
 use crate::node::Cluster;
-use crate::peer::Tls;
+use crate::peer::{Caller, Tls};
 use serde::Deserialize;
 use std::net::SocketAddr;
 use std::path::PathBuf;
+use std::time::Duration;
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
@@ -16,6 +17,7 @@ pub(super) struct RawCluster {
     role: Role,
     tls: Option<RawTls>,
     insecure: bool,
+    peer_timeout_ms: Option<u64>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
@@ -71,6 +73,16 @@ impl RawCluster {
             );
             return Err(Error::value("cluster.tls", message));
         }
+        let peer_timeout = match self.peer_timeout_ms {
+            None => Caller::PEER_TIMEOUT,
+            Some(millis @ 100..=5000) => Duration::from_millis(millis),
+            Some(_) => {
+                return Err(Error::value(
+                    "cluster.peer_timeout_ms",
+                    "must be between 100 and 5000",
+                ));
+            }
+        };
         let tls = self
             .tls
             .map(|tls| Tls::read(&tls.authority, &tls.certificate, &tls.key));
@@ -78,6 +90,7 @@ impl RawCluster {
             listen,
             advertise,
             seeds: self.peers,
+            peer_timeout,
             votes: self.role == Role::Voter,
             tls: tls
                 .transpose()

@@ -119,6 +119,7 @@ cluster:
   #   authority: /etc/orion/peers/ca.pem
   #   certificate: /etc/orion/peers/node.pem
   #   key: /etc/orion/peers/node-key.pem
+  # peer_timeout_ms: 500                 # for the answer to a probe; 3000 at both ends where members are 100 ms and more apart
   # insecure: true                       # without certificates: whoever reaches `listen` is taken for a node of the group
 
 # A new release writes formats that an older one cannot read only when all nodes of the group run it; with `manual` only after

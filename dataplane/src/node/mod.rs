@@ -565,7 +565,12 @@ async fn listen(
     // Calls come from the address that is listened on, where that is one: firewalls may know this node by it.
     let source = Some(address.ip()).filter(|ip| !ip.is_unspecified());
     let own = peer::own(id, cluster.advertise.clone(), options.format_level);
-    let peers = Peers::new(own, source, incoming, threads, cluster.tls.clone())?;
+    let caller = peer::Caller {
+        source,
+        tls: cluster.tls.clone(),
+        peer_timeout: cluster.peer_timeout,
+    };
+    let peers = Peers::new(own, caller, incoming, threads)?;
     runtime.spawn(Arc::clone(&peers).serve(listener, stop.clone()));
     Ok(peers)
 }

@@ -75,6 +75,8 @@ pub struct Cluster {
     pub votes: bool,
     /// Certificates; without them peers speak in the clear.
     pub tls: Option<peer::Tls>,
+    /// How long a peer has to answer a probe, before the connection to it is given up with all its calls.
+    pub peer_timeout: std::time::Duration,
 }
 
 impl Cluster {

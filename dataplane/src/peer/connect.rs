@@ -1,60 +1,105 @@
-//! Connections that go out, once they speak TLS.
+//! Connections that go out: the name, TCP, and TLS where there are certificates.
+//!
+//! INVARIANT: each step has its own time. A peer that is away is known for that soon, and a slow name server keeps none out of reach.
 
-use super::{Tls, server_name};
+use super::Tls;
+use super::tls::server_name;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use http::Uri;
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::TokioIo;
 use std::net::IpAddr;
+use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
+use tokio_util::either::Either;
 use tower::{Service, service_fn};
+
+/// What the kernel takes of a connection beyond what is on the wire. A probe is behind that; by default behind megabytes, and late on
+/// any link that is slower than a data centre's (<https://lwn.net/Articles/560082/>).
+#[cfg(target_os = "linux")]
+const UNSENT_BYTES: u32 = 64 << 10;
 
 /// Why a connection was not made.
 type Failure = Box<dyn std::error::Error + Send + Sync>;
 
 /// A connection to a peer that this node made.
-type Encrypted = TokioIo<TlsStream<TcpStream>>;
+type Connected = TokioIo<Either<TcpStream, TlsStream<TcpStream>>>;
 
-/// Makes connections from `source`, each with the certificates of the moment in which it is made.
-pub(in crate::peer) fn dial(
-    tls: Tls,
-    source: Option<IpAddr>,
-) -> impl Service<
-    Uri,
-    Response = Encrypted,
-    Error = Failure,
-    Future = BoxFuture<'static, Result<Encrypted, Failure>>,
-> + Send
-+ 'static {
-    let connector = connector(source);
-    service_fn(move |to: Uri| {
-        let (mut connector, tls) = (connector.clone(), tls.clone());
-        async move {
-            let stream = connector.call(to).await?.into_inner();
-            let current = TlsConnector::from(tls.client());
-            Ok(TokioIo::new(current.connect(server_name(), stream).await?))
+/// How this node calls its peers.
+#[derive(Clone)]
+pub(crate) struct Caller {
+    /// Where connections come from; none: as the system has it.
+    pub(crate) source: Option<IpAddr>,
+    /// Each connection has the certificates of the moment in which it is made.
+    pub(crate) tls: Option<Tls>,
+    /// How long a peer has to answer a probe.
+    pub(crate) peer_timeout: Duration,
+}
+
+impl Caller {
+    /// Enough within a region.
+    pub(crate) const PEER_TIMEOUT: Duration = Duration::from_millis(500);
+
+    /// From anywhere, and with the default time.
+    pub(crate) fn new(tls: Option<Tls>) -> Caller {
+        Caller {
+            source: None,
+            tls,
+            peer_timeout: Caller::PEER_TIMEOUT,
         }
-        .boxed()
-    })
-}
+    }
 
-/// Whether who listens at `to` answers the beginning of HTTP/2 with an alert of TLS (RFC 8446, 5.1). A call in the clear does not tell: it
-/// hears of a broken connection, as from a node that stops.
-pub(in crate::peer) async fn is_wanted(to: Uri, source: Option<IpAddr>) -> Result<bool, Failure> {
-    const ALERT: u8 = 21;
-    let mut stream = connector(source).call(to).await?.into_inner();
-    // As long as a record's header: what stays unread resets the connection, and the alert may be lost.
-    stream.write_all(b"PRI *").await?;
-    Ok(stream.read_u8().await? == ALERT)
-}
+    /// How long the handshakes of TCP and of TLS may take, each.
+    pub(super) fn handshake(&self) -> Duration {
+        2 * self.peer_timeout
+    }
 
-fn connector(source: Option<IpAddr>) -> HttpConnector {
-    let mut connector = HttpConnector::new();
-    connector.set_nodelay(true);
-    connector.set_local_address(source);
-    connector
+    /// Makes connections.
+    pub(super) fn service(
+        &self,
+    ) -> impl Service<
+        Uri,
+        Response = Connected,
+        Error = Failure,
+        Future = BoxFuture<'static, Result<Connected, Failure>>,
+    > + Send
+    + use<> {
+        let caller = self.clone();
+        service_fn(move |to| caller.clone().connect(to).boxed())
+    }
+
+    async fn connect(self, to: Uri) -> Result<Connected, Failure> {
+        let stream = self.tcp(to).await?;
+        let Some(tls) = &self.tls else {
+            return Ok(TokioIo::new(Either::Left(stream)));
+        };
+        let encrypted = TlsConnector::from(tls.client()).connect(server_name(), stream);
+        let encrypted = tokio::time::timeout(self.handshake(), encrypted).await??;
+        Ok(TokioIo::new(Either::Right(encrypted)))
+    }
+
+    async fn tcp(&self, to: Uri) -> Result<TcpStream, Failure> {
+        let mut connector = HttpConnector::new();
+        connector.set_nodelay(true);
+        connector.set_local_address(self.source);
+        connector.set_connect_timeout(Some(self.handshake()));
+        let stream = connector.call(to).await?.into_inner();
+        #[cfg(target_os = "linux")]
+        socket2::SockRef::from(&stream).set_tcp_notsent_lowat(UNSENT_BYTES)?;
+        Ok(stream)
+    }
+
+    /// Whether who listens at `to` answers the beginning of HTTP/2 with an alert of TLS (RFC 8446, 5.1). A call in the clear does not tell: it
+    /// hears of a broken connection, as from a node that stops.
+    pub(super) async fn is_tls_wanted(&self, to: Uri) -> Result<bool, Failure> {
+        const ALERT: u8 = 21;
+        let mut stream = self.tcp(to).await?;
+        // As long as a record's header: what stays unread resets the connection, and the alert may be lost.
+        stream.write_all(b"PRI *").await?;
+        Ok(stream.read_u8().await? == ALERT)
+    }
 }

@@ -11,6 +11,7 @@ use super::generated::peer_client::PeerClient;
 use super::way::{CONNECT, Dial, Traffic, Way};
 use super::wire::{FROM, GROUP, Hello, INCARNATION, Known, PROTOCOLS, TO};
 use crate::owner::Incarnation;
+use orion_api::client::cause;
 use orion_api::{GroupName, NodeId};
 use parking_lot::Mutex;
 use std::collections::HashMap;
@@ -129,6 +130,7 @@ impl Links {
             detail,
         };
         let greeting = link.request(None, own);
+        // One that is away or silent fails long before, by its connection.
         let answer = tokio::time::timeout(CONNECT, link.control.clone().hello(greeting))
             .await
             .map_err(|_| call("no answer in time".into()))?;
@@ -148,9 +150,11 @@ impl Links {
 
     /// Tells certificates that do not fit from a peer that is away.
     async fn not_greeted(&self, address: &str, status: &tonic::Status) -> Error {
-        let why = match orion_api::client::cause::<rustls::Error>(status) {
+        let why = match cause::<rustls::Error>(status) {
             Some(why) => Some(why.to_string()),
-            None if self.dial.lacks_tls(address).await => Some("this node has no certificate".to_owned()),
+            None if !is_silence(status) && self.dial.lacks_tls(address).await => {
+                Some("this node has no certificate".to_owned())
+            }
             None => None,
         };
         let (address, detail) = (address.to_owned(), status.message().to_owned());
@@ -206,6 +210,12 @@ impl Link {
         }
         request
     }
+}
+
+/// Nobody was there, or nothing came back: asking again would take as long.
+fn is_silence(status: &tonic::Status) -> bool {
+    cause::<tonic::ConnectError>(status).is_some()
+        || cause::<hyper::Error>(status).is_some_and(hyper::Error::is_timeout)
 }
 
 /// A node id as it stands in metadata.

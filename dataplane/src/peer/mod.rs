@@ -12,6 +12,7 @@
 //! strangers. Tested by `a_call_of_another_incarnation_is_refused`.
 
 mod accept;
+mod connect;
 mod counters;
 mod forward;
 mod generated;
@@ -31,6 +32,7 @@ mod tls;
 mod way;
 pub(crate) mod wire;
 
+pub(crate) use connect::Caller;
 pub(crate) use counters::Counters;
 pub use forward::Elsewhere;
 pub(crate) use forward::{Forwarded, NotDone, PassError, pass_on};
@@ -44,7 +46,6 @@ use orion_api::{GroupName, NodeId};
 use parking_lot::RwLock;
 use stalls::Stalls;
 use std::collections::BTreeMap;
-use std::net::IpAddr;
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 use tokio::net::TcpListener;
@@ -151,18 +152,17 @@ pub(crate) fn own(node: NodeId, address: String, format_level: u32) -> Hello {
 }
 
 impl Peers {
-    /// Nobody is connected yet. `source` is whence this node calls its peers, `incoming` a folder of its own.
+    /// Nobody is connected yet. `incoming` is a folder of its own.
     pub(crate) fn new(
         own: Hello,
-        source: Option<IpAddr>,
+        caller: Caller,
         incoming: PathBuf,
         threads: Threads,
-        tls: Option<Tls>,
     ) -> Result<Arc<Peers>, Error> {
+        let tls = caller.tls.clone();
         let dial = Box::new(Connections {
-            source,
+            caller,
             threads: threads.clone(),
-            tls: tls.clone(),
         });
         Ok(Peers::over(own, dial, incoming, threads, tls))
     }

@@ -44,7 +44,7 @@ async fn peer_of(
     let mut own = own(NodeId(node), address.clone(), crate::entry::FORMAT_LEVEL);
     (own.oldest_protocol, own.protocol) = protocols.into_inner();
     let threads = Threads::current();
-    let peers = Peers::new(own, None, dir.join("incoming"), threads, tls).expect("peers");
+    let peers = Peers::new(own, super::Caller::new(tls), dir.join("incoming"), threads).expect("peers");
     let stop = CancellationToken::new();
     tokio::spawn(Arc::clone(&peers).serve(listener, stop.clone()));
     (peers, address, stop.drop_guard())
@@ -490,4 +490,20 @@ impl Member for InIncarnation {
     async fn join(&self, _: Join) -> Result<Joined, Gone> {
         nothing()
     }
+}
+
+#[tokio::test]
+async fn a_greeting_that_nobody_answers_ends_with_its_probe() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let (one, _, _stop) = peer(1, dir.path(), None).await;
+    let silent = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
+    let address = silent.local_addr().expect("its address").to_string();
+    let failed = one.links.greet(&address).await.expect_err("nobody answers");
+    assert!(!failed.to_string().contains("no answer in time"), "{failed}");
+    silent.set_nonblocking(true).expect("a socket");
+    assert_eq!(
+        silent.incoming().map_while(Result::ok).count(),
+        1,
+        "it is not asked for TLS"
+    );
 }

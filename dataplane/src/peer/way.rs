@@ -1,11 +1,10 @@
 //! How calls get to a peer: over connections, which are made when they are needed. A simulation of several nodes has another
 //! way ([`Dial`]): the same calls, without a network under them.
 
-use super::{Error, Threads, Tls, tls};
+use super::{Caller, Error, Threads};
 use futures::future::{BoxFuture, Either};
 use futures::{FutureExt, TryFutureExt};
 use http::{Request, Response};
-use std::net::IpAddr;
 use std::task::{Context, Poll};
 use std::time::Duration;
 use tonic::body::Body;
@@ -13,10 +12,10 @@ use tonic::transport::channel::ResponseFuture;
 use tonic::transport::{Channel, Endpoint};
 use tower::Service;
 
-/// How long a connection may take to be made.
-pub(super) const CONNECT: Duration = Duration::from_secs(1);
+/// How long a connection may take to be made, with the look-up of its name: a name server that is gone costs five seconds.
+pub(super) const CONNECT: Duration = Duration::from_secs(15);
 
-/// A connection with calls under way is probed so often, and is lost without an answer in twice that time: TCP alone would wait
+/// A connection with calls under way is probed so often, and is lost without an answer in its [time](Caller::peer_timeout): TCP alone would wait
 /// for minutes for a peer that was cut off. Connections for requests are probed also while idle, so that none is sent
 /// where nobody can say whether it arrived; those of Raft have heartbeats.
 const PROBE: Duration = Duration::from_millis(500);
@@ -104,10 +103,8 @@ impl Service<Request<Body>> for Way {
 
 /// Ways over the network.
 pub(super) struct Connections {
-    /// Where connections come from; none: as the system has it.
-    pub(super) source: Option<IpAddr>,
+    pub(super) caller: Caller,
     pub(super) threads: Threads,
-    pub(super) tls: Option<Tls>,
 }
 
 impl Dial for Connections {
@@ -119,34 +116,29 @@ impl Dial for Connections {
         let endpoint = Endpoint::from_shared(format!("http://{address}"))
             .map_err(unusable)?
             .connect_timeout(CONNECT)
-            .local_address(self.source)
-            .tcp_nodelay(true)
             .initial_stream_window_size(ANSWER_WINDOW)
             .initial_connection_window_size(WINDOW)
             // Answers to calls that were taken back count as errors. By default 1,024 in a connection's life end it, with the writes of all
             // clients who have not hung up. Tested by `answers_to_calls_that_were_taken_back_end_no_connection`.
             .http2_max_local_error_reset_streams(None)
             .http2_keep_alive_interval(PROBE)
-            .keep_alive_timeout(PROBE);
+            .keep_alive_timeout(self.caller.peer_timeout);
         let (threads, endpoint) = match traffic {
             Traffic::Raft => (&self.threads.raft, endpoint),
             Traffic::Requests => (&self.threads.requests, endpoint.keep_alive_while_idle(true)),
         };
         // A connection belongs to the threads that made it.
         let _on_these = threads.enter();
-        let channel = match &self.tls {
-            None => endpoint.connect_lazy(),
-            Some(tls) => endpoint.connect_with_connector_lazy(tls::dial(tls.clone(), self.source)),
-        };
+        let channel = endpoint.connect_with_connector_lazy(self.caller.service());
         Ok(Way::Connection(channel))
     }
 
     fn lacks_tls<'a>(&'a self, address: &'a str) -> BoxFuture<'a, bool> {
         async move {
-            let (None, Ok(to)) = (&self.tls, format!("http://{address}").parse()) else {
+            let (None, Ok(to)) = (&self.caller.tls, format!("http://{address}").parse()) else {
                 return false;
             };
-            let answer = tokio::time::timeout(CONNECT, tls::is_wanted(to, self.source)).await;
+            let answer = tokio::time::timeout(self.caller.handshake(), self.caller.is_tls_wanted(to)).await;
             matches!(answer, Ok(Ok(true)))
         }
         .boxed()

@@ -124,6 +124,7 @@ impl Member {
             peers,
             chains: world.chains.clone(),
             cluster: Cluster {
+                peer_timeout: crate::peer::Caller::PEER_TIMEOUT,
                 listen: ([127, 0, 0, 1], 0).into(),
                 advertise: self.address.clone(),
                 seeds: world.addresses(),

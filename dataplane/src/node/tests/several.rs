@@ -30,6 +30,7 @@ pub(super) fn options_of(dir: &Path, addresses: &[SocketAddr], number: usize) ->
     options.data_dir = dir.join(format!("node{number}"));
     options.database.temp_dir = options.data_dir.join("tmp");
     options.cluster = Some(Cluster {
+        peer_timeout: crate::peer::Caller::PEER_TIMEOUT,
         listen: addresses[number],
         advertise: addresses[number].to_string(),
         seeds: addresses.iter().map(SocketAddr::to_string).collect(),

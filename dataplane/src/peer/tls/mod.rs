@@ -13,7 +13,6 @@
 //! hear any more, because a key was lost, is cut off by starting the nodes again.
 
 mod accept;
-mod dial;
 #[cfg(test)]
 mod tests;
 
@@ -34,7 +33,6 @@ use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
 
 pub(super) use accept::accepted;
-pub(super) use dial::{dial, is_wanted};
 
 /// The name that the certificates of all nodes carry. Which node one speaks with is said and checked in each call; the
 /// certificate says that it is one of them.
@@ -168,7 +166,7 @@ impl Tls {
     }
 
     /// For a connection that this node makes now.
-    fn client(&self) -> Arc<ClientConfig> {
+    pub(super) fn client(&self) -> Arc<ClientConfig> {
         Arc::clone(&self.0.current.load().client)
     }
 }
@@ -235,6 +233,6 @@ impl Certificates {
     }
 }
 
-fn server_name() -> ServerName<'static> {
+pub(super) fn server_name() -> ServerName<'static> {
     ServerName::try_from(SERVER_NAME).expect("it is a name")
 }
