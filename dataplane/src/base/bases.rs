@@ -38,7 +38,7 @@ pub struct Options {
     pub read_ahead_max: usize,
     /// Bound on opening and on one read.
     pub read_timeout: Duration,
-    /// Bound on one flush with its checkpoint, and on changing a manifest.
+    /// Bound on one flush with its checkpoint, and on changing a manifest; at least twice the store's on one operation.
     pub write_timeout: Duration,
     /// Bound on one compaction.
     pub compaction_timeout: Duration,
@@ -104,7 +104,9 @@ impl Bases {
         Bases::with_wall(store, options, crate::clock::now_ms)
     }
 
-    pub(super) fn with_wall(store: Store, options: Options, wall: fn() -> u64) -> Bases {
+    pub(super) fn with_wall(store: Store, mut options: Options, wall: fn() -> u64) -> Bases {
+        // Who gives a slow store more time means writes too.
+        options.write_timeout = options.write_timeout.max(2 * store.timeout());
         let cache = MokaCache::new_with_opts(MokaCacheOptions {
             max_capacity: options.block_cache_bytes,
             ..MokaCacheOptions::default()

@@ -100,7 +100,7 @@ impl fmt::Display for Metered {
 impl ObjectStore for Metered {
     async fn put_opts(&self, path: &Path, payload: PutPayload, options: PutOptions) -> Result<PutResult> {
         let bytes = payload.content_length() as u64;
-        let _turn = self.uploads.clone().turn(bytes).await;
+        let _turn = self.uploads.clone().turn(Area::of(path), bytes).await;
         self.metrics.moved(Operation::Put, Area::of(path), bytes);
         let put = self.inner.put_opts(path, payload, options);
         self.count(Operation::Put, path, put).await
@@ -203,7 +203,10 @@ impl MultipartUpload for MeteredUpload {
         let bytes = payload.content_length() as u64;
         self.metrics.moved(Operation::Put, self.area, bytes);
         let (metrics, area) = (self.metrics.clone(), self.area);
-        let (turn, part) = (self.uploads.clone().turn(bytes), self.inner.put_part(payload));
+        let (turn, part) = (
+            self.uploads.clone().turn(area, bytes),
+            self.inner.put_part(payload),
+        );
         Box::pin(async move {
             let _turn = turn.await;
             count(&metrics, Operation::Put, area, part).await

@@ -88,6 +88,11 @@ impl Store {
         self.objects.clone()
     }
 
+    /// Bound on one operation with all its attempts.
+    pub fn timeout(&self) -> Duration {
+        self.timeout
+    }
+
     /// What was asked of this store so far.
     pub fn metrics(&self) -> &Arc<Metrics> {
         &self.metrics

@@ -3,20 +3,31 @@
 //! An attempt has its time for all of its bytes. Uploads that share a slow link would all run out of it, and all begin again: at 5 MB/s one
 //! burst of writes left a database unwritable for good.
 //!
-//! INVARIANT: an upload's time begins with its turn, and small ones wait for nobody. Tested by `large_uploads_take_turns`.
+//! INVARIANT: an attempt's time begins with its turn; small uploads wait for nobody, and the archive for no table. Tested by `large_uploads_take_turns`.
+//! LIMIT: tables whose uploads hang hold up those of other databases until they fail.
 
+use super::Area;
 use std::sync::Arc;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// Two parts of a table. LIMIT: by the default time of an attempt, a store must take 2 MiB a second.
-const BYTES_MAX: u32 = 20 << 20;
+/// Of tables: two parts.
+const TABLE_BYTES: u32 = 20 << 20;
+
+/// Of the archive: one object, where it is busy.
+const ARCHIVE_BYTES: u32 = 8 << 20;
 
 /// Manifests, links of chains, and what the archive has of an ordinary second.
 const SMALL_BYTES: u64 = 1 << 20;
 
 /// The uploads to one store.
 #[derive(Clone, Debug)]
-pub(super) struct Uploads(Option<Arc<Semaphore>>);
+pub(super) struct Uploads(Option<Lanes>);
+
+#[derive(Clone, Debug)]
+struct Lanes {
+    tables: Arc<Semaphore>,
+    archive: Arc<Semaphore>,
+}
 
 impl Uploads {
     /// Of a store on this machine: all at once.
@@ -26,15 +37,23 @@ impl Uploads {
 
     /// Of one behind a network.
     pub(super) fn remote() -> Uploads {
-        Uploads(Some(Arc::new(Semaphore::new(BYTES_MAX as usize))))
+        let lane = |bytes: u32| Arc::new(Semaphore::new(bytes as usize));
+        Uploads(Some(Lanes {
+            tables: lane(TABLE_BYTES),
+            archive: lane(ARCHIVE_BYTES),
+        }))
     }
 
     /// Waits until so many bytes may be sent; to be kept until they are.
-    pub(super) async fn turn(self, bytes: u64) -> Option<OwnedSemaphorePermit> {
-        let all = self.0.filter(|_| bytes > SMALL_BYTES)?;
-        let bytes = u32::try_from(bytes).unwrap_or(u32::MAX).min(BYTES_MAX);
+    pub(super) async fn turn(self, area: Area, bytes: u64) -> Option<OwnedSemaphorePermit> {
+        let lanes = self.0.filter(|_| bytes > SMALL_BYTES)?;
+        let (lane, most) = match area {
+            Area::Archive => (lanes.archive, ARCHIVE_BYTES),
+            _ => (lanes.tables, TABLE_BYTES),
+        };
+        let bytes = u32::try_from(bytes).unwrap_or(u32::MAX).min(most);
         // It is never closed.
-        all.acquire_many_owned(bytes).await.ok()
+        lane.acquire_many_owned(bytes).await.ok()
     }
 }
 
@@ -56,9 +75,9 @@ mod tests {
         };
         let slow = Arc::new(ThrottledStore::new(InMemory::new(), slow));
         let (objects, began) = (Store::over(slow, Uploads::remote()).objects(), Instant::now());
-        let put = async |mib: usize| {
+        let put = async |path: &str, mib: usize| {
             objects
-                .put(&"whole".into(), vec![0; mib << 20].into())
+                .put(&path.into(), vec![0; mib << 20].into())
                 .await
                 .expect("put");
             began.elapsed().as_secs()
@@ -68,7 +87,16 @@ mod tests {
             upload.put_part(vec![0; 10 << 20].into()).await.expect("put");
             began.elapsed().as_secs()
         };
-        let ends = futures::join!(put(10), put(10), part, put(50), put(1));
-        assert_eq!(ends, (1, 1, 2, 3, 1));
+        let (table, archived) = (|mib| put("table", mib), || put("archive/1", 8));
+        let ends = futures::join!(
+            table(10),
+            table(10),
+            part,
+            table(50),
+            table(1),
+            archived(),
+            archived()
+        );
+        assert_eq!(ends, (1, 1, 2, 3, 1, 1, 2));
     }
 }
