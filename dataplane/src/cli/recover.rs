@@ -239,13 +239,16 @@ async fn must_be_gone(
     let own = peer::own(NodeId(rand::random::<u64>() | 1), String::new(), FORMAT_LEVEL);
     let threads = peer::Threads::current();
     let tls = cluster.and_then(|cluster| cluster.tls.clone());
-    let peers = Peers::new(own, peer::Caller::new(tls), PathBuf::new(), threads)?;
+    let mut caller = peer::Caller::new(tls);
+    caller.peer_timeout = cluster.map_or(caller.peer_timeout, |cluster| cluster.peer_timeout);
+    let patience = caller.handshake();
+    let peers = Peers::new(own, caller, PathBuf::new(), threads)?;
     for address in addresses {
         let Ok(known) = peers.links.greet(&address).await else {
             // It may have certificates that this one does not believe, or be kept from those who ask.
             let is_there = match gone_from_dns {
                 true => still_resolves(&address).await,
-                false => answers(&address).await,
+                false => answers(&address, patience).await,
             };
             anyhow::ensure!(
                 !is_there,
@@ -266,13 +269,13 @@ async fn must_be_gone(
 
 /// Whether anybody there says anything to an HTTP/2 client: a node does, in whatever way it refuses. What passes connections on and
 /// reaches nobody closes them without a word.
-async fn answers(address: &str) -> bool {
+async fn answers(address: &str, patience: Duration) -> bool {
     let asked = async {
         let mut stream = TcpStream::connect(address).await?;
         stream.write_all(HELLO).await?;
         stream.read_u8().await
     };
-    matches!(tokio::time::timeout(CONNECT, asked).await, Ok(Ok(_)))
+    matches!(tokio::time::timeout(patience, asked).await, Ok(Ok(_)))
 }
 
 /// Whether the name resolves, also after a while: of pods that are gone it is remembered for some seconds.
@@ -391,7 +394,7 @@ mod tests {
         let silent = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let address = silent.local_addr().expect("bound").to_string();
         let passes = tokio::spawn(async move { while silent.accept().await.is_ok() {} });
-        assert!(!answers(&address).await, "it closes the connection");
+        assert!(!answers(&address, CONNECT).await, "it closes the connection");
         passes.abort();
         let talks = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let address = talks.local_addr().expect("bound").to_string();
@@ -407,7 +410,7 @@ mod tests {
             let accepted = TlsAcceptor::from(Arc::new(config)).accept(stream).await;
             accepted.expect_err("it is not TLS that comes");
         });
-        assert!(answers(&address).await);
+        assert!(answers(&address, CONNECT).await);
         assert!(!still_resolves("no-such-pod.invalid:1").await);
     }
 }

@@ -11,7 +11,8 @@ use crate::group::{self, Group};
 use crate::owner::{Chains, Founded, Founding, Incarnation};
 use crate::peer::wire::{Join, Joined, Known, KnownGroup};
 use crate::peer::{self, Member, Peers};
-use futures::future::join_all;
+use futures::StreamExt;
+use futures::stream::FuturesUnordered;
 use orion_api::NodeId;
 use orion_api::admin::{Role, Trouble, TroubleKind};
 use std::sync::Arc;
@@ -26,6 +27,9 @@ const WATCH: Duration = Duration::from_secs(5);
 
 /// The same while the disk is full: this node may be elected, or handed over to.
 const WATCH_FULL: Duration = Duration::from_secs(1);
+
+/// How long the others have to answer a greeting, once the leader has.
+const STRAGGLERS: Duration = Duration::from_secs(1);
 
 /// How long the leader has to take a node in.
 const ANSWER: Duration = Duration::from_secs(10);
@@ -219,8 +223,17 @@ impl Companion {
     async fn greet(&self) -> (Vec<Known>, Option<peer::Error>) {
         let addresses = self.cluster.peers_of(&self.group.known().members);
         let greetings = addresses.iter().map(|address| self.peers.links.greet(address));
+        let mut greetings: FuturesUnordered<_> = greetings.collect();
         let (mut known, mut refused) = (Vec::new(), None);
-        for answer in join_all(greetings).await {
+        let until = tokio::time::Instant::now() + STRAGGLERS;
+        loop {
+            let next = match known.iter().any(|known| self.is_of_leader(known)) {
+                true => tokio::time::timeout_at(until, greetings.next())
+                    .await
+                    .unwrap_or(None),
+                false => greetings.next().await,
+            };
+            let Some(answer) = next else { break };
             match answer {
                 Ok(answer) => known.push(answer),
                 Err(error @ peer::Error::Handshake { .. }) => refused = Some(error),
@@ -228,6 +241,16 @@ impl Companion {
             }
         }
         (known, refused)
+    }
+
+    fn is_of_leader(&self, known: &Known) -> bool {
+        let leads = |node| {
+            known
+                .groups
+                .iter()
+                .any(|group| self.is_ours(group) && group.leader == node)
+        };
+        known.own.as_ref().is_some_and(|own| leads(own.node))
     }
 
     /// Asks the leader to take this node in, or to note that it has moved.

@@ -9,10 +9,13 @@ use futures::future::BoxFuture;
 use http::Uri;
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::TokioIo;
+use parking_lot::Mutex;
 use std::net::IpAddr;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
+use tokio::time::Instant;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 use tokio_util::either::Either;
@@ -22,6 +25,15 @@ use tower::{Service, service_fn};
 /// any link that is slower than a data centre's (<https://lwn.net/Articles/560082/>).
 #[cfg(target_os = "linux")]
 const UNSENT_BYTES: u32 = 64 << 10;
+
+/// How long a connection may take to be made, with the look-up of its name: a name server that is gone costs five seconds.
+pub(super) const CONNECT: Duration = Duration::from_secs(15);
+
+/// How long the failure of an attempt that took longer than this is also that of the next ones.
+///
+/// INVARIANT: calls that wait for one connection fail together. tonic tells one of them, and tries again for the next: the eighth write to
+/// a leader whose machine was gone waited eight seconds. Tested by `calls_that_wait_for_one_connection_fail_together`.
+const REMEMBERED: Duration = Duration::from_millis(100);
 
 /// Why a connection was not made.
 type Failure = Box<dyn std::error::Error + Send + Sync>;
@@ -54,8 +66,8 @@ impl Caller {
     }
 
     /// How long the handshakes of TCP and of TLS may take, each.
-    pub(super) fn handshake(&self) -> Duration {
-        2 * self.peer_timeout
+    pub(crate) fn handshake(&self) -> Duration {
+        self.peer_timeout + Caller::PEER_TIMEOUT
     }
 
     /// Makes connections.
@@ -68,11 +80,27 @@ impl Caller {
         Future = BoxFuture<'static, Result<Connected, Failure>>,
     > + Send
     + use<> {
-        let caller = self.clone();
-        service_fn(move |to| caller.clone().connect(to).boxed())
+        let (caller, failed) = (self.clone(), Arc::new(Mutex::new(None::<Instant>)));
+        service_fn(move |to| {
+            let (caller, failed) = (caller.clone(), Arc::clone(&failed));
+            async move {
+                if failed.lock().is_some_and(|at| at.elapsed() < REMEMBERED) {
+                    return Err("no connection was made a moment ago".into());
+                }
+                let began = Instant::now();
+                // Here and not by tonic, which would not say that nothing was sent.
+                let made = tokio::time::timeout(CONNECT, caller.connect(to)).await;
+                let made = made.unwrap_or_else(|late| Err(late.into()));
+                if made.is_err() && began.elapsed() > REMEMBERED {
+                    *failed.lock() = Some(Instant::now());
+                }
+                made
+            }
+            .boxed()
+        })
     }
 
-    async fn connect(self, to: Uri) -> Result<Connected, Failure> {
+    async fn connect(&self, to: Uri) -> Result<Connected, Failure> {
         let stream = self.tcp(to).await?;
         let Some(tls) = &self.tls else {
             return Ok(TokioIo::new(Either::Left(stream)));
@@ -88,8 +116,9 @@ impl Caller {
         connector.set_local_address(self.source);
         connector.set_connect_timeout(Some(self.handshake()));
         let stream = connector.call(to).await?.into_inner();
+        // Advice only: a sandbox may not know it.
         #[cfg(target_os = "linux")]
-        socket2::SockRef::from(&stream).set_tcp_notsent_lowat(UNSENT_BYTES)?;
+        let _ = socket2::SockRef::from(&stream).set_tcp_notsent_lowat(UNSENT_BYTES);
         Ok(stream)
     }
 

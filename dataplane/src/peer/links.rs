@@ -7,8 +7,9 @@
 //! A connection is made when it is needed, and again when it broke; the name in its address is resolved anew each time.
 
 use super::Error;
+use super::connect::CONNECT;
 use super::generated::peer_client::PeerClient;
-use super::way::{CONNECT, Dial, Traffic, Way};
+use super::way::{Dial, Traffic, Way};
 use super::wire::{FROM, GROUP, Hello, INCARNATION, Known, PROTOCOLS, TO};
 use crate::owner::Incarnation;
 use orion_api::client::cause;

@@ -507,3 +507,20 @@ async fn a_greeting_that_nobody_answers_ends_with_its_probe() {
         "it is not asked for TLS"
     );
 }
+
+#[tokio::test]
+async fn calls_that_wait_for_one_connection_fail_together() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let tls = certificates(dir.path(), "ours");
+    let (one, _, _stop) = peer(1, dir.path(), Some(tls)).await;
+    let silent = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
+    let address = silent.local_addr().expect("its address").to_string();
+    one.links.learn_from_itself(NodeId(2), &address);
+    let link = one.links.to(NodeId(2)).expect("known");
+    let calls = (0..4).map(|_| super::pass_on(&link, http::Request::new(axum::body::Body::empty())));
+    for passed in futures::future::join_all(calls).await {
+        assert!(matches!(passed, Err(super::PassError::NotSent(..))), "{passed:?}");
+    }
+    silent.set_nonblocking(true).expect("a socket");
+    assert_eq!(silent.incoming().map_while(Result::ok).count(), 1);
+}

@@ -12,9 +12,6 @@ use tonic::transport::channel::ResponseFuture;
 use tonic::transport::{Channel, Endpoint};
 use tower::Service;
 
-/// How long a connection may take to be made, with the look-up of its name: a name server that is gone costs five seconds.
-pub(super) const CONNECT: Duration = Duration::from_secs(15);
-
 /// A connection with calls under way is probed so often, and is lost without an answer in its [time](Caller::peer_timeout): TCP alone would wait
 /// for minutes for a peer that was cut off. Connections for requests are probed also while idle, so that none is sent
 /// where nobody can say whether it arrived; those of Raft have heartbeats.
@@ -115,7 +112,6 @@ impl Dial for Connections {
         };
         let endpoint = Endpoint::from_shared(format!("http://{address}"))
             .map_err(unusable)?
-            .connect_timeout(CONNECT)
             .initial_stream_window_size(ANSWER_WINDOW)
             .initial_connection_window_size(WINDOW)
             // Answers to calls that were taken back count as errors. By default 1,024 in a connection's life end it, with the writes of all
