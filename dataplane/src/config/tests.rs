@@ -214,6 +214,18 @@ fn an_address_that_others_reach_needs_certificates() {
 }
 
 #[test]
+fn peers_have_the_time_that_is_configured() {
+    let timeout = |more: &str| {
+        let config = Config::parse(&format!("cluster: {{listen: '127.0.0.1:8092', {more}}}"));
+        config.map(|config| config.cluster.expect("of several").peer_timeout.as_millis())
+    };
+    assert_eq!(timeout("").expect("the default"), 500);
+    assert_eq!(timeout("peer_timeout_ms: 3000").expect("taken"), 3000);
+    let refused = timeout("peer_timeout_ms: 0").expect_err("no time");
+    assert!(refused.to_string().contains("peer_timeout_ms"), "{refused}");
+}
+
+#[test]
 fn an_empty_list_of_keys_lets_nobody_in() {
     for text in ["", "auth: {}", "auth: {metrics_public: false}"] {
         let config = Config::parse(text).expect(text);

@@ -1,6 +1,6 @@
 //! Connections that go out: the name, TCP, and TLS where there are certificates.
 //!
-//! INVARIANT: each step has its own time. A peer that is away is known for that soon, and a slow name server keeps none out of reach.
+//! Each step has its own time, so that a peer that is away is known for that soon, and a slow name server keeps none out of reach.
 
 use super::Tls;
 use super::tls::server_name;
