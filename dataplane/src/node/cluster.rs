@@ -58,7 +58,7 @@ enum Error {
     #[error("the group was begun by node {0}, and none of the peers knows its leader")]
     NobodyLeads(NodeId),
     #[error(
-        "the group of this name in the object store was begun by node {0}, which is none of those that answer here: start the members that have their disks, or, if no disk is left, see `orion recover`"
+        "the group of this name in the object store was begun by node {0}, which is none of those that answer here"
     )]
     Elsewhere(NodeId),
     #[error(
@@ -96,7 +96,12 @@ impl Companion {
                 let text = causes::text(error);
                 self.unsettled.note(error.trouble(&text));
                 if text != said {
-                    tracing::info!(group = %self.group.name, "not settled in the group yet: {text}");
+                    // In the log only: the operator puts its own advice behind the trouble, and has little room.
+                    let advice = match error {
+                        Error::Elsewhere(_) => "; if no disk of the group is left, see `orion recover`",
+                        _ => "",
+                    };
+                    tracing::info!(group = %self.group.name, "not settled in the group yet: {text}{advice}");
                     said = text;
                 }
             } else {
