@@ -8,6 +8,7 @@ use axum::body::{Body, BodyDataStream, Bytes};
 use futures::stream::BoxStream;
 use futures::{Stream, StreamExt, TryStreamExt, future, stream};
 use http::{HeaderMap, HeaderName, HeaderValue, Request, Response, StatusCode, header};
+use orion_api::client::cause;
 use orion_api::{GroupName, NodeId};
 use std::convert::Infallible;
 use tonic::{Code, Status, Streaming};
@@ -149,14 +150,8 @@ pub(crate) async fn pass_on(link: &Link, request: Request<Body>) -> Result<Respo
 
 /// The peer refused the call before it took any of it, or there was no connection to send it over.
 fn never_sent(status: &Status) -> bool {
-    let mut cause = std::error::Error::source(status);
-    while let Some(error) = cause {
-        if error.is::<tonic::ConnectError>() {
-            return true;
-        }
-        cause = error.source();
-    }
-    matches!(status.code(), Code::FailedPrecondition | Code::NotFound)
+    cause::<tonic::ConnectError>(status).is_some()
+        || matches!(status.code(), Code::FailedPrecondition | Code::NotFound)
 }
 
 /// The body's pieces.
