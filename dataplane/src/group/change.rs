@@ -1,4 +1,4 @@
-//! Changes of the catalog that depend on what it says: one after the other.
+//! Changes of the catalog, or of the members, that depend on how these are: one after the other.
 //!
 //! INVARIANT: one lasts until its entry has an outcome, also where its client has left. Else the next would see the state before, find nothing to
 //! do and say so, and be overwritten. Tested by `a_change_that_is_taken_back_waits_for_the_one_whose_client_left`.

@@ -5,7 +5,8 @@
 //! does not start.
 //!
 //! INVARIANT: an entry of a level is proposed only after every member has said that it reads it, and nobody becomes a
-//! member afterwards who does not. Tests: `the_level_is_raised_when_all_members_read_it`, `a_release_that_is_too_old_is_refused`.
+//! member afterwards who does not. Tests: `the_level_is_raised_when_all_members_read_it`, `a_release_that_is_too_old_is_refused`,
+//! `nobody_too_old_joins_while_the_level_is_raised_for_a_client_that_left`.
 
 use super::{Error, Group};
 use crate::entry::{Kind, SetFormatLevel};
@@ -21,7 +22,7 @@ impl Group {
 
     /// As the leader: this node's own place in the membership says what it reads.
     pub(crate) async fn note_own_format(&self) -> Result<(), Error> {
-        let _one = self.changing_members.lock().await;
+        let _one = self.changing_members.begin().await;
         let metrics = self.metrics();
         match metrics.membership_config.membership().get_node(&self.node.0) {
             Some(place) if place.format_level != self.reads_format => {
@@ -53,7 +54,7 @@ impl Group {
     pub(crate) async fn raise_format(&self, level: u32) -> Result<(), Error> {
         self.check_leads()?;
         // Nobody joins meanwhile.
-        let _one = self.changing_members.lock().await;
+        let one = self.changing_members.begin().await;
         if level <= self.catalog.format_level() {
             return Ok(());
         }
@@ -62,7 +63,7 @@ impl Group {
             let message = format!("a member reads format levels up to {readable} only");
             return Err(Error::Membership(message));
         }
-        let set = SetFormatLevel { level };
-        self.write(Kind::SetFormatLevel(set)).await.map(drop)
+        let set = Kind::SetFormatLevel(SetFormatLevel { level });
+        self.write_within(Some(one), set).await.map(drop)
     }
 }

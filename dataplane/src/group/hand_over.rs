@@ -74,7 +74,7 @@ impl Group {
     /// INVARIANT: voters do not change meanwhile. Handed to one that has lost its vote, with no other left, nobody would ever write again. Tested by
     /// `a_hand_over_beside_a_change_to_one_voter_leaves_a_group_that_writes`.
     async fn hand_over_to_one(&self, may: impl Fn(NodeId) -> bool) -> bool {
-        let Ok(_one) = tokio::time::timeout(CHANGE, self.changing_members.lock()).await else {
+        let Ok(_one) = tokio::time::timeout(CHANGE, self.changing_members.begin()).await else {
             return false;
         };
         let metrics = self.metrics();

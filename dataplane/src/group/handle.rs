@@ -4,7 +4,7 @@ use super::assent::Assent;
 use super::deferred::{Deferred, outcome};
 use super::leadership::{Changes, Leadership};
 use super::read_index::ReadIndexes;
-use super::{Catalog, Change, Error, Machine, Options, snapshot_file};
+use super::{Catalog, Change, ChangeLock, Error, Machine, Options, snapshot_file};
 use crate::alone;
 use crate::clock::Clock;
 use crate::entry::{Kind, Proposal};
@@ -114,7 +114,7 @@ pub(crate) struct Group {
     pub(super) refused_for_room: Notify,
     has_led_until_stop: AtomicBool,
     /// Held while the membership is changed, or leadership handed over.
-    pub(super) changing_members: tokio::sync::Mutex<()>,
+    pub(super) changing_members: ChangeLock,
     /// Until then no vote is given, because one that was given before a restart is forgotten.
     pub(super) votes_from: Instant,
     /// See [`Start::committed_below`].
@@ -234,7 +234,7 @@ impl Group {
             awaited: parking_lot::Mutex::default(),
             refused_for_room: Notify::new(),
             has_led_until_stop: AtomicBool::new(false),
-            changing_members: tokio::sync::Mutex::default(),
+            changing_members: ChangeLock::default(),
             called: Arc::default(),
             votes_from,
             committed_below,

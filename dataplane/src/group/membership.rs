@@ -22,7 +22,6 @@ use orion_api::admin::Role;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::MutexGuard;
 
 /// A learner that lacks no more entries than this may vote.
 const CAUGHT_UP: u64 = 1000;
@@ -229,8 +228,8 @@ impl Group {
     ///
     /// INVARIANT: a change is judged by one set of voters. Half-way through an earlier one those who are about to go would count too. Tested
     /// by `a_voter_that_is_half_way_out_counts_for_no_later_quorum`.
-    async fn begin_change(&self) -> Result<(MutexGuard<'_, ()>, Metrics), Error> {
-        let one = self.changing_members.lock().await;
+    async fn begin_change(&self) -> Result<(super::Change, Metrics), Error> {
+        let one = self.changing_members.begin().await;
         self.end_half().await?;
         Ok((one, self.metrics()))
     }
@@ -255,7 +254,7 @@ impl Group {
             role: Role::Learner,
             ..place.expect("a member").clone()
         };
-        let _one = self.changing_members.lock().await;
+        let _one = self.changing_members.begin().await;
         self.set_place(member, place).await.expect("changed");
     }
 
@@ -431,7 +430,7 @@ impl Group {
     /// new must agree to everything. A leader without a vote hands over: openraft would let one that became a
     /// learner, or was elected before it knew that it may not be, lead on for ever, without a lease.
     pub(crate) async fn end_change(self: &Arc<Group>) -> Result<(), Error> {
-        let one = self.changing_members.lock().await;
+        let one = self.changing_members.begin().await;
         if !self.serves() || lapse::made(Lapse::ChangeIsLeftHalfWay) {
             return Ok(());
         }

@@ -1,6 +1,6 @@
 //! Several nodes in one process: what members answer each other.
 
-use super::{Script, options, writes};
+use super::{Script, options, until, writes};
 use crate::archive;
 use crate::database::{Access, Elsewhere, RequestOptions};
 use crate::group::Group;
@@ -313,6 +313,42 @@ async fn the_level_stays_until_an_operator_raises_it() {
         .await
         .expect("never lower, and no error");
     assert_eq!(node.home.group.catalog.format_level(), 6);
+    node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nobody_too_old_joins_while_the_level_is_raised_for_a_client_that_left() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let mut options = options_of(dir.path(), &[free_address()], 0);
+    (options.format_level, options.raise_format) = (6, false);
+    let node = Node::start(options).await.expect("starts");
+    let group = &node.home.group;
+    wait(&node, "what it reads is noted", || group.readable_format() == 6).await;
+    node.wait_for_secrets().await;
+    let mut newcomer = Join {
+        founder: None,
+        node: 1,
+        address: free_address().to_string(),
+        votes: false,
+        format_level: 6,
+    };
+    group.take_in(newcomer.clone()).await.expect("it learns");
+    let stalls = crate::failpoints::Fault::inject("log::sync_error", "pause", dir.path());
+    tokio::select! {
+        biased;
+        raised = group.raise_format(6) => panic!("{raised:?}"),
+        () = until("it is on its way", || group.on_their_way() > 0) => {}
+    }
+    // It comes back with the release before.
+    newcomer.format_level = 5;
+    let mut taken_in = Box::pin(group.take_in(newcomer));
+    assert!(futures::poll!(&mut taken_in).is_pending());
+    drop(stalls);
+    let refused = taken_in.await.expect_err("too old");
+    assert!(
+        matches!(refused, crate::group::Error::FormatLevel { level: 6, reads: 5 }),
+        "{refused}"
+    );
     node.stop().await;
 }
 
