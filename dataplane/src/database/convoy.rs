@@ -5,13 +5,13 @@
 //!
 //! INVARIANT: parts are proposed in their order, and the commit when all are applied: one that overtook a part (`group/deferred.rs`)
 //! would be refused, and the parts with it. Tested by `a_convoy_ends_when_all_parts_are_applied`.
-//! INVARIANT: a part that is refused ends the convoy: the commit is never proposed, so nothing of the transaction is ever seen, and the
-//! parts that members have are dropped. Tested by `a_convoy_ends_with_the_first_part_that_is_refused`.
+//! INVARIANT: a part that is refused ends the convoy: the commit is never proposed, so nothing of the transaction is ever seen. Tested by
+//! `a_convoy_ends_with_the_first_part_that_is_refused`.
 
 use super::Error;
 use super::queue::{Queue, landing, not_proposed};
 use crate::entry::{Kind, Pages as Part, Proposal};
-use crate::group::Outcome;
+use crate::group::{Group, Outcome};
 use crate::raft::Applied;
 use parking_lot::{Mutex, MutexGuard};
 use std::sync::Arc;
@@ -25,12 +25,10 @@ const IN_THE_AIR: usize = 2;
 /// Where a convoy is.
 pub(super) struct Convoy {
     queue: Arc<Queue>,
-    /// Says to members that no more parts come.
-    nothing_more: Part,
     state: Mutex<State>,
 }
 
-type End = dyn FnOnce(Result<Arc<Convoy>, Error>) + Send;
+type End = dyn FnOnce(Result<(), Error>) + Send;
 
 struct State {
     parts: std::vec::IntoIter<Part>,
@@ -52,11 +50,10 @@ impl Convoy {
     pub(super) fn set_out(
         queue: Arc<Queue>,
         parts: Vec<Part>,
-        end: impl FnOnce(Result<Arc<Convoy>, Error>) + Send + 'static,
+        end: impl FnOnce(Result<(), Error>) + Send + 'static,
     ) {
         let convoy = Arc::new(Convoy {
             queue,
-            nothing_more: parts.first().map(abandoned).unwrap_or_default(),
             state: Mutex::new(State {
                 parts: parts.into_iter(),
                 permits: IN_THE_AIR,
@@ -96,27 +93,16 @@ impl Convoy {
         state.is_proposing = false;
         let result = match &state.failed {
             Some(error) => Err(error.clone()),
-            None if state.parts.as_slice().is_empty() && state.permits == IN_THE_AIR => Ok(Arc::clone(self)),
+            None if state.parts.as_slice().is_empty() && state.permits == IN_THE_AIR => Ok(()),
             None => return,
         };
         // What is left of a transaction that failed is of no use.
         state.parts = Vec::new().into_iter();
         let end = state.end.take();
         drop(state);
-        let Some(end) = end else { return };
-        if result.is_err() {
-            self.abandon();
+        if let Some(end) = end {
+            end(result);
         }
-        end(result);
-    }
-
-    /// Members are to drop the parts. Where this is not taken, the database's next commit or a new leader's first entry does the same.
-    ///
-    /// INVARIANT: also where only the commit failed: on a full disk they would be in the snapshot that is to make room. Tested by
-    /// `the_parts_of_a_commit_that_is_refused_are_dropped`.
-    pub(super) fn abandon(&self) {
-        let proposal = Proposal::new(Kind::Pages(self.nothing_more.clone()));
-        let _ = self.queue.group.propose(proposal, drop);
     }
 
     fn permit(self: &Arc<Convoy>, mut state: MutexGuard<'_, State>) {
@@ -162,13 +148,28 @@ fn end_of_pause(now: Instant, pause: Duration, end_of_last: Instant) -> Instant 
 }
 
 /// A first part of a transaction that has no other: whoever applies it drops the parts of the one before.
-fn abandoned(part: &Part) -> Part {
-    Part {
-        database: part.database.clone(),
-        epoch: part.epoch,
-        transaction: part.transaction,
-        part: 0,
-        pages: Vec::new(),
+#[derive(Clone)]
+pub(super) struct Abandonment(Box<Part>);
+
+impl Abandonment {
+    /// For the transaction of these parts, if there are any.
+    pub(super) fn of(parts: &[Part]) -> Option<Abandonment> {
+        let first = parts.first()?;
+        Some(Abandonment(Box::new(Part {
+            database: first.database.clone(),
+            epoch: first.epoch,
+            transaction: first.transaction,
+            part: 0,
+            pages: Vec::new(),
+        })))
+    }
+
+    /// Members are to drop the parts. Where this is not taken, the database's next commit or a new leader's first entry does the same.
+    ///
+    /// INVARIANT: also where only the commit failed: on a full disk they would be in the snapshot that is to make room. Tested by
+    /// `the_parts_of_a_commit_that_is_refused_are_dropped`.
+    pub(super) fn propose(self, group: &Group) {
+        let _ = group.propose(Proposal::new(Kind::Pages(*self.0)), drop);
     }
 }
 

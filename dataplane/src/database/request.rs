@@ -66,17 +66,17 @@ struct Shared {
 /// Where a request is that has run, until its entry lands.
 #[derive(Default)]
 struct Lodging {
-    answer: Option<Answer>,
+    request: Option<Box<dyn Erased>>,
     /// Its client has left.
     is_closed: bool,
 }
 
-/// The queue's way to an answer that is lodged. Dropped, it tells the client that none will come.
-struct Claim(Ticket);
+/// The queue's way to a request that is lodged. Dropped unused, it tells the client that no answer will come.
+struct Claim(Option<Ticket>);
 
 impl Claim {
-    fn take(&self) -> Option<Answer> {
-        self.0.0.lodging.lock().answer.take()
+    fn take(&mut self) -> Option<Box<dyn Erased>> {
+        self.0.take()?.0.lodging.lock().request.take()
     }
 }
 
@@ -84,6 +84,28 @@ impl Drop for Claim {
     fn drop(&mut self) {
         drop(self.take());
     }
+}
+
+/// Keeps `request`, with all that it holds, for as long as its client waits. The answer, which calls `reply` with it then, is small.
+///
+/// INVARIANT: texts, arguments and results go with their client, who alone counts them: an entry may not land for minutes. Tested by
+/// `what_has_run_for_a_client_that_left_is_not_kept`.
+pub(super) fn lodge(
+    request: Box<dyn Erased>,
+    reply: impl FnOnce(Box<dyn Erased>, Result<Position, Error>) + Send + 'static,
+) -> Answer {
+    let ticket = request.ticket();
+    let mut lodging = ticket.0.lodging.lock();
+    if !lodging.is_closed {
+        lodging.request = Some(request);
+    }
+    drop(lodging);
+    let mut claim = Claim(Some(ticket));
+    Box::new(move |at| {
+        if let Some(request) = claim.take() {
+            reply(request, at);
+        }
+    })
 }
 
 impl Ticket {
@@ -115,27 +137,9 @@ impl Ticket {
         self.0.was_long.load(Ordering::Relaxed)
     }
 
-    /// Keeps `answer`, with all that it holds, for as long as the client waits. What is answered in its place is small.
-    ///
-    /// INVARIANT: texts, arguments and results go with their client, who alone counts them: an entry may not land for minutes. Tested by
-    /// `what_has_run_for_a_client_that_left_is_not_kept`.
-    pub(super) fn lodge(self, answer: Answer) -> Answer {
-        let mut lodging = self.0.lodging.lock();
-        if !lodging.is_closed {
-            lodging.answer = Some(answer);
-        }
-        drop(lodging);
-        let claim = Claim(self);
-        Box::new(move |at| {
-            if let Some(answer) = claim.take() {
-                answer(at);
-            }
-        })
-    }
-
     fn close(&self) {
         let closed = Lodging {
-            answer: None,
+            request: None,
             is_closed: true,
         };
         // What it holds is let go outside of the lock, for which Raft may wait.

@@ -37,9 +37,16 @@ impl Queue {
 
     /// An entry has its outcome.
     pub(super) fn landed(self: &Arc<Self>, version: Version, result: Result<(), Error>) {
+        // While nothing else is proposed: it would drop the parts of the next transaction.
+        if result.is_err() {
+            let in_parts = self.state.lock().in_parts.clone();
+            if let Some(abandonment) = in_parts {
+                abandonment.propose(&self.group);
+            }
+        }
         let mut answers = {
             let state = &mut *self.state.lock();
-            state.is_in_parts = false;
+            state.in_parts = None;
             let head = &mut state.head;
             let Some(waiting) = head
                 .flights

@@ -24,6 +24,7 @@ mod takeoff;
 mod writer;
 
 use super::allowance::Allowance;
+use super::convoy::Abandonment;
 use super::counters::Counters;
 use super::handle::stopped;
 use super::head::Head;
@@ -82,8 +83,8 @@ struct State {
     is_boarding: bool,
     /// When a loop that serves others too last brought a request.
     last_write: Option<Instant>,
-    /// What is in the air goes in parts, and alone: nothing is proposed until it has landed.
-    is_in_parts: bool,
+    /// What is in the air goes in parts, and alone: nothing is proposed until it has landed. This makes members drop them if it fails.
+    in_parts: Option<Abandonment>,
     /// Pauses that are not over: nothing is proposed.
     pauses: usize,
 }
@@ -182,7 +183,7 @@ impl Queue {
                 first_fresh: None,
                 is_boarding: false,
                 last_write: None,
-                is_in_parts: false,
+                in_parts: None,
                 pauses: 0,
             }),
             writer: Mutex::new(None),

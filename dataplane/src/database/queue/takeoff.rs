@@ -8,8 +8,7 @@
 use super::entry::Load;
 use super::landing::{landing, not_applied, not_proposed};
 use super::{Queue, State};
-use crate::database::Error;
-use crate::database::convoy::Convoy;
+use crate::database::convoy::{Abandonment, Convoy};
 use crate::database::head::{Below, Flight, Head};
 use crate::entry::{Commit, Kind, Proposal};
 use crate::page::{Image, PageNo};
@@ -50,7 +49,7 @@ impl Queue {
             }
             return None;
         }
-        if state.is_in_parts || state.pauses > 0 {
+        if state.in_parts.is_some() || state.pauses > 0 {
             return None;
         }
         let in_the_air = state
@@ -143,36 +142,28 @@ impl Queue {
         fail::fail_point!("queue::propose");
         if parts.is_empty() {
             let bytes = commit.encoded_len() / requests;
-            return self.propose(version, commit, images, bytes, None);
+            return self.propose(version, commit, images, bytes);
         }
-        self.state.lock().is_in_parts = true;
+        self.state.lock().in_parts = Abandonment::of(&parts);
         let queue = Arc::clone(self);
         Convoy::set_out(Arc::clone(self), parts, move |way| match way {
             // It counts as one more part.
-            Ok(convoy) => {
+            Ok(()) => {
                 let bytes = queue.options.entry_bytes as usize / requests;
-                queue.propose(version, commit, images, bytes, Some(convoy));
+                queue.propose(version, commit, images, bytes);
             }
             Err(error) => queue.landed(version, Err(error)),
         });
     }
 
-    /// Each of its requests had about `bytes`; `convoy` has brought its parts.
+    /// Each of its requests had about `bytes`.
     fn propose(
         self: &Arc<Self>,
         version: Version,
         commit: Commit,
         images: Vec<(PageNo, Image)>,
         bytes: usize,
-        convoy: Option<Arc<Convoy>>,
     ) {
-        let land = move |queue: &Arc<Queue>, result: Result<(), Error>| {
-            if let Some(convoy) = convoy.filter(|_| result.is_err()) {
-                convoy.abandon();
-            }
-            queue.landed(version, result);
-        };
-        let refuse = land.clone();
         let images = Arc::new(images);
         let proposal = Proposal::with_images(Kind::Commit(commit), Arc::downgrade(&images));
         let (queue, entry) = (Arc::clone(self), self.proposed(proposal.len(), bytes));
@@ -183,10 +174,10 @@ impl Queue {
                 .commit_seconds
                 .observe(entry.at.elapsed().as_secs_f64());
             queue.pause(queue.pause_after(&entry));
-            land(&queue, landing(&queue.group, outcome));
+            queue.landed(version, landing(&queue.group, outcome));
         });
         if let Err(why) = proposed {
-            refuse(self, Err(not_proposed(&self.group, why)));
+            self.landed(version, Err(not_proposed(&self.group, why)));
         }
     }
 }

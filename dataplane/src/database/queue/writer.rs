@@ -7,7 +7,7 @@ use super::{Holder, Key, Queue};
 use crate::database::backend::ConnectionBackend;
 use crate::database::brief::briefly;
 use crate::database::counters::Counted;
-use crate::database::request::{Erased, Started};
+use crate::database::request::{Erased, Started, lodge};
 use crate::database::{Error, Position, Progress};
 use crate::entry::Limits;
 use crate::sql::{Connection, Role};
@@ -242,8 +242,7 @@ impl Queue {
         request: Box<dyn Erased>,
         reply: impl FnOnce(Box<dyn Erased>, Result<Position, Error>) + Send + 'static,
     ) {
-        let answer = request.ticket().lodge(Box::new(move |at| reply(request, at)));
-        self.answer_when_visible(Holder::Request, answer);
+        self.answer_when_visible(Holder::Request, lodge(request, reply));
     }
 
     /// Closes the shared writer's connection if no request ran on it for `time`.

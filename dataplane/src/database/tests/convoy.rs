@@ -2,7 +2,7 @@
 
 use super::{Setup, run, until};
 use crate::database::Database;
-use crate::database::convoy::Convoy;
+use crate::database::convoy::{Abandonment, Convoy};
 use crate::entry::{Limits, PageChange, PageContent, Pages};
 use bytes::Bytes;
 use orion_api::Code;
@@ -35,12 +35,14 @@ async fn a_convoy_ends_with_the_first_part_that_is_refused() {
     let queue = &setup.database.queue;
     let (sender, ended) = oneshot::channel();
     let parts = setup.parts(&[0, 1, 9, 2, 3, 4, 5]);
+    let abandonment = Abandonment::of(&parts).expect("parts");
     Convoy::set_out(Arc::clone(queue), parts, move |way| {
-        drop(sender.send(way.map(drop)));
+        drop(sender.send(way));
     });
     let error = ended.await.expect("once").expect_err("the third part is refused");
     assert_eq!(error.code, Code::NotLeader, "nothing was applied: {error:?}");
     assert!(queue.parts_arrived() <= 3, "and what was in the air with it");
+    abandonment.propose(&queue.group);
     until("the parts are dropped", || {
         setup.database.entry.pages_in_parts() == 0
     })
@@ -61,7 +63,7 @@ async fn a_convoy_ends_when_all_parts_are_applied() {
     let (sender, ended) = oneshot::channel();
     let numbers: Vec<u32> = (0..50).collect();
     Convoy::set_out(Arc::clone(queue), setup.parts(&numbers), move |way| {
-        drop(sender.send(way.map(drop)))
+        drop(sender.send(way))
     });
     ended.await.expect("once").expect("all are taken");
     assert_eq!(setup.database.entry.pages_in_parts(), 50);
@@ -146,7 +148,7 @@ async fn a_convoy_pauses_between_parts_while_others_write() {
         .iter_mut()
         .for_each(|part| part.pages = vec![part.pages[0].clone(); 16]);
     Convoy::set_out(Arc::clone(queue), parts, move |way| {
-        drop(sender.send(way.map(drop)));
+        drop(sender.send(way));
     });
     until("two parts are on their way", || group.on_their_way() == 2).await;
     counters.small.fetch_add(1_000, Ordering::Relaxed);
