@@ -25,6 +25,7 @@ use crate::config::{Config, Overrides};
 use crate::entry::FORMAT_LEVEL;
 use crate::group::Database;
 use crate::log::Disk;
+use crate::node::Cluster;
 use crate::overlay::{PageCache, Pages};
 use crate::owner::{Chains, Incarnation, Life};
 use crate::peer::wire::KnownGroup;
@@ -238,9 +239,7 @@ async fn must_be_gone(
     // Nobody in particular, who only asks.
     let own = peer::own(NodeId(rand::random::<u64>() | 1), String::new(), FORMAT_LEVEL);
     let threads = peer::Threads::current();
-    let tls = cluster.and_then(|cluster| cluster.tls.clone());
-    let mut caller = peer::Caller::new(tls);
-    caller.peer_timeout = cluster.map_or(caller.peer_timeout, |cluster| cluster.peer_timeout);
+    let caller = cluster.map_or(peer::Caller::new(None), Cluster::caller);
     let patience = caller.handshake();
     let peers = Peers::new(own, caller, PathBuf::new(), threads)?;
     for address in addresses {

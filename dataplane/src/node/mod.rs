@@ -567,8 +567,7 @@ async fn listen(
     let own = peer::own(id, cluster.advertise.clone(), options.format_level);
     let caller = peer::Caller {
         source,
-        tls: cluster.tls.clone(),
-        peer_timeout: cluster.peer_timeout,
+        ..cluster.caller()
     };
     let peers = Peers::new(own, caller, incoming, threads)?;
     runtime.spawn(Arc::clone(&peers).serve(listener, stop.clone()));

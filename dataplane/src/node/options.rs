@@ -80,6 +80,14 @@ pub struct Cluster {
 }
 
 impl Cluster {
+    /// How a node of it calls the others, from anywhere.
+    pub(crate) fn caller(&self) -> peer::Caller {
+        peer::Caller {
+            peer_timeout: self.peer_timeout,
+            ..peer::Caller::new(self.tls.clone())
+        }
+    }
+
     /// Where other nodes may be: the seeds, and where these members are.
     pub(super) fn peers_of<'a>(
         &self,
