@@ -10,8 +10,9 @@ use orion_api::DatabaseId;
 pub(super) async fn purge(store: &Store, database: DatabaseId) -> Result<(), Error> {
     let root = Path::from(format!("db/{database}"));
     let owner = root.clone().join("owner");
-    let all = store.list(&root).await?;
-    let (chain, rest): (Vec<_>, Vec<_>) = all.into_iter().partition(|path| path.prefix_matches(&owner));
-    store.delete_all(rest).await?;
-    Ok(store.delete_all(chain).await?)
+    store
+        .delete_below(&root, |path| !path.prefix_matches(&owner))
+        .await?;
+    store.delete_below(&owner, |_| true).await?;
+    Ok(())
 }

@@ -101,14 +101,7 @@ impl Hosted {
         for area in ["archive", "groups"] {
             let path = Path::from_iter([area, name]);
             // A request that was given up may have written something after the first list.
-            loop {
-                let mut all = self.store.list(&path).await?;
-                all.retain(|path| *path != begun);
-                if all.is_empty() {
-                    break;
-                }
-                self.store.delete_all(all).await?;
-            }
+            while self.store.delete_below(&path, |path| *path != begun).await? > 0 {}
         }
         Ok(self.store.delete_all(vec![begun]).await?)
     }

@@ -14,6 +14,7 @@ mod error;
 #[cfg(test)]
 mod garbled;
 mod health;
+mod listing;
 mod metered;
 mod metrics;
 mod pieces;
@@ -37,11 +38,9 @@ pub use metrics::{Area, Count, Metrics, Operation};
 pub(crate) use pieces::{InPieces, read_in_pieces};
 pub use put_if_absent::PutOutcome;
 
+use listing::Listing;
 use metered::Metered;
 use uploads::Uploads;
-
-/// How long the object store has to say why a list failed.
-const EXPLANATION: Duration = Duration::from_secs(2);
 
 /// A handle to one root in one object store. Cheap to clone.
 #[derive(Clone, Debug)]
@@ -112,11 +111,11 @@ impl Store {
 
     /// Paths of the objects directly or indirectly below `prefix`, ordered. One request per 1,000 objects.
     pub async fn list(&self, prefix: &Path) -> Result<Vec<Path>, Error> {
-        let list = async {
-            let listed = self.objects.list(Some(prefix));
-            listed.map_ok(|meta| meta.location).try_collect().await
-        };
-        let mut paths: Vec<Path> = self.listed(prefix, list).await?;
+        let mut listing = Listing::new(self, prefix, self.objects.list(Some(prefix)));
+        let mut paths = Vec::new();
+        while let Some(page) = listing.next_page().await? {
+            paths.extend(page.into_iter().map(|meta| meta.location));
+        }
         paths.sort();
         Ok(paths)
     }
@@ -129,12 +128,12 @@ impl Store {
         after: &Path,
         take: impl Fn(&Path, u64) -> Option<T> + Send,
     ) -> Result<Vec<T>, Error> {
-        let list = async {
-            let listed = self.objects.list_with_offset(Some(prefix), after);
-            let taken = listed.try_filter_map(|meta| std::future::ready(Ok(take(&meta.location, meta.size))));
-            taken.try_collect().await
-        };
-        self.listed(prefix, list).await
+        let mut listing = Listing::new(self, prefix, self.objects.list_with_offset(Some(prefix), after));
+        let mut taken = Vec::new();
+        while let Some(page) = listing.next_page().await? {
+            taken.extend(page.iter().filter_map(|meta| take(&meta.location, meta.size)));
+        }
+        Ok(taken)
     }
 
     /// Writes `content` unless the object exists; see [`PutOutcome`]. Safe to repeat with the same content.
@@ -158,22 +157,22 @@ impl Store {
         }
     }
 
-    /// What a list gave. Clients do not say of a list that it was refused, only that it failed; a read is refused by type. So
-    /// after a list that failed one object is asked for, which need not be there.
-    async fn listed<T>(
+    /// Deletes the objects below `prefix` that are to go, and answers how many.
+    ///
+    /// INVARIANT: while it lists them, so that attempts that are cut short come to an end. Tested by `what_is_cut_short_has_deleted_what_it_listed`.
+    pub(crate) async fn delete_below(
         &self,
         prefix: &Path,
-        list: impl Future<Output = object_store::Result<T>>,
-    ) -> Result<T, Error> {
-        let failure = match self.bounded(prefix, list).await {
-            Err(failure) if failure.kind() == Kind::Unavailable => failure,
-            other => return other,
-        };
-        let asked = tokio::time::timeout(EXPLANATION, self.objects.get(&prefix.clone().join("any"))).await;
-        match asked {
-            Ok(Err(error)) if Kind::of(&error) == Kind::Denied => Err(failure.of_kind(Kind::Denied)),
-            _ => Err(failure),
+        goes: impl Fn(&Path) -> bool + Send + Sync,
+    ) -> Result<usize, Error> {
+        let mut listing = Listing::new(self, prefix, self.objects.list(Some(prefix)));
+        let mut deleted = 0;
+        while let Some(page) = listing.next_page().await? {
+            let paths: Vec<Path> = page.into_iter().map(|meta| meta.location).filter(&goes).collect();
+            deleted += paths.len();
+            self.delete_all(paths).await?;
         }
+        Ok(deleted)
     }
 
     /// LIMIT: a local directory and the memory store have no time-out of their own, and a remote one has only

@@ -1,0 +1,116 @@
+//! A list of objects, page by page.
+//!
+//! INVARIANT: the store's time-out is each page's. A busy week of the archive is a hundred thousand objects, and what cannot be listed can be
+//! neither recovered from nor deleted. Tested by `a_long_list_takes_its_time`.
+
+use super::{Error, Kind, Store};
+use futures::stream::BoxStream;
+use futures::{StreamExt, TryStreamExt};
+use object_store::path::Path;
+use object_store::{ObjectMeta, ObjectStoreExt};
+use std::time::Duration;
+
+/// Objects that S3 answers at a time.
+const PAGE: usize = 1000;
+
+/// LIMIT: of one list, which a broken store might never end.
+const PAGES_MAX: usize = 2000;
+
+/// How long the object store has to say why a list failed.
+const EXPLANATION: Duration = Duration::from_secs(2);
+
+type Objects = BoxStream<'static, object_store::Result<ObjectMeta>>;
+
+pub(super) struct Listing<'a> {
+    store: &'a Store,
+    prefix: &'a Path,
+    /// None after the last page.
+    objects: Option<Objects>,
+    pages: usize,
+}
+
+impl<'a> Listing<'a> {
+    /// Of the `objects` that `store` has below `prefix`.
+    pub(super) fn new(store: &'a Store, prefix: &'a Path, objects: Objects) -> Listing<'a> {
+        Listing {
+            store,
+            prefix,
+            objects: Some(objects),
+            pages: 0,
+        }
+    }
+
+    pub(super) async fn next_page(&mut self) -> Result<Option<Vec<ObjectMeta>>, Error> {
+        let Some(mut objects) = self.objects.take() else {
+            return Ok(None);
+        };
+        self.pages += 1;
+        if self.pages > PAGES_MAX {
+            let source = format!("a list of more than {} objects", PAGES_MAX * PAGE).into();
+            return Err(Error::new(
+                self.prefix,
+                object_store::Error::NotSupported { source },
+            ));
+        }
+        let page = objects.by_ref().take(PAGE).try_collect();
+        let page: Vec<ObjectMeta> = match self.store.bounded(self.prefix, page).await {
+            Ok(page) => page,
+            Err(failure) => return Err(explained(self.store, self.prefix, failure).await),
+        };
+        self.objects = (page.len() == PAGE).then_some(objects);
+        Ok(Some(page))
+    }
+}
+
+/// Clients do not say of a list that it was refused, only that it failed; a read is refused by type. So after a list that failed one
+/// object is asked for, which need not be there.
+async fn explained(store: &Store, prefix: &Path, failure: Error) -> Error {
+    if failure.kind() != Kind::Unavailable {
+        return failure;
+    }
+    match tokio::time::timeout(EXPLANATION, store.objects.get(&prefix.clone().join("any"))).await {
+        Ok(Err(error)) if Kind::of(&error) == Kind::Denied => failure.of_kind(Kind::Denied),
+        _ => failure,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use object_store::memory::InMemory;
+    use object_store::throttle::{ThrottleConfig, ThrottledStore};
+    use std::sync::Arc;
+
+    /// Three pages below `a`, each of which takes two thirds of the store's time.
+    async fn slow() -> Store {
+        let slow = ThrottleConfig {
+            wait_list_per_entry: Store::memory().timeout() * 2 / 3 / PAGE as u32,
+            ..ThrottleConfig::default()
+        };
+        let store = Store::wrap(Arc::new(ThrottledStore::new(InMemory::new(), slow)));
+        for number in 0..3 * PAGE {
+            let path = Path::from(format!("a/{number:04}"));
+            store.objects.put(&path, "x".into()).await.expect("put");
+        }
+        store
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_long_list_takes_its_time() {
+        let (store, prefix) = (slow().await, Path::from("a"));
+        assert_eq!(store.list(&prefix).await.expect("listed").len(), 3 * PAGE);
+        let after = store
+            .list_after(&prefix, &"a/0009".into(), |_, size| Some(size))
+            .await;
+        assert_eq!(after.expect("listed").len(), 3 * PAGE - 10);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn what_is_cut_short_has_deleted_what_it_listed() {
+        let (store, prefix, stays) = (slow().await, Path::from("a"), Path::from("a/0007"));
+        let delete = || store.delete_below(&prefix, |path| *path != stays);
+        assert!(tokio::time::timeout(store.timeout(), delete()).await.is_err());
+        assert_eq!(delete().await.expect("deleted"), 2 * PAGE);
+        assert_eq!(store.list(&prefix).await.expect("listed"), [stays]);
+    }
+}
