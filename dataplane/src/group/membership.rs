@@ -11,7 +11,7 @@
 //! INVARIANT: a node id that left never comes back: its votes of then and of now would be two. Tested by
 //! `a_member_that_was_removed_stays_out`.
 
-use super::{Error, Group};
+use super::{Error, Group, to_its_end};
 use crate::lapse::{self, Lapse};
 use crate::peer::wire::{Join, Joined};
 use crate::raft::{Place, Types};
@@ -554,12 +554,6 @@ fn not_changed(error: RaftError<Types, ClientWriteError<Types>>) -> Error {
             Error::Unknown
         }
     }
-}
-
-/// Whoever waits for `change` may leave; it goes on.
-async fn to_its_end(change: impl Future<Output = Result<(), Error>> + Send + 'static) -> Result<(), Error> {
-    let changed = tokio::spawn(change).await;
-    changed.unwrap_or_else(|error| Err(Error::Stopped(error.to_string())))
 }
 
 fn not_yet(detail: &str) -> Joined {

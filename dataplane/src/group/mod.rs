@@ -32,7 +32,7 @@ pub(crate) mod tests;
 mod without_store;
 
 pub(crate) use catalog::{Catalog, Database, PartsHash, State};
-pub(crate) use change::{Change, ChangeLock};
+pub(crate) use change::{Change, ChangeLock, NameLocks, to_its_end};
 pub(crate) use groups::Groups;
 pub(crate) use handle::{Group, NotProposed, Outcome, Start};
 pub(crate) use machine::Machine;

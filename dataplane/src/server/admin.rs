@@ -7,6 +7,7 @@ use crate::causes;
 use crate::clock::now_ms;
 use crate::database::Databases;
 use crate::entry::Policy;
+use crate::group::{NameLocks, to_its_end};
 use crate::http::admin::{Admin, Copy, Created, Error};
 use crate::node::{DatabaseInfo, Hosted, LifecycleError, Meant, Node};
 use crate::peer::Elsewhere;
@@ -28,23 +29,21 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
-use tokio::sync::{Mutex, MutexGuard};
 use uuid::Uuid;
 
 /// Databases in one page of a list, if the request says nothing, and at most.
 const PAGE: u32 = 1000;
-
-/// Names whose creates may wait for each other: those of one name must, of others it costs a moment.
-const TURNS: usize = 256;
 
 pub(super) struct NodeAdmin {
     node: Arc<Node>,
     /// Base URL for clients.
     url: String,
     started_at_ms: u64,
-    /// Creates of one name, one after the other. INVARIANT: one of them answers that it is new, the others find
-    /// what it made, whole. Test: `of_creates_of_one_name_at_once_one_is_new`.
-    turns: Vec<Mutex<()>>,
+    /// Creates and drops of one name, one after the other.
+    ///
+    /// INVARIANT: each finds what the one before it did, whole, also where that one's client has left. Tests:
+    /// `of_creates_of_one_name_at_once_one_is_new`, `a_create_or_drop_waits_for_the_one_whose_client_left`.
+    turns: NameLocks,
     manifests: Arc<Manifests>,
     auth: SharedAuth,
 }
@@ -60,15 +59,10 @@ impl NodeAdmin {
             node,
             url,
             started_at_ms: now_ms(),
-            turns: std::iter::repeat_with(Mutex::default).take(TURNS).collect(),
+            turns: NameLocks::default(),
             manifests,
             auth,
         }
-    }
-
-    async fn turn(&self, name: &DatabaseName) -> MutexGuard<'_, ()> {
-        let hash = xxhash_rust::xxh3::xxh3_64(name.as_str().as_bytes());
-        self.turns[(hash % TURNS as u64) as usize].lock().await
     }
 
     fn database(&self, info: DatabaseInfo) -> Database {
@@ -241,7 +235,7 @@ impl Admin for NodeAdmin {
                 false => Err(error(group, LifecycleError::Exists(wish.name.clone()))),
             })
         };
-        let _turn = self.turn(&wish.name).await;
+        let turn = self.turns.begin(&wish.name).await;
         if existing().is_some() {
             // INVARIANT: it may have been dropped, which a member that lags does not know. Tested by
             // `a_member_that_lags_takes_no_dropped_database_for_existing`.
@@ -250,8 +244,13 @@ impl Admin for NodeAdmin {
         if let Some(existing) = existing() {
             return existing;
         }
-        let name = wish.name.as_str();
-        match self.node.create(Some(group), name, limits, operation).await {
+        let (node, in_group, name) = (Arc::clone(&self.node), group.clone(), wish.name.clone());
+        let created = to_its_end(async move {
+            let _turn = turn;
+            node.create(Some(&in_group), name.as_str(), limits, operation)
+                .await
+        });
+        match created.await {
             Ok(info) => Ok(Created::New(self.database(info))),
             // Another node was faster.
             Err(taken @ LifecycleError::Exists(_)) => existing().unwrap_or_else(|| Err(error(group, taken))),
@@ -345,8 +344,14 @@ impl Admin for NodeAdmin {
     }
 
     async fn drop_database(&self, name: DatabaseName, id: Option<DatabaseId>) -> Result<Database, Error> {
+        let turn = self.turns.begin(&name).await;
         self.look_in_all_groups(&name).await?;
-        let dropped = match self.node.drop_database(Meant::new(name.as_str(), id)).await {
+        let (node, meant) = (Arc::clone(&self.node), name.clone());
+        let dropped = to_its_end(async move {
+            let _turn = turn;
+            node.drop_database(Meant::new(meant.as_str(), id)).await
+        });
+        let dropped = match dropped.await {
             Err(unknown @ LifecycleError::NotFound(_)) => {
                 let before = self.dropped_before(&name, id).await;
                 before.and_then(|tombstone| tombstone.ok_or(unknown))

@@ -4,7 +4,7 @@ use super::*;
 use crate::auth::Auth;
 use crate::database::{IdempotencyKey, RequestOptions};
 use crate::node::Options;
-use crate::node::tests::{Script, options};
+use crate::node::tests::{Script, options, until};
 use std::path::Path;
 
 /// A node, and the API on it.
@@ -48,6 +48,45 @@ async fn of_creates_of_one_name_at_once_one_is_new() {
     other.limits.streams = Some(7);
     let refused = admin.create_database(other).await.expect_err("other wishes");
     assert_eq!(refused.code, Code::DatabaseExists);
+    node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_create_or_drop_waits_for_the_one_whose_client_left() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let (node, admin) = start(dir.path()).await;
+    node.wait_for_secrets().await;
+    let create = || admin.create_database(wish("app"));
+    let drop_it = || admin.drop_database("app".parse().expect("a name"), None);
+    let stall = || crate::failpoints::Fault::inject("log::sync_error", "pause", dir.path());
+    let is_proposed = || until("it is on its way", || node.home.group.on_their_way() > 0);
+
+    let stalls = stall();
+    tokio::select! {
+        created = create() => panic!("{:?}", created.map(drop)),
+        () = is_proposed() => {}
+    }
+    let mut taken_back = Box::pin(drop_it());
+    assert!(futures::poll!(&mut taken_back).is_pending());
+    drop(stalls);
+    assert_eq!(
+        taken_back.await.expect("it was there").state,
+        DatabaseState::Dropped
+    );
+
+    create().await.expect("created");
+    let stalls = stall();
+    tokio::select! {
+        dropped = drop_it() => panic!("{dropped:?}"),
+        () = is_proposed() => {}
+    }
+    let mut taken_back = Box::pin(create());
+    assert!(futures::poll!(&mut taken_back).is_pending());
+    drop(stalls);
+    let Created::New(new) = taken_back.await.expect("created") else {
+        panic!("the one that was dropped");
+    };
+    assert_eq!(node.get("app").expect("there").id, new.id);
     node.stop().await;
 }
 
