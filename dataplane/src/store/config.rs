@@ -257,7 +257,13 @@ fn open_s3(config: &Config) -> Result<Arc<dyn ObjectStore>, ConfigError> {
         }
     };
     builder = match &config.credentials {
-        Credentials::Environment => builder,
+        Credentials::Environment => {
+            let offered = builder.clone().build()?;
+            builder.with_credentials(credentials::of_environment(
+                offered.credentials(),
+                "AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY",
+            ))
+        }
         Credentials::Directory(directory) => builder.with_credentials(credentials::s3(directory)?),
         Credentials::Keys { id, secret } => builder.with_access_key_id(id).with_secret_access_key(&secret.0),
     };
@@ -287,7 +293,13 @@ fn open_google(config: &Config) -> Result<Arc<dyn ObjectStore>, ConfigError> {
         builder = builder.with_base_url(endpoint);
     }
     builder = match &config.credentials {
-        Credentials::Environment => builder,
+        Credentials::Environment => {
+            let offered = builder.clone().build()?;
+            builder.with_credentials(credentials::of_environment(
+                offered.credentials(),
+                "GOOGLE_SERVICE_ACCOUNT_KEY",
+            ))
+        }
         Credentials::Directory(directory) => builder.with_credentials(credentials::google(directory)?),
         Credentials::Keys { .. } => return Err(config.incomplete("a service account's key (as a file)")),
     };
@@ -309,7 +321,13 @@ fn open_azure(config: &Config) -> Result<Arc<dyn ObjectStore>, ConfigError> {
         builder = builder.with_endpoint(endpoint.clone());
     }
     builder = match &config.credentials {
-        Credentials::Environment => builder,
+        Credentials::Environment => {
+            let offered = builder.clone().build()?;
+            builder.with_credentials(credentials::of_environment(
+                offered.credentials(),
+                "AZURE_STORAGE_ACCOUNT_KEY",
+            ))
+        }
         Credentials::Directory(directory) => {
             let (account, provider) = credentials::azure(directory)?;
             builder.with_account(account).with_credentials(provider)

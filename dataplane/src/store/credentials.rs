@@ -15,7 +15,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::SystemTime;
 
-/// Credentials that cannot be had from their files.
+/// Credentials that cannot be had.
 #[derive(Debug, thiserror::Error)]
 pub enum CredentialsError {
     /// A file is missing or cannot be read.
@@ -30,6 +30,15 @@ pub enum CredentialsError {
     /// A file, or a variable of the environment, of this name.
     #[error("{0} must be one line, and not an empty one")]
     NoLine(&'static str),
+    /// Neither variables nor the machine's identity gave any.
+    #[error("the environment gave no credentials: set {variables}, or `object_store.credentials_dir`")]
+    NotOffered {
+        /// Their names.
+        variables: &'static str,
+        /// What the client said.
+        #[source]
+        source: Box<dyn std::error::Error + Send + Sync>,
+    },
     /// The content is not a credential.
     #[error("credentials in {directory} are malformed")]
     Malformed {
@@ -153,6 +162,39 @@ impl CredentialProvider for GoogleTokens {
     }
 }
 
+/// What the environment offers. Where that is nothing, its clients say only that a metadata service does not answer.
+#[derive(Debug)]
+struct OfEnvironment<T> {
+    provider: Arc<dyn CredentialProvider<Credential = T>>,
+    variables: &'static str,
+}
+
+/// The environment's `provider`, whose errors name the `variables` that would do.
+pub(super) fn of_environment<T: fmt::Debug + Send + Sync + 'static>(
+    provider: &Arc<dyn CredentialProvider<Credential = T>>,
+    variables: &'static str,
+) -> Arc<dyn CredentialProvider<Credential = T>> {
+    let provider = Arc::clone(provider);
+    Arc::new(OfEnvironment { provider, variables })
+}
+
+#[async_trait]
+impl<T: fmt::Debug + Send + Sync> CredentialProvider for OfEnvironment<T> {
+    type Credential = T;
+
+    async fn get_credential(&self) -> object_store::Result<Arc<T>> {
+        let asked = self.provider.get_credential().await;
+        asked.map_err(|error| match error {
+            object_store::Error::Generic { store, source } => {
+                let variables = self.variables;
+                let source = Box::new(CredentialsError::NotOffered { variables, source });
+                object_store::Error::Generic { store, source }
+            }
+            other => other,
+        })
+    }
+}
+
 fn stamp(directory: &Path) -> Result<Stamp, CredentialsError> {
     let failed = |source| CredentialsError::File {
         path: directory.to_owned(),
@@ -195,6 +237,22 @@ fn malformed(directory: &Path, source: object_store::Error) -> CredentialsError 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn an_environment_without_credentials_names_the_variables() {
+        let once = object_store::RetryConfig {
+            max_retries: 0,
+            ..Default::default()
+        };
+        let client = object_store::aws::AmazonS3Builder::new()
+            .with_bucket_name("bucket")
+            .with_metadata_endpoint(format!("http://{}", crate::port::free_address()))
+            .with_retry(once);
+        let provider = of_environment(client.build().expect("a client").credentials(), "A_KEY");
+        let error = provider.get_credential().await.expect_err("nobody listens");
+        assert!(error.to_string().contains("set A_KEY"), "{error}");
+        assert_eq!(crate::store::Kind::of(&error), crate::store::Kind::Unavailable);
+    }
 
     #[tokio::test]
     async fn what_is_no_credential_changes_nothing() {
