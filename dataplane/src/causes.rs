@@ -2,13 +2,19 @@
 
 use std::error::Error;
 
-/// For the one line that logs it: what each says, outermost first.
+/// For the one line that logs it: what each says, outermost first. Some libraries end what they say with their cause: that is said once.
 pub(crate) fn text(error: &dyn Error) -> String {
     let mut text = error.to_string();
     let mut source = error.source();
     while let Some(cause) = source {
-        text.push_str(": ");
-        text.push_str(&cause.to_string());
+        let said = cause.to_string();
+        if !text
+            .strip_suffix(&said)
+            .is_some_and(|before| before.ends_with(' '))
+        {
+            text.push_str(": ");
+            text.push_str(&said);
+        }
         source = cause.source();
     }
     text
@@ -31,6 +37,13 @@ mod tests {
     #[derive(Debug, thiserror::Error)]
     #[error("outer")]
     struct Outer(#[source] io::Error);
+
+    #[test]
+    fn a_cause_that_its_error_has_told_is_not_told_again() {
+        let source = Box::new(Outer(io::Error::other("inner")));
+        let error = object_store::Error::Generic { store: "S3", source };
+        assert_eq!(super::text(&error), "Generic S3 error: outer: inner");
+    }
 
     #[test]
     fn an_error_within_an_io_error_is_found_and_told_once() {

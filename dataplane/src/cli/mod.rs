@@ -81,7 +81,8 @@ pub fn main() -> ExitCode {
             // Nobody is left to tell if this fails too.
             let _ = writeln!(
                 Harmless::new(std::io::stderr()),
-                "orion: {error:#}{}",
+                "orion: {}{}",
+                crate::causes::text(&*error),
                 hint::of(&error)
             );
             let of_server = error.downcast_ref::<crate::server::Error>();
