@@ -8,13 +8,15 @@
 //! CRASH: after the entry, whoever leads goes on when it is asked again. What says that the group was ever begun goes last.
 
 use super::Hosted;
-use super::lifecycle::LifecycleError;
+use super::lifecycle::{LifecycleError, PURGES_AT_ONCE};
 use crate::causes;
 use crate::entry::{End, Kind};
-use crate::group::{self, State};
+use crate::group;
+use futures::{StreamExt, TryStreamExt, stream};
 use object_store::path::Path;
 use orion_api::admin::END_FORMAT;
 use std::error::Error;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
@@ -88,12 +90,9 @@ impl Hosted {
 
     async fn delete_all(&self) -> Result<(), Box<dyn Error + Send + Sync>> {
         self.archivers.end().await;
-        for database in self.group.catalog.all() {
-            let is_dropped = matches!(*database.state.read(), State::Dropped { .. });
-            if is_dropped {
-                self.purge(&database).await?;
-            }
-        }
+        let purge = |(database, _): (Arc<group::Database>, _)| async move { self.purge(&database).await };
+        let dropped = stream::iter(self.dropped()).map(Ok);
+        dropped.try_for_each_concurrent(PURGES_AT_ONCE, purge).await?;
         let name = self.group.name.as_str();
         let begun = self
             .chains

@@ -15,6 +15,7 @@ use crate::overlay::{self, Snapshot, Walk, WalkError};
 use crate::owner::{Cause, Claim, NameClaim, Owner};
 use crate::page::{Chain, Checksum};
 use bytes::Bytes;
+use futures::{StreamExt, future, stream};
 use orion_api::admin::{POLICY_FORMAT, TOKEN_KEYS_FORMAT};
 use orion_api::{Code, DatabaseId, DatabaseName, Epoch, GroupName, Version};
 use std::collections::HashSet;
@@ -28,6 +29,9 @@ use uuid::Uuid;
 
 /// After that nobody tries any more to say in the object store that a database is dropped, until it is purged.
 const FINISHED_WITHIN: Duration = Duration::from_secs(24 * 3600);
+
+/// Databases that are purged at once: each is some seven requests in a row.
+pub(super) const PURGES_AT_ONCE: usize = 16;
 
 /// Names that are not for databases.
 const RESERVED: &[&str] = &[
@@ -638,7 +642,8 @@ impl Hosted {
         };
         let mut finished = HashSet::new();
         while let Some(Ok(())) = stop.run_until_cancelled(next()).await {
-            finished = self.tidy_dropped(&finished).await;
+            let tidied = stop.run_until_cancelled(self.tidy_dropped(&finished)).await;
+            finished = tidied.unwrap_or_default();
             if let Some(Err(error)) = stop.run_until_cancelled(self.forget_purged(now_ms())).await {
                 tracing::warn!(group = %self.group.name, error = causes::text(&error), "old tombstones were not let go; it will be tried again");
             }
@@ -647,11 +652,8 @@ impl Hosted {
 
     /// One turn. Answers what is `finished` for the next one: the drops that left nothing to be tried again.
     async fn tidy_dropped(&self, finished: &HashSet<DatabaseId>) -> HashSet<DatabaseId> {
-        let mut waiting = HashSet::new();
-        for database in self.group.catalog.all() {
-            let State::Dropped { at_ms } = *database.state.read() else {
-                continue;
-            };
+        let dropped = self.dropped().into_iter();
+        let tidied = stream::iter(dropped).map(|(database, at_ms)| async move {
             let age = Duration::from_millis(now_ms().saturating_sub(at_ms));
             let retention = database.policy().retention().unwrap_or(self.drop_retention);
             let result = if age >= retention {
@@ -661,16 +663,27 @@ impl Hosted {
             } else {
                 Ok(())
             };
-            match result {
-                Ok(()) => {
-                    waiting.insert(database.id);
-                }
-                Err(error) => {
-                    tracing::warn!(database = %database.id, error = causes::text(&*error), "a dropped database was not tidied up; it will be tried again");
-                }
-            }
-        }
-        waiting
+            let warn = |error: Box<dyn Error + Send + Sync>| {
+                tracing::warn!(database = %database.id, error = causes::text(&*error), "a dropped database was not tidied up; it will be tried again");
+            };
+            result.map_err(warn).ok().map(|()| database.id)
+        });
+        tidied
+            .buffer_unordered(PURGES_AT_ONCE)
+            .filter_map(future::ready)
+            .collect()
+            .await
+    }
+
+    /// Those that are not purged yet, and when they were dropped.
+    pub(super) fn dropped(&self) -> Vec<(Arc<group::Database>, u64)> {
+        let dropped = |database: Arc<group::Database>| {
+            let State::Dropped { at_ms } = *database.state.read() else {
+                return None;
+            };
+            Some((database, at_ms))
+        };
+        self.group.catalog.all().into_iter().filter_map(dropped).collect()
     }
 
     pub(crate) async fn purge(&self, database: &group::Database) -> Result<(), Box<dyn Error + Send + Sync>> {
