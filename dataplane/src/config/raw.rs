@@ -231,8 +231,7 @@ impl ObjectStore {
         if let Some(endpoint) = &self.endpoint {
             let endpoint = http_url("object_store.endpoint", endpoint)?;
             let is_plain = plain_url("object_store.endpoint", endpoint)?.scheme() == "http";
-            let is_asked = !matches!(config.url.scheme(), "file" | "memory");
-            if is_plain && is_asked && self.allow_http != Some(true) {
+            if is_plain && config.is_remote() && self.allow_http != Some(true) {
                 let reason = "must be true for an endpoint that begins with http://, which has no TLS";
                 return Err(Error::value("object_store.allow_http", reason));
             }

@@ -17,6 +17,9 @@ use std::time::Instant;
 /// Pages resolved at once: bounds what a large overlay takes in memory.
 const PAGES_AT_ONCE: usize = 1024;
 
+/// Of the pages and records that a small materialization writes.
+const SMALL_BYTES: u64 = 1 << 20;
+
 /// Checkpoints given up at a time while the database is written to: more than the one that came. Hundreds may be outdated after a pause,
 /// and its next materialization waits for them.
 const GIVEN_UP_WHILE_WRITTEN: usize = 3;
@@ -212,6 +215,13 @@ pub(crate) async fn check(pages: &Arc<Pages>, snapshot: &Arc<Snapshot>) -> Resul
     Ok(())
 }
 
+/// Whether storing its changes is mostly waiting for the object store, and takes little memory.
+pub(crate) fn is_small(snapshot: &Snapshot) -> bool {
+    let page_bytes = snapshot.extent.page_size.map_or(0, |size| size.len());
+    let images = (snapshot.slots().len() * page_bytes) as u64;
+    images.max(snapshot.overlay_bytes) <= SMALL_BYTES
+}
+
 fn changed(snapshot: &Snapshot) -> Vec<(PageNo, Version)> {
     snapshot.slots().map(|(no, slot)| (no, slot.version)).collect()
 }
@@ -232,17 +242,19 @@ async fn write_pages(pages: &Arc<Pages>, snapshot: &Arc<Snapshot>, writer: &mut 
     Ok(())
 }
 
-/// Differences are resolved, which may read the base, on a thread where waiting is allowed.
+/// Differences are resolved, which may read the base after all, on a thread where waiting is allowed.
 async fn resolve(
     pages: &Arc<Pages>,
     snapshot: &Arc<Snapshot>,
     part: Vec<(PageNo, Version)>,
 ) -> Result<Vec<(PageNo, Version, Image)>, Error> {
+    let mut cold = pages.cold(snapshot, part.iter().map(|(no, _)| *no)).await;
     let (pages, snapshot) = (Arc::clone(pages), Arc::clone(snapshot));
     let resolved = tokio::task::spawn_blocking(move || {
         let image = |(no, version)| {
             pause::give_way();
-            Ok((no, version, pages.page(&snapshot, no)?))
+            let image = cold.remove(&no).map_or_else(|| pages.page(&snapshot, no), Ok)?;
+            Ok((no, version, image))
         };
         part.into_iter().map(image).collect::<Result<Vec<_>, Error>>()
     });

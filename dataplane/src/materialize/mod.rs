@@ -19,7 +19,7 @@ mod job;
 mod merges;
 mod scheduler;
 
-pub(crate) use job::{check, store};
+pub(crate) use job::{check, is_small, store};
 #[cfg(test)]
 pub(crate) use job::{materialize, tidy};
 #[cfg(test)]

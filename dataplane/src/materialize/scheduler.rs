@@ -5,10 +5,10 @@
 //! change costs nothing.
 
 use super::Error;
-use super::job::{OpenBase, materialize, tidy};
+use super::job::{OpenBase, is_small, materialize, tidy};
 use super::merges::Merges;
-use crate::causes;
 use crate::group::{self, Group, Groups};
+use crate::{causes, store};
 use orion_api::{DatabaseId, Version};
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::sync::Arc;
@@ -28,20 +28,25 @@ pub(crate) struct Options {
     pub(crate) node_bytes: u64,
     /// Materializations at once.
     pub(crate) at_once: usize,
+    /// Those of them that are not [small](is_small).
+    pub(crate) large_at_once: usize,
     /// How long a base stays open after its last materialization.
     pub(crate) idle: Duration,
     /// Bases open at once.
     pub(crate) open_max: usize,
 }
 
-impl Default for Options {
-    fn default() -> Options {
+impl Options {
+    /// The defaults for such a store.
+    pub(crate) fn new(store: &store::Config) -> Options {
         Options {
             // A flush costs about four requests whatever its size: 8 MiB make a good object.
             flush_bytes: 8 << 20,
             flush_age: Duration::from_secs(300),
             node_bytes: 256 << 20,
-            at_once: 4,
+            // A small one is some seventeen requests in a row: far away a second of waiting, and here syncs of the disk that the log is on.
+            at_once: if store.is_remote() { 32 } else { 4 },
+            large_at_once: 4,
             idle: Duration::from_secs(120),
             open_max: 64,
         }
@@ -70,6 +75,8 @@ pub(crate) struct Scheduler {
     merges: Merges,
     /// Whose they are.
     busy: HashMap<task::Id, DatabaseId>,
+    /// Those of them that were not small when they began.
+    large: HashSet<task::Id>,
 }
 
 /// The base, if it is open, and what came of it.
@@ -98,6 +105,7 @@ impl Scheduler {
             tasks: JoinSet::new(),
             merges,
             busy: HashMap::new(),
+            large: HashSet::new(),
         }
     }
 
@@ -139,7 +147,8 @@ impl Scheduler {
         }
     }
 
-    /// Begins with those that are due, as many as may go at once. A large one holds up no other.
+    /// Begins with those that are due, as many as may go at once. Large ones hold up no small one. Tested by
+    /// `small_materializations_go_beside_each_other_and_beside_large_ones`.
     ///
     /// Only where this node leads: to open a base as its writer fences whoever does.
     fn begin(&mut self) {
@@ -148,8 +157,9 @@ impl Scheduler {
             return;
         }
         while self.tasks.len() < self.options.at_once
-            && let Some(database) = self.due.pop_front()
+            && let Some(database) = self.next_due()
         {
+            let is_large = !is_small(&database.published.load());
             self.urgent.remove(&database.id);
             self.untidy.remove(&database.id);
             let (id, group) = (database.id, Arc::clone(&self.group));
@@ -159,14 +169,22 @@ impl Scheduler {
                 (open, result)
             });
             self.busy.insert(task.id(), id);
+            self.large.extend(is_large.then(|| task.id()));
         }
         self.begin_to_tidy();
     }
 
-    /// With what is left of those that may go at once.
+    /// The most urgent one that there is a place for.
+    fn next_due(&mut self) -> Option<Arc<group::Database>> {
+        let takes_large = self.large.len() < self.options.large_at_once;
+        let fits = |database: &Arc<group::Database>| takes_large || is_small(&database.published.load());
+        self.due.remove(self.due.iter().position(fits)?)
+    }
+
+    /// While few others are under way: each reads all manifests of its base.
     fn begin_to_tidy(&mut self) {
         let now = Instant::now();
-        let free = self.options.at_once.saturating_sub(self.tasks.len());
+        let free = self.options.large_at_once.saturating_sub(self.tasks.len());
         let is_time = |(id, at): (&DatabaseId, &Instant)| (*at <= now).then_some(*id);
         let ids: Vec<DatabaseId> = self.untidy.iter().filter_map(is_time).take(free).collect();
         for id in ids {
@@ -189,6 +207,7 @@ impl Scheduler {
     /// Answers whose it was.
     fn ended(&mut self, ended: Result<(task::Id, Ended), JoinError>) -> Option<DatabaseId> {
         let task = ended.as_ref().map_or_else(JoinError::id, |(task, _)| *task);
+        self.large.remove(&task);
         let id = self.busy.remove(&task)?;
         let mut pause = RETRY_AFTER;
         let failure = match ended {
@@ -285,9 +304,10 @@ impl Scheduler {
             self.open.iter().map(|(id, base)| (base.used, *id)).collect();
         by_age.sort();
         let too_many = self.open.len().saturating_sub(self.options.open_max);
+        let mut closing = Vec::new();
         for (i, (used, id)) in by_age.into_iter().enumerate() {
             if i >= too_many && used.elapsed() < self.options.idle {
-                return;
+                break;
             }
             let Some(base) = self.open.remove(&id) else {
                 continue;
@@ -296,9 +316,12 @@ impl Scheduler {
                 let outdated_for = self.group.pages.bases.outdated_for();
                 self.untidy.insert(id, Instant::now() + outdated_for);
             }
-            if let Err(error) = base.writer.close().await {
-                tracing::debug!(database = %id, error = causes::text(&error), "a base did not close in order");
-            }
+            closing.push(async move {
+                if let Err(error) = base.writer.close().await {
+                    tracing::debug!(database = %id, error = causes::text(&error), "a base did not close in order");
+                }
+            });
         }
+        futures::future::join_all(closing).await;
     }
 }

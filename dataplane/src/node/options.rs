@@ -105,7 +105,7 @@ impl Cluster {
 impl Options {
     /// Defaults for a data directory, a group and an object store.
     pub fn new(data_dir: PathBuf, group: GroupName, store: store::Config) -> Options {
-        let materialize = materialize::Options::default();
+        let materialize = materialize::Options::new(&store);
         Options {
             database: database::Options::new(data_dir.join("tmp")),
             data_dir,

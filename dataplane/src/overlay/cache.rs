@@ -57,6 +57,16 @@ impl PageCache {
         found
     }
 
+    /// Whether that is there. It counts as no use of it.
+    pub(super) fn has(&self, of: (DatabaseId, Epoch), no: PageNo, version: Version) -> bool {
+        self.images.contains_key(&Key {
+            database: of.0,
+            epoch: of.1,
+            version,
+            no,
+        })
+    }
+
     /// Keeps an image whose checksum was verified.
     pub(crate) fn put(&self, of: (DatabaseId, Epoch), no: PageNo, version: Version, image: Image) {
         self.images.insert(

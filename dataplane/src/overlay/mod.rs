@@ -20,6 +20,7 @@
 //! INVARIANT: an image is handed out only if its checksum is the one that was logged with it.
 
 mod cache;
+mod cold;
 mod expiries;
 mod pages;
 mod read_ahead;

@@ -15,6 +15,7 @@ use orion_api::Version;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::runtime::Handle;
+use tokio::sync::Semaphore;
 use tokio_util::context::TokioContext;
 
 /// Bytes of an overlay that take a tenth of a millisecond to free.
@@ -30,7 +31,8 @@ pub(crate) struct Pages {
     pub(crate) walked: Walked,
     pub(super) read_ahead: ReadAhead,
     runtime: Handle,
-    waits: Waits,
+    pub(super) waits: Waits,
+    pub(super) cold_reads: Semaphore,
 }
 
 impl std::fmt::Debug for Pages {
@@ -50,6 +52,7 @@ impl Pages {
             walked: Walked::default(),
             runtime,
             waits: Waits::new(base_timeout),
+            cold_reads: Semaphore::new(super::cold::AT_ONCE),
         }
     }
 
@@ -244,7 +247,7 @@ impl Pages {
     ///
     /// INVARIANT: under the version that a read of this snapshot would ask for, and not at all where it would not ask the base: what
     /// was overwritten or cut off since is no page of it. Tested by `every_page_of_every_pinned_version_is_what_was_committed`.
-    fn keep_stored(&self, snapshot: &Snapshot, pages: &[(PageNo, StoredPage)]) {
+    pub(super) fn keep_stored(&self, snapshot: &Snapshot, pages: &[(PageNo, StoredPage)]) {
         for (no, page) in pages {
             let version = match snapshot.slot(*no) {
                 Some(slot) => slot.stored_version(),

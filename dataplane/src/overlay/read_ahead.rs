@@ -5,7 +5,7 @@
 //! to it was just read: that finds scans in both directions, also of tables whose pages lie between others'. Misses that are scattered over a
 //! database larger than the cache hardly ever meet, and cost a page each.
 //!
-//! Only decides; `pages.rs` reads.
+//! Only decides; `pages.rs` and `cold.rs` read.
 
 use crate::page::{PageNo, PageSize};
 use orion_api::DatabaseId;
@@ -50,6 +50,21 @@ impl ReadAhead {
         }
     }
 
+    fn span_pages(&self, size: PageSize) -> u32 {
+        (self.span_bytes / u64::from(size.bytes())).min(SPAN_PAGES_MAX) as u32
+    }
+
+    /// Pages that are known to be `wanted`, in order, as they are best asked for: those of a span together if they are many.
+    pub(super) fn together<'a>(&self, wanted: &'a [PageNo], size: PageSize) -> Vec<&'a [PageNo]> {
+        let span = |no: &PageNo| (no.get() - 1) / self.span_pages(size).max(1);
+        let spans = wanted.chunk_by(|a, b| span(a) == span(b));
+        let requests = |of_span: &'a [PageNo]| match of_span.len() {
+            ..=SINGLE_MAX => of_span.chunks(1),
+            many => of_span.chunks(many),
+        };
+        spans.flat_map(requests).collect()
+    }
+
     /// Notes a miss. Answers the pages to read for it, if those are more than the one.
     pub(super) fn missed(
         &self,
@@ -57,7 +72,7 @@ impl ReadAhead {
         no: PageNo,
         size: PageSize,
     ) -> Option<RangeInclusive<PageNo>> {
-        let pages = (self.span_bytes / u64::from(size.bytes())).min(SPAN_PAGES_MAX) as u32;
+        let pages = self.span_pages(size);
         if pages < 2 {
             return None;
         }
@@ -111,6 +126,16 @@ mod tests {
         assert_eq!(cost(1..=25_600), expected);
         assert_eq!(cost((1..=25_600).rev()), expected);
         assert_eq!(cost((1..=25_600).step_by(7)), expected);
+    }
+
+    #[test]
+    fn many_pages_of_a_span_are_asked_for_together() {
+        let wanted = [1, 9, 256, 257, 258, 300, 400, 512, 513].map(|no| PageNo::new(no).expect("a page"));
+        let requests = ReadAhead::new(128 << 20).together(&wanted, PageSize::new(4096).expect("a size"));
+        assert_eq!(
+            Vec::from_iter(requests.iter().map(|some| some.len())),
+            [1, 1, 1, 5, 1]
+        );
     }
 
     #[test]

@@ -7,6 +7,8 @@ use crate::page::{Delta, PageNo, checksum};
 use crate::store::Store;
 use crate::vfs::ReadError;
 use bytes::Bytes;
+use object_store::memory::InMemory;
+use object_store::throttle::{ThrottleConfig, ThrottledStore};
 use orion_api::{DatabaseId, Epoch};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
@@ -567,4 +569,62 @@ fn a_page_that_exists_again_is_zeros_also_after_it_was_materialized() {
     commit(&mut run, 5, &[4]);
     run.check();
     run.materialize_everything();
+}
+
+#[test]
+fn what_cold_differences_need_is_read_at_once() {
+    const PAGES: u32 = 8000;
+    let (runtime, objects) = (Runtime::new().expect("a runtime"), Arc::new(InMemory::new()));
+    let mut run = Run::new(&runtime, 1);
+    run.bases = Arc::new(Bases::new(Store::wrap(objects.clone()), Options::default()));
+    commit(
+        &mut run,
+        PAGES,
+        &Vec::from_iter((1..=PAGES).map(|no| (no, vec![7; PAGE]))),
+    );
+    run.store();
+    run.materialized();
+    // Each in a block of its own.
+    let mut changed = vec![7; PAGE];
+    changed[0] = 8;
+    commit(
+        &mut run,
+        PAGES,
+        &Vec::from_iter((1..=PAGES).step_by(40).map(|no| (no, changed.clone()))),
+    );
+    let cold = run
+        .current
+        .slots()
+        .filter(|(_, slot)| slot.stored_version().is_some());
+    let cold = cold.count();
+    assert!(cold > 100, "{cold} differences");
+
+    let request = Duration::from_millis(50);
+    let slow = ThrottleConfig {
+        wait_get_per_call: request,
+        ..ThrottleConfig::default()
+    };
+    let slow = Store::wrap(Arc::new(ThrottledStore::new(objects.as_ref().clone(), slow)));
+    let bases = Arc::new(Bases::new(slow, Options::default()));
+    let pages = Pages::new(
+        PageCache::new(100_000),
+        bases,
+        runtime.handle().clone(),
+        Duration::from_secs(30),
+    );
+    let mut paused = tokio::runtime::Builder::new_current_thread();
+    let paused = paused.enable_time().start_paused(true).build();
+    let took = paused.expect("a runtime").block_on(async {
+        let (pages, began) = (Arc::new(pages), tokio::time::Instant::now());
+        crate::materialize::check(&pages, &run.current)
+            .await
+            .expect("read");
+        began.elapsed()
+    });
+    // What is read one by one takes the other runtime's time, and none of this one's.
+    let in_a_row = took.div_duration_f64(request).round() as usize;
+    assert!(
+        (cold / 64..20).contains(&in_a_row),
+        "{in_a_row} requests in a row"
+    );
 }

@@ -96,6 +96,17 @@ impl Default for Retry {
     }
 }
 
+impl Retry {
+    /// For who would else have to begin long work again: it rides out some seconds of throttling, and not half a second.
+    pub(crate) fn patient(self) -> Retry {
+        Retry {
+            attempts: self.attempts.max(8),
+            pause: self.pause.max(Duration::from_millis(500)),
+            ..self
+        }
+    }
+}
+
 /// A store that cannot be opened as configured.
 #[derive(Debug, thiserror::Error)]
 pub enum ConfigError {
@@ -152,6 +163,19 @@ impl Config {
             credentials: Credentials::Environment,
             retry: Retry::default(),
         }
+    }
+
+    /// Whether it is behind a network.
+    pub fn is_remote(&self) -> bool {
+        !matches!(self.url.scheme(), "file" | "memory")
+    }
+
+    /// Of a `file://` store.
+    pub(crate) fn folder(&self) -> Option<PathBuf> {
+        self.url
+            .to_file_path()
+            .ok()
+            .filter(|_| self.url.scheme() == "file")
     }
 
     fn host(&self, what: &'static str) -> Result<&str, ConfigError> {
@@ -213,9 +237,8 @@ pub(super) fn open(config: &Config) -> Result<Arc<dyn ObjectStore>, ConfigError>
 
 fn open_directory(config: &Config) -> Result<Arc<dyn ObjectStore>, ConfigError> {
     let path = config
-        .url
-        .to_file_path()
-        .map_err(|()| config.incomplete("an absolute path"))?;
+        .folder()
+        .ok_or_else(|| config.incomplete("an absolute path"))?;
     std::fs::create_dir_all(&path).map_err(|source| ConfigError::Directory {
         path: path.clone(),
         source,

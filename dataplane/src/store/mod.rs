@@ -54,9 +54,9 @@ impl Store {
     /// Opens the store that `config` names. Sends no request, except that `file://` creates its directory, and has what killed
     /// processes left in it deleted.
     pub fn open(config: &Config) -> Result<Store, ConfigError> {
-        let uploads = match config.url.scheme() {
-            "file" | "memory" => Uploads::local(),
-            _ => Uploads::remote(),
+        let uploads = match config.is_remote() {
+            true => Uploads::remote(),
+            false => Uploads::local(),
         };
         let mut store = Store::over(config::open(config)?, uploads);
         store.timeout = config.retry.total;

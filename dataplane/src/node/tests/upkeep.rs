@@ -188,3 +188,44 @@ async fn attempts_with_a_page_that_cannot_be_read_write_nothing() {
     assert_eq!(objects(&node).await.len(), before);
     node.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn small_materializations_go_beside_each_other_and_beside_large_ones() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let mut options = options(dir.path());
+    let far = crate::store::Config::new("s3://bucket".parse().expect("a url"));
+    options.materialize = crate::materialize::Options::new(&far);
+    let node = Node::start(options).await.expect("starts");
+    let group = &node.home.group;
+    let written = async |name: &str, bytes: usize| {
+        with_table(&node, name).await;
+        run(
+            &node,
+            name,
+            &[&format!("INSERT INTO t (v) VALUES (randomblob({bytes}))")],
+        )
+        .await;
+        group.catalog.find(name).expect("there")
+    };
+    let mut held = Vec::new();
+    for (number, bytes) in [[2_000_000; 4], [10; 4]].into_iter().flatten().enumerate() {
+        held.push(written(&format!("held-{number}"), bytes).await);
+    }
+    let locks = futures::future::join_all(held.iter().map(|held| held.writing_base.lock())).await;
+    let fifth = written("fifth", 1_500_000).await;
+    for database in held.iter().chain([&fifth]) {
+        group.catalog.ask_for_materialization(database.id);
+    }
+    written("app", 10).await;
+    stored(&node).await;
+    assert!(
+        fifth.published.load().checkpoint.is_none(),
+        "four large ones at a time"
+    );
+    drop(locks);
+    let done = group.wait_applied(|| fifth.published.load().checkpoint.is_some());
+    tokio::time::timeout(PATIENCE, done)
+        .await
+        .expect("it has its turn");
+    node.stop().await;
+}
