@@ -33,13 +33,15 @@ use crate::materialize;
 use crate::overlay::{Pages, Snapshot};
 use crate::owner::{self, Cause, Chains, Claim, Founding, Incarnation, Owner, Plan, Recovered, Taking, Wish};
 use crate::store::Store;
+use futures::future::OptionFuture;
 use futures::{StreamExt, TryStreamExt, stream};
 use orion_api::{DatabaseId, DatabaseName, Epoch, GroupName, Version};
 use std::collections::{BTreeSet, HashMap};
 use std::fs::File;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
+use tokio::sync::Semaphore;
 use uuid::Uuid;
 
 /// Looks before a loss is believed, and the pause between two.
@@ -49,8 +51,14 @@ const BETWEEN_LOOKS: Duration = Duration::from_millis(300);
 /// How long an archive is looked at to see whether it grows: three times as long as a leader waits for more by default.
 const WATCHED: Duration = Duration::from_secs(3);
 
-/// Databases that are worked on at once.
-const AT_ONCE: usize = 8;
+/// Databases that are worked on at once: each is some seventy requests in a row.
+const AT_ONCE: usize = 64;
+
+/// LIMIT: those of them whose changes are not [small](materialize::is_small), and take up to 50 MiB each.
+const LARGE_AT_ONCE: usize = 8;
+
+/// How often it is said how far a step is.
+const PROGRESS: Duration = Duration::from_secs(10);
 
 /// Where a recovery reads and writes.
 #[derive(Debug)]
@@ -232,10 +240,10 @@ impl Recovery {
 
     /// The checkpoints that the databases' next epochs begin from, and the databases that are to be given up.
     async fn choose_all(&self, replayed: &Replayed) -> Result<(Vec<Checkpoint>, Vec<Lost>), Error> {
-        let active = replayed.state.databases().into_iter();
-        let choices = stream::iter(active.filter(|database| database.is_active()))
-            .map(|database| async move { self.choose(&database).await });
-        let choices: Vec<Choice> = choices.buffered(AT_ONCE).try_collect().await?;
+        let mut active = replayed.state.databases();
+        active.retain(|database| database.is_active());
+        let choose = |database: Arc<Database>| async move { self.choose(&database).await };
+        let choices = for_each("looking at their pages", active, choose).await?;
         let (mut checkpoints, mut lost) = (Vec::new(), Vec::new());
         for choice in choices {
             match choice {
@@ -328,7 +336,7 @@ impl Recovery {
             .iter()
             .map(|checkpoint| (checkpoint.database, *checkpoint))
             .collect();
-        let carried = stream::iter(replayed.state.databases()).map(|database| {
+        let carry = |database: Arc<Database>| {
             let from = chosen.get(&database.id).copied();
             let is_lost = plan.dropped.contains(&database.id);
             async move {
@@ -338,8 +346,8 @@ impl Recovery {
                     false => Ok(database),
                 }
             }
-        });
-        carried.buffered(AT_ONCE).try_collect().await
+        };
+        for_each("carrying them over", replayed.state.databases(), carry).await
     }
 
     /// Step 4 for a database that had its pages when the plan was made, and may have lost them since.
@@ -603,6 +611,30 @@ pub(crate) fn starting_point(
         (Some(named), _) => Err(named.version),
         (None, _) => Ok(None),
     }
+}
+
+/// What `work` makes of each of the databases, in their order.
+async fn for_each<T, F: Future<Output = Result<T, Error>>>(
+    step: &str,
+    databases: Vec<Arc<Database>>,
+    work: impl Fn(Arc<Database>) -> F,
+) -> Result<Vec<T>, Error> {
+    let (all, large) = (databases.len(), Semaphore::new(LARGE_AT_ONCE));
+    let one = async |database: Arc<Database>| {
+        let is_small = materialize::is_small(&database.published.load());
+        let _turn = OptionFuture::from((!is_small).then(|| large.acquire())).await;
+        work(database).await
+    };
+    let mut each = stream::iter(databases).map(one).buffered(AT_ONCE);
+    let (mut made, mut said) = (Vec::new(), Instant::now());
+    while let Some(one) = each.try_next().await? {
+        made.push(one);
+        if said.elapsed() >= PROGRESS {
+            tracing::info!("{} of {all} databases: {step}", made.len());
+            said = Instant::now();
+        }
+    }
+    Ok(made)
 }
 
 /// A loss is believed when it was seen several times: a member that still runs may have retired a checkpoint between two looks, a single

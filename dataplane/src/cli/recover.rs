@@ -31,7 +31,7 @@ use crate::owner::{Chains, Incarnation, Life};
 use crate::peer::wire::KnownGroup;
 use crate::peer::{self, Peers};
 use crate::store::Store;
-use crate::{base, overlay};
+use crate::{archive, base, overlay};
 
 /// How long an address may take to answer.
 const CONNECT: Duration = Duration::from_secs(1);
@@ -152,7 +152,15 @@ pub(super) fn run(options: Options, out: &mut impl Write) -> anyhow::Result<()> 
 
 async fn recover(config: &Config, options: &Options) -> anyhow::Result<Report> {
     let dir = tempfile::tempdir()?;
-    let store = Store::open(&config.object_store)?;
+    // To open it would make the folder.
+    if let Some(folder) = config.object_store.folder()
+        && !folder.exists()
+    {
+        return Err(archive::Error::NeverBegun(config.group.clone()).into());
+    }
+    let mut patient = config.object_store.clone();
+    patient.retry = patient.retry.patient();
+    let store = Store::open(&patient)?;
     let bases = Arc::new(Bases::new(store.clone(), base::Options::default()));
     let handle = tokio::runtime::Handle::current();
     let pages = Pages::new(PageCache::new(CACHE_BYTES), bases, handle, PATIENCE);
