@@ -117,11 +117,23 @@ impl Links {
 
     /// The same without saying where this node is.
     pub(crate) async fn ask(&self, address: &str) -> Result<Known, Error> {
-        let nowhere = Hello {
+        self.hello(address, self.nowhere()).await
+    }
+
+    /// The same of a peer that is known, over the connection that there is to it. None if it does not answer, or another one does.
+    pub(super) async fn ask_again(&self, node: NodeId) -> Option<Known> {
+        let link = self.to(node)?;
+        let greeting = link.request(None, self.nowhere());
+        let answer = tokio::time::timeout(CONNECT, link.control.clone().hello(greeting)).await;
+        let known = answer.ok()?.ok()?.into_inner();
+        (known.own.as_ref()?.node == node.0).then_some(known)
+    }
+
+    fn nowhere(&self) -> Hello {
+        Hello {
             address: String::new(),
             ..self.own.clone()
-        };
-        self.hello(address, nowhere).await
+        }
     }
 
     async fn hello(&self, address: &str, own: Hello) -> Result<Known, Error> {

@@ -32,6 +32,9 @@ use tokio::time::Instant;
 /// Pause before a peer that could not be reached is called again.
 const PAUSE: Duration = Duration::from_millis(100);
 
+/// The rate at which a member that refuses snapshots, as on a full disk, is sent them.
+const REFUSED_BYTES_A_MS: u64 = 32 << 10;
+
 /// How long a single call may take at least.
 ///
 /// INVARIANT: more than openraft grants, which is its interval of heartbeats and its shortest election. A late answer counts all the same, and where
@@ -177,6 +180,49 @@ impl Connection {
         let voted = in_time(option, link.control.clone().vote(ballot)).await?;
         voted.try_into().map_err(malformed)
     }
+
+    async fn send_snapshot(
+        &self,
+        vote: &Vote,
+        file: &SnapshotFile,
+    ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
+        let link = self.link()?;
+        let parts = snapshot::parts(file, vote)
+            .await
+            .map_err(|error| unreachable(&error))?;
+        let peers = Arc::clone(&self.network.peers);
+        let parts = parts.inspect(move |part| counters::add(&peers.counters.snapshots, part.encoded_len()));
+        let message = self.request(&link, parts);
+        let taken = link.bulk.clone().snapshot(message).await;
+        let SnapshotTaken { vote } = taken.map_err(|status| unreachable(&status))?.into_inner();
+        let vote = vote.ok_or_else(|| NetworkError::new(&Malformed("answer to a snapshot")))?;
+        Ok(SnapshotResponse::new(vote.into()))
+    }
+
+    /// After a snapshot that was not taken.
+    ///
+    /// INVARIANT: no attempts for a member that is away. For each the whole file is checked, and nothing is applied meanwhile: one that was down
+    /// cost its leader 800 MB/s of reading and three quarters of its writes. Tested by `a_snapshot_is_tried_again_only_when_its_member_is_back`.
+    async fn until_worth_another(&self, file: &SnapshotFile) {
+        if self.is_there().await {
+            let bytes = std::fs::metadata(&file.path).map_or(0, |file| file.len());
+            tokio::time::sleep(Duration::from_millis(bytes / REFUSED_BYTES_A_MS)).await;
+        }
+        while !self.is_there().await {
+            tokio::time::sleep(PAUSE).await;
+        }
+    }
+
+    /// Whether the member itself answers, and has begun the group.
+    async fn is_there(&self) -> bool {
+        let Some(known) = self.network.peers.links.ask_again(self.target).await else {
+            return false;
+        };
+        known
+            .groups
+            .iter()
+            .any(|group| group.name == self.network.group.as_str())
+    }
 }
 
 impl RaftNetworkV2<Types> for Connection {
@@ -304,22 +350,18 @@ impl RaftNetworkV2<Types> for Connection {
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         _option: RPCOption,
     ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
-        let link = self.link()?;
-        let parts = snapshot::parts(&snapshot.snapshot, &vote)
-            .await
-            .map_err(|error| unreachable(&error))?;
-        let peers = Arc::clone(&self.network.peers);
-        let parts = parts.inspect(move |part| counters::add(&peers.counters.snapshots, part.encoded_len()));
-        let message = self.request(&link, parts);
-        let mut client = link.bulk.clone();
-        let taken = tokio::select! {
-            biased;
-            taken = client.snapshot(message) => taken.map_err(|status| unreachable(&status))?,
-            closed = cancel => return Err(closed.into()),
+        let attempt = async {
+            let sent = self.send_snapshot(&vote, &snapshot.snapshot).await;
+            if sent.is_err() {
+                self.until_worth_another(&snapshot.snapshot).await;
+            }
+            sent
         };
-        let SnapshotTaken { vote } = taken.into_inner();
-        let vote = vote.ok_or_else(|| NetworkError::new(&Malformed("answer to a snapshot")))?;
-        Ok(SnapshotResponse::new(vote.into()))
+        tokio::select! {
+            biased;
+            sent = attempt => sent,
+            closed = cancel => Err(closed.into()),
+        }
     }
 
     async fn transfer_leader(

@@ -393,6 +393,36 @@ async fn a_hand_over_ends_the_lease_of_the_term_that_it_is_sent_in() {
     assert!(!lease.holds(2));
 }
 
+#[tokio::test]
+async fn a_snapshot_is_tried_again_only_when_its_member_is_back() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let (one, _, _stop) = peer(1, dir.path(), None).await;
+    let hangs_up = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+    let address = hangs_up.local_addr().expect("its address").to_string();
+    let mut connection = to_two(&one, address, Arc::new(Lease::new(1, Clock::default()))).await;
+    let path = dir.path().join("snapshot");
+    std::fs::write(&path, "pages").expect("written");
+    let snapshot = openraft::type_config::alias::SnapshotOf::<Types, SnapshotFile> {
+        meta: Default::default(),
+        snapshot: SnapshotFile { path },
+    };
+    let (vote, option) = (Vote::new_committed(1, 1), RPCOption::new(Duration::ZERO));
+    let mut sent = Box::pin(connection.full_snapshot(vote, snapshot, std::future::pending(), option));
+    for _ in 0..5 {
+        tokio::select! {
+            biased;
+            sent = &mut sent => panic!("Raft would try again: {sent:?}"),
+            called = hangs_up.accept() => drop(called),
+        }
+    }
+    drop(hangs_up);
+    let (two, at_two, _stop) = peer(2, dir.path(), None).await;
+    two.register(&"default".parse().expect("a name"), Arc::new(InIncarnation(1)));
+    one.links.learn_from_itself(NodeId(2), &at_two);
+    let back = tokio::time::timeout(Duration::from_secs(30), sent).await;
+    back.expect("it is back").expect_err("and Raft is to try again");
+}
+
 async fn to_two(one: &Arc<Peers>, at_two: String, lease: Arc<Lease>) -> super::network::Connection {
     let group: GroupName = "default".parse().expect("a name");
     let (_goes, log_goes) = watch::channel(0);
@@ -453,7 +483,10 @@ impl Member for InIncarnation {
     }
 
     fn known(&self) -> KnownGroup {
-        KnownGroup::default()
+        KnownGroup {
+            name: "default".to_owned(),
+            ..KnownGroup::default()
+        }
     }
 
     fn append(
