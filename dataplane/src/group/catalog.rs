@@ -8,7 +8,8 @@ use crate::secret::Secret;
 use arc_swap::{ArcSwap, ArcSwapOption};
 use orion_api::{DatabaseId, DatabaseName, Epoch, GroupName, Version};
 use parking_lot::{Mutex, RwLock};
-use std::collections::{BTreeSet, HashMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use std::ops::Bound;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use tokio::sync::{Notify, watch};
@@ -291,6 +292,8 @@ impl Database {
 pub(crate) struct Catalog {
     databases: RwLock<HashMap<DatabaseId, Arc<Database>>>,
     names: RwLock<HashMap<DatabaseName, DatabaseId>>,
+    /// All by their [`place`].
+    listed: RwLock<BTreeMap<String, Arc<Database>>>,
     /// Databases with something that is not in the base.
     dirty: Mutex<HashSet<DatabaseId>>,
     urgent: Mutex<HashSet<DatabaseId>>,
@@ -355,9 +358,29 @@ impl Catalog {
         self.names.read().len()
     }
 
-    /// All databases and tombstones, in no order.
+    /// All databases and tombstones.
     pub(crate) fn all(&self) -> Vec<Arc<Database>> {
-        self.databases.read().values().cloned().collect()
+        self.listed.read().values().cloned().collect()
+    }
+
+    /// The first `most` whose [`place`] is after this one, in that order.
+    pub(crate) fn after(&self, place: &str, with_dropped: bool, most: usize) -> Vec<Arc<Database>> {
+        let listed = self.listed.read();
+        let after = listed.range::<str, _>((Bound::Excluded(place), Bound::Unbounded));
+        let shown = after.filter(|(_, database)| with_dropped || database.is_active());
+        shown
+            .take(most)
+            .map(|(_, database)| Arc::clone(database))
+            .collect()
+    }
+
+    /// The one that has this name, and those that had it.
+    pub(crate) fn named(&self, name: &str) -> Vec<Arc<Database>> {
+        let listed = self.listed.read();
+        let from = listed.range(format!("{name},")..).map(|(_, database)| database);
+        from.take_while(|database| database.name.as_str() == name)
+            .cloned()
+            .collect()
     }
 
     /// Databases with changes that are not in the base.
@@ -409,6 +432,11 @@ impl Catalog {
     /// Asks the materializer for a database at once, because writes wait for it.
     pub(crate) fn ask_for_materialization(&self, id: DatabaseId) {
         self.urgent.lock().insert(id);
+        self.ask_for_room();
+    }
+
+    /// Asks it for whichever make the most room.
+    pub(crate) fn ask_for_room(&self) {
         self.urgent_changed.notify_one();
     }
 
@@ -417,7 +445,7 @@ impl Catalog {
         std::mem::take(&mut *self.urgent.lock())
     }
 
-    /// Waits until somebody asks for a database.
+    /// Waits until somebody asks for a database, or for room.
     pub(crate) async fn asked_for_materialization(&self) {
         self.urgent_changed.notified().await;
     }
@@ -433,7 +461,8 @@ impl Catalog {
 
     /// False if the id or the name is taken.
     pub(super) fn insert(&self, database: Arc<Database>) -> bool {
-        insert(&mut self.databases.write(), &mut self.names.write(), database)
+        let (mut databases, mut names) = (self.databases.write(), self.names.write());
+        insert(&mut databases, &mut names, &mut self.listed.write(), database)
     }
 
     /// The name of a dropped database may be given to another.
@@ -448,7 +477,8 @@ impl Catalog {
     pub(super) fn forget(&self, ids: &[DatabaseId]) {
         let mut databases = self.databases.write();
         for id in ids {
-            if databases.get(id).is_some_and(|it| it.purged_at_ms().is_some()) {
+            if let Some(purged) = databases.get(id).filter(|it| it.purged_at_ms().is_some()) {
+                self.listed.write().remove(&place(&purged.name, *id));
                 databases.remove(id);
             }
         }
@@ -461,6 +491,8 @@ impl Catalog {
         let (mut databases, mut names) = (self.databases.write(), self.names.write());
         let mut known = std::mem::take(&mut *databases);
         names.clear();
+        let mut listed = self.listed.write();
+        listed.clear();
         self.dirty.lock().clear();
         self.overlay_bytes.store(0, Ordering::Relaxed);
         self.notes.store(0, Ordering::Relaxed);
@@ -481,7 +513,7 @@ impl Catalog {
             if database.is_active() && snapshot.changed_since.is_some() {
                 self.mark(database.id, true);
             }
-            insert(&mut databases, &mut names, database);
+            insert(&mut databases, &mut names, &mut listed, database);
         }
         // What the snapshot does not know is gone for good: whoever has it open must see that.
         for gone in known.into_values() {
@@ -490,9 +522,16 @@ impl Catalog {
     }
 }
 
+/// Where a database is in a list. Its name alone does not say: those that were dropped have it too. The comma sorts before all that names
+/// are made of.
+pub(crate) fn place(name: &DatabaseName, id: DatabaseId) -> String {
+    format!("{name},{id}")
+}
+
 fn insert(
     databases: &mut HashMap<DatabaseId, Arc<Database>>,
     names: &mut HashMap<DatabaseName, DatabaseId>,
+    listed: &mut BTreeMap<String, Arc<Database>>,
     database: Arc<Database>,
 ) -> bool {
     let is_active = database.is_active();
@@ -502,6 +541,7 @@ fn insert(
     if is_active {
         names.insert(database.name.clone(), database.id);
     }
+    listed.insert(place(&database.name, database.id), Arc::clone(&database));
     databases.insert(database.id, database);
     true
 }

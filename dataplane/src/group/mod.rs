@@ -31,7 +31,7 @@ mod snapshots;
 pub(crate) mod tests;
 mod without_store;
 
-pub(crate) use catalog::{Catalog, Database, PartsHash, State};
+pub(crate) use catalog::{Catalog, Database, PartsHash, State, place};
 pub(crate) use change::{Change, ChangeLock, NameLocks, to_its_end};
 pub(crate) use groups::Groups;
 pub(crate) use handle::{Group, NotProposed, Outcome, Start};

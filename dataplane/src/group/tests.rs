@@ -337,6 +337,26 @@ async fn a_name_belongs_to_one_database() {
 }
 
 #[tokio::test]
+async fn a_name_finds_all_that_had_it_and_no_other() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let mut member = Member::new(dir.path());
+    let (first, second) = (DatabaseId::random(), DatabaseId::random());
+    member.apply(Kind::Create(create(first, "app", 1)));
+    member.apply(Kind::Drop(entry::Drop {
+        database: Bytes::copy_from_slice(first.as_bytes()),
+        dropped_at_ms: 1,
+    }));
+    member.apply(Kind::Create(create(second, "app", 1)));
+    for name in ["ap", "app-b", "app.b", "apps"] {
+        member.apply(Kind::Create(create(DatabaseId::random(), name, 1)));
+    }
+    let named = member.catalog.named("app");
+    let ids = Vec::from_iter(named.iter().map(|database| database.id));
+    assert_eq!(ids, [first.min(second), first.max(second)]);
+    assert!(member.catalog.named("a").is_empty());
+}
+
+#[tokio::test]
 async fn a_materialization_of_another_epoch_or_not_newer_or_of_the_future_is_refused() {
     let dir = tempfile::tempdir().expect("a folder");
     let mut member = Member::with_database(dir.path());

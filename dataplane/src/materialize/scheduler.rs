@@ -82,6 +82,9 @@ pub(crate) struct Scheduler {
 /// The base, if it is open, and what came of it.
 type Ended = (Option<OpenBase>, Result<Version, Error>);
 
+/// Each writer that waits asks, and a look at tens of thousands of databases takes long: it takes a part in so many of the time.
+const LOOKS_APART: u32 = 5;
+
 /// Pause after a failed attempt.
 const RETRY_AFTER: Duration = Duration::from_secs(2);
 
@@ -114,11 +117,17 @@ impl Scheduler {
         let mut ticks = tokio::time::interval(Duration::from_millis(500));
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         let group = Arc::clone(&self.group);
+        let catalog = &group.catalog;
+        let mut rests_until = Instant::now();
         loop {
+            let asked = async move {
+                tokio::time::sleep_until(rests_until.into()).await;
+                catalog.asked_for_materialization().await;
+            };
             tokio::select! {
                 () = stop.cancelled() => break,
                 _ = ticks.tick() => {}
-                () = group.catalog.asked_for_materialization() => {}
+                () = asked => {}
                 () = self.merges.next() => continue,
                 Some(ended) = self.tasks.join_next_with_id() => {
                     let ended = self.ended(ended);
@@ -131,7 +140,9 @@ impl Scheduler {
             }
             self.count_stuck();
             if group.serves() {
+                let began = Instant::now();
                 self.due = self.due();
+                rests_until = began + began.elapsed() * LOOKS_APART;
                 self.begin();
             } else {
                 // Whoever leads now has fenced these, or will.

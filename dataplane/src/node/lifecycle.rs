@@ -207,6 +207,18 @@ impl Hosted {
             .collect()
     }
 
+    /// See [`Catalog::after`](group::Catalog::after).
+    pub(super) fn after(&self, place: &str, with_dropped: bool, most: usize) -> Vec<DatabaseInfo> {
+        let some = self.group.catalog.after(place, with_dropped, most);
+        some.iter().map(|database| self.info(database)).collect()
+    }
+
+    /// The one that has this name, and those that had it.
+    pub(super) fn named(&self, name: &str) -> Vec<DatabaseInfo> {
+        let all = self.group.catalog.named(name);
+        all.iter().map(|database| self.info(database)).collect()
+    }
+
     /// A served database by name.
     pub(super) fn get(&self, name: &str) -> Result<DatabaseInfo, LifecycleError> {
         self.find(name).map(|database| self.info(&database))

@@ -407,6 +407,30 @@ impl Node {
         infos
     }
 
+    /// The first `most` whose [place](group::place) is after this one, in that order.
+    pub(crate) fn after(&self, place: &str, with_dropped: bool, most: usize) -> Vec<DatabaseInfo> {
+        let groups = self.hosted.iter();
+        let mut infos: Vec<DatabaseInfo> = groups
+            .flat_map(|hosted| hosted.after(place, with_dropped, most))
+            .collect();
+        infos.sort_by(|a, b| (&a.name, a.id).cmp(&(&b.name, b.id)));
+        infos.truncate(most);
+        infos
+    }
+
+    /// The database that has this name, and those that had it.
+    pub(crate) fn named(&self, name: &str) -> Vec<DatabaseInfo> {
+        self.hosted.iter().flat_map(|hosted| hosted.named(name)).collect()
+    }
+
+    /// How many databases are served.
+    pub(crate) fn served(&self) -> usize {
+        self.hosted
+            .iter()
+            .map(|hosted| hosted.group.catalog.served())
+            .sum()
+    }
+
     /// A served database by name.
     pub fn get(&self, name: &str) -> Result<DatabaseInfo, LifecycleError> {
         self.of(name).get(name)

@@ -7,7 +7,7 @@ use crate::causes;
 use crate::clock::now_ms;
 use crate::database::Databases;
 use crate::entry::Policy;
-use crate::group::{NameLocks, to_its_end};
+use crate::group::{NameLocks, place, to_its_end};
 use crate::http::admin::{Admin, Copy, Created, Error};
 use crate::node::{DatabaseInfo, Hosted, LifecycleError, Meant, Node};
 use crate::peer::Elsewhere;
@@ -110,8 +110,8 @@ impl NodeAdmin {
 
     /// Of the databases of this name that are `meant`: the one that is served, else the one that was dropped last.
     fn find(&self, name: &DatabaseName, meant: impl Fn(&DatabaseInfo) -> bool) -> Option<DatabaseInfo> {
-        let all = self.node.list(true).into_iter();
-        all.filter(|info| info.name == *name && meant(info))
+        let all = self.node.named(name.as_str()).into_iter();
+        all.filter(meant)
             .max_by_key(|info| info.dropped_at_ms.unwrap_or(u64::MAX))
     }
 
@@ -197,10 +197,10 @@ impl Admin for NodeAdmin {
             Some(name) if !name.contains(',') => format!("{name},~"),
             after => after.unwrap_or_default(),
         };
-        let mut all = self.node.list(query.include_deleted);
-        all.sort_by(|a, b| (&a.name, a.id).cmp(&(&b.name, b.id)));
-        let begins = all.partition_point(|info| place(&info.name, info.id) <= after);
-        let page = all.into_iter().skip(begins).take(limit + 1);
+        let page = self
+            .node
+            .after(&after, query.include_deleted, limit + 1)
+            .into_iter();
         let mut databases: Vec<Database> = page.map(|info| self.database(info)).collect();
         let has_more = databases.len() > limit;
         databases.truncate(limit);
@@ -513,7 +513,7 @@ impl Admin for NodeAdmin {
             .filter_map(|snapshot| snapshot.changed_since)
             .min();
         let storage = StorageMetrics {
-            databases: node.list(false).len() as u64,
+            databases: node.served() as u64,
             open_databases: node.databases.open_count() as u64,
             overlay_pages: snapshots
                 .iter()
@@ -533,12 +533,6 @@ impl Admin for NodeAdmin {
             idempotency: idempotency(node),
         })
     }
-}
-
-/// Where a database is in a list. Its name alone does not say: those that were dropped have it too. The comma sorts before all that names
-/// are made of.
-fn place(name: &DatabaseName, id: DatabaseId) -> String {
-    format!("{name},{id}")
 }
 
 fn idempotency(node: &Node) -> IdempotencyMetrics {

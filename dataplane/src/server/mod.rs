@@ -365,9 +365,7 @@ fn front(
                 return Err("this node is not in its group, is cut off from it, behind its log archive or out of disk space, or the group has no leader now".to_owned());
             }
             // One that was dropped is not waited for.
-            let was_made = |name: &str| {
-                ready.databases.exists(name) || ready.list(true).iter().any(|it| it.name.as_str() == name)
-            };
+            let was_made = |name: &str| ready.databases.exists(name) || !ready.named(name).is_empty();
             match default.as_ref().filter(|name| !was_made(name)) {
                 Some(name) => Err(format!("the default database {name} is not there yet")),
                 None => Ok(()),

@@ -16,7 +16,7 @@ pub(super) fn rows(node: &Node) -> Vec<Vec<Value>> {
         oldest = oldest.into_iter().chain(snapshot.changed_since).min();
     }
     vec![vec![
-        integer(node.list(false).len() as u64),
+        integer(node.served() as u64),
         integer(pages),
         integer(bytes),
         integer(oldest.map_or(0, |since| since.elapsed().as_millis() as u64)),

@@ -25,7 +25,12 @@ impl Database {
         if !is_full() {
             return Ok(());
         }
-        self.group.catalog.ask_for_materialization(self.entry.id);
+        // INVARIANT: at the node's limit the largest overlays go first, not those of who waits: thousands of tiny ones kept all writes refused
+        // for minutes. Tested by `at_the_nodes_limit_the_largest_overlays_go_and_not_those_of_who_waits`.
+        match self.queue.is_own_overlay_full() {
+            true => self.group.catalog.ask_for_materialization(self.entry.id),
+            false => self.group.catalog.ask_for_room(),
+        }
         let _urgent = (!is_stuck()).then(Urgent::new);
         let wait = self.queue.groups.wait_applied(|| !is_full());
         tokio::time::timeout(self.options.overlay_wait, wait)

@@ -260,9 +260,13 @@ impl Queue {
     /// LIMIT: what is on its way through Raft comes on top: two transactions of a database at most, if they are large.
     pub(super) fn is_overlay_full(&self) -> bool {
         let most = self.options.overlay_node_bytes;
+        self.is_own_overlay_full() || self.groups.overlay_bytes_before(most) >= most
+    }
+
+    /// The same of its own alone.
+    pub(super) fn is_own_overlay_full(&self) -> bool {
         self.database.is_stuck.load(Ordering::Relaxed)
             || self.database.published.load().overlay_bytes >= self.options.overlay_bytes
-            || self.groups.overlay_bytes_before(most) >= most
     }
 
     /// Whether the unit that has the turn has committed anything.

@@ -11,8 +11,12 @@ use std::time::Duration;
 
 /// By the scheduler, as it is now.
 pub(super) async fn stored(node: &Node) -> Checkpoint {
+    stored_as(node, "app").await
+}
+
+async fn stored_as(node: &Node, name: &str) -> Checkpoint {
     let group = &node.home.group;
-    let database = group.catalog.find("app").expect("there");
+    let database = group.catalog.find(name).expect("there");
     let written = database.published.load().version;
     let checkpoint = || database.published.load().checkpoint.as_deref().copied();
     group.catalog.ask_for_materialization(database.id);
@@ -227,5 +231,35 @@ async fn small_materializations_go_beside_each_other_and_beside_large_ones() {
     tokio::time::timeout(PATIENCE, done)
         .await
         .expect("it has its turn");
+    node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn at_the_nodes_limit_the_largest_overlays_go_and_not_those_of_who_waits() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let mut options = options(dir.path());
+    (options.overlay_node_bytes, options.database.overlay_node_bytes) = (1 << 20, 1 << 20);
+    options.database.overlay_wait = PATIENCE;
+    options.materialize.at_once = 1;
+    let node = Node::start(options).await.expect("starts");
+    with_table(&node, "app").await;
+    with_table(&node, "large").await;
+    let find = |name| node.home.group.catalog.find(name).expect("there");
+    let (app, large) = (find("app"), find("large"));
+    let held = large.writing_base.lock().await;
+    run(
+        &node,
+        "large",
+        &["INSERT INTO t (v) VALUES (randomblob(1500000))"],
+    )
+    .await;
+    let mut waits = Box::pin(insert(&node, "app", 1));
+    assert!(futures::poll!(&mut waits).is_pending());
+    drop(held);
+    waits.await;
+    // Whatever was due before this is over then.
+    insert(&node, "large", 1).await;
+    stored_as(&node, "large").await;
+    assert!(app.published.load().checkpoint.is_none());
     node.stop().await;
 }
