@@ -7,7 +7,7 @@ use crate::group::{Object, ObjectKey};
 use crate::http::admin::{Admin, Created, Error};
 use crate::node::Hosted;
 use orion_api::admin::{Database as Made, DatabaseState};
-use orion_api::{Code, Kind, NodeId};
+use orion_api::{Code, DatabaseName, Kind, NodeId};
 use orion_crds::condition::{Status, find};
 use orion_crds::database::condition::READY;
 use orion_crds::reference::GroupRef;
@@ -100,6 +100,8 @@ impl Reconciler {
                 // Whoever leads now looks at all of them.
                 break;
             }
+            // An object that is as it is to be waits for nothing, and this thread takes connections too.
+            tokio::task::yield_now().await;
             match self.reconcile(hosted, &key, reached).await {
                 Ok(true) => {}
                 Ok(false) => drop(waiting.insert(key)),
@@ -141,7 +143,7 @@ impl Reconciler {
         let wish: ReplicationGroup = read(&old)?;
         let group = self.admin.get_group(hosted.group.name.clone()).await?;
         let databases = hosted.list(false);
-        let had: HashSet<String> = databases_of(hosted)
+        let had: HashSet<String> = databases_of(hosted, |_| true)
             .filter_map(|object| object.status?.database_id)
             .collect();
         let unmanaged = databases
@@ -221,7 +223,15 @@ impl Reconciler {
             status.database_id.get_or_insert_with(|| made.id.to_string());
         }
         let made = Seen::Known(made);
-        let is_adopted = is_adopted(&database, &made, || databases_of(hosted));
+        // A rival has the same name or the same id. To parse all for each took minutes with thousands.
+        let id = database
+            .status
+            .as_ref()
+            .and_then(|status| status.database_id.clone());
+        let id = id.or_else(|| Some(made.known()?.as_ref()?.id.to_string()));
+        let own_name = database.spec.name.as_ref().or(database.metadata.name.as_ref());
+        let may_be_rival = |json: &str| own_name.into_iter().chain(&id).any(|word| json.contains(word));
+        let is_adopted = is_adopted(&database, &made, || databases_of(hosted, may_be_rival));
         Ok(DatabaseObserved {
             group: GroupSeen::There {
                 is_ready: hosted.group.serves(),
@@ -245,15 +255,11 @@ impl Reconciler {
 
     /// What the group has under a name.
     async fn find(&self, hosted: &Hosted, name: &str) -> Result<Option<Made>, Error> {
-        let Ok(name) = name.parse() else { return Ok(None) };
+        let Ok(name) = name.parse::<DatabaseName>() else {
+            return Ok(None);
+        };
         // To say that no group has it would need all their leaders.
-        if hosted
-            .group
-            .catalog
-            .all()
-            .iter()
-            .all(|database| database.name != name)
-        {
+        if hosted.group.catalog.named(name.as_str()).is_empty() {
             return Ok(None);
         }
         match self.admin.get_database(name).await {
@@ -376,9 +382,11 @@ fn read<T: serde::de::DeserializeOwned>(object: &Value) -> Result<T, Error> {
     serde_json::from_value(object.clone()).map_err(broken)
 }
 
-/// What cannot be read is broken for itself, and stands for nothing.
-fn databases_of(hosted: &Hosted) -> impl Iterator<Item = Database> {
+/// Those whose JSON is `wanted`. What cannot be read is broken for itself, and stands for nothing.
+fn databases_of(hosted: &Hosted, wanted: impl Fn(&str) -> bool) -> impl Iterator<Item = Database> {
     let objects = hosted.group.catalog.objects.all().into_iter();
-    let databases = objects.filter(|object| object.key.kind == DATABASES);
+    let databases = objects.filter(move |object| {
+        object.key.kind == DATABASES && str::from_utf8(&object.json).is_ok_and(&wanted)
+    });
     databases.filter_map(|object| serde_json::from_slice(&object.json).ok())
 }
