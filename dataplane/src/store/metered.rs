@@ -100,7 +100,7 @@ impl fmt::Display for Metered {
 impl ObjectStore for Metered {
     async fn put_opts(&self, path: &Path, payload: PutPayload, options: PutOptions) -> Result<PutResult> {
         let bytes = payload.content_length() as u64;
-        let _turn = self.uploads.clone().turn(Lane::of(path), bytes).await;
+        let _turn = self.uploads.clone().turn(Lane::of(path, bytes), bytes).await;
         self.metrics.moved(Operation::Put, Area::of(path), bytes);
         let put = self.inner.put_opts(path, payload, options);
         self.count(Operation::Put, path, put).await
@@ -204,7 +204,7 @@ impl MultipartUpload for MeteredUpload {
         self.metrics.moved(Operation::Put, self.area, bytes);
         let (metrics, area) = (self.metrics.clone(), self.area);
         let (turn, part) = (
-            self.uploads.clone().turn(Lane::Bulk, bytes),
+            self.uploads.clone().turn(Some(Lane::Tables), bytes),
             self.inner.put_part(payload),
         );
         Box::pin(async move {

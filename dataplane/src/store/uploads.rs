@@ -3,7 +3,7 @@
 //! An attempt has its time for all of its bytes. Uploads that share a slow link would all run out of it, and all begin again: at 5 MB/s one
 //! burst of writes left a database unwritable for good.
 //!
-//! INVARIANT: an attempt's time begins with its turn; small uploads wait for nobody, and the log's archive for no table or snapshot. Tested by `large_uploads_take_turns`.
+//! INVARIANT: an attempt's time begins with its turn, and no [`Lane`] waits for another. Tested by `large_uploads_take_turns`.
 //! LIMIT: tables whose uploads hang hold up those of other databases until they fail.
 
 use super::Area;
@@ -11,43 +11,53 @@ use object_store::path::Path;
 use std::sync::Arc;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// Of tables, snapshots and bundles: two parts.
-const BULK_BYTES: u32 = 20 << 20;
-
-/// Of the log's newest entries: one object, where it is busy.
-const LOG_BYTES: u32 = 8 << 20;
-
 /// Manifests, links of chains, and what the archive has of an ordinary second.
 const SMALL_BYTES: u64 = 1 << 20;
-
-/// The uploads to one store.
-#[derive(Clone, Debug)]
-pub(super) struct Uploads(Option<Lanes>);
-
-#[derive(Clone, Debug)]
-struct Lanes {
-    bulk: Arc<Semaphore>,
-    log: Arc<Semaphore>,
-}
 
 /// Whom an upload takes turns with.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Lane {
-    /// What is late here widens the window of a loss.
+    /// The archive's newest entries: what is late here widens the window of a loss.
     Log,
-    Bulk,
+    /// Its snapshots and bundles. After a gap it goes on only behind a snapshot.
+    Snapshots,
+    Tables,
+    /// Dozens of databases are stored at once.
+    SmallTables,
 }
 
 impl Lane {
-    /// Entries are archived as `archive/<group>/<incarnation>/<first index>`.
-    pub(super) fn of(path: &Path) -> Lane {
+    const ALL: [Lane; 4] = [Lane::Log, Lane::Snapshots, Lane::Tables, Lane::SmallTables];
+
+    /// None for what waits for nobody.
+    pub(super) fn of(path: &Path, bytes: u64) -> Option<Lane> {
+        // Entries are archived as `archive/<group>/<incarnation>/<first index>`.
         let is_index = |part: &str| part.parse::<u64>().is_ok();
-        match Area::of(path) == Area::Archive && path.as_ref().splitn(4, '/').nth(3).is_some_and(is_index) {
-            true => Lane::Log,
-            false => Lane::Bulk,
+        let is_entries = || path.as_ref().splitn(4, '/').nth(3).is_some_and(is_index);
+        match (Area::of(path), bytes <= SMALL_BYTES) {
+            (Area::Compacted, true) => Some(Lane::SmallTables),
+            (_, true) => None,
+            (Area::Archive, false) if is_entries() => Some(Lane::Log),
+            (Area::Archive, false) => Some(Lane::Snapshots),
+            (_, false) => Some(Lane::Tables),
+        }
+    }
+
+    /// What is under way at a time.
+    fn bytes(self) -> u32 {
+        match self {
+            // One object, where it is busy; one part.
+            Lane::Log | Lane::Snapshots => 8 << 20,
+            // Two parts.
+            Lane::Tables => 20 << 20,
+            Lane::SmallTables => 4 << 20,
         }
     }
 }
+
+/// The uploads to one store.
+#[derive(Clone, Debug)]
+pub(super) struct Uploads(Option<[Arc<Semaphore>; Lane::ALL.len()]>);
 
 impl Uploads {
     /// Of a store on this machine: all at once.
@@ -57,23 +67,20 @@ impl Uploads {
 
     /// Of one behind a network.
     pub(super) fn remote() -> Uploads {
-        let lane = |bytes: u32| Arc::new(Semaphore::new(bytes as usize));
-        Uploads(Some(Lanes {
-            bulk: lane(BULK_BYTES),
-            log: lane(LOG_BYTES),
-        }))
+        Uploads(Some(
+            Lane::ALL.map(|lane| Arc::new(Semaphore::new(lane.bytes() as usize))),
+        ))
     }
 
     /// Waits until so many bytes may be sent; to be kept until they are.
-    pub(super) async fn turn(self, lane: Lane, bytes: u64) -> Option<OwnedSemaphorePermit> {
-        let lanes = self.0.filter(|_| bytes > SMALL_BYTES)?;
-        let (lane, most) = match lane {
-            Lane::Log => (lanes.log, LOG_BYTES),
-            Lane::Bulk => (lanes.bulk, BULK_BYTES),
-        };
-        let bytes = u32::try_from(bytes).unwrap_or(u32::MAX).min(most);
+    pub(super) async fn turn(self, lane: Option<Lane>, bytes: u64) -> Option<OwnedSemaphorePermit> {
+        let (lanes, lane) = self.0.zip(lane)?;
+        let bytes = u32::try_from(bytes).unwrap_or(u32::MAX).min(lane.bytes());
         // It is never closed.
-        lane.acquire_many_owned(bytes).await.ok()
+        Arc::clone(&lanes[lane as usize])
+            .acquire_many_owned(bytes)
+            .await
+            .ok()
     }
 }
 
@@ -114,7 +121,8 @@ mod tests {
             incarnation: Incarnation(1),
         };
         let (entries, snapshot) = (life.object(7), format!("{}/snapshots/7-8-9/0", life.path()));
-        let (table, archived) = (|mib| put("table", mib), || put(entries.as_ref(), 8));
+        let table = format!("db/{}/1/compacted/a.sst", orion_api::DatabaseId::random());
+        let (table, archived) = (|mib| put(&table, mib), || put(entries.as_ref(), 8));
         let ends = futures::join!(
             table(10),
             table(10),
@@ -125,6 +133,8 @@ mod tests {
             archived(),
             archived()
         );
-        assert_eq!(ends, (1, 1, 2, 3, 1, 4, 1, 2));
+        assert_eq!(ends, (1, 1, 2, 3, 1, 1, 1, 2));
+        let small = futures::future::join_all((0..5).map(|_| table(1)));
+        assert_eq!(futures::join!(small, put("other", 1)), (vec![4, 4, 4, 4, 5], 4));
     }
 }
