@@ -9,8 +9,11 @@ use crate::page::{Image, PageNo};
 use futures::{StreamExt, stream};
 use std::collections::HashMap;
 
-/// LIMIT: such requests of a node at a time, each for a span at most.
+/// LIMIT: such requests of a node at a time.
 pub(super) const AT_ONCE: usize = 64;
+
+/// A request counts once for each so many bytes. On a slow link 64 spans would run out of their time together, and clients' reads with them.
+const REQUEST_BYTES: u64 = 64 << 10;
 
 impl Pages {
     /// The images of those of the `changed` pages, which are in order, that need the object store. It ends at the first failure: who reads the
@@ -49,8 +52,10 @@ impl Pages {
         at: &Checkpoint,
         wanted: &[PageNo],
     ) -> Option<Vec<(PageNo, Image)>> {
-        let _turn = self.cold_reads.acquire().await.ok()?;
         let (first, last) = (*wanted.first()?, *wanted.last()?);
+        let bytes = u64::from(last.get() - first.get() + 1) * u64::from(snapshot.extent.page_size?.bytes());
+        let weight = bytes.div_ceil(REQUEST_BYTES).min(AT_ONCE as u64);
+        let _turn = self.cold_reads.acquire_many(weight as u32).await.ok()?;
         let read = async {
             match first == last {
                 true => Ok(Vec::from_iter(
