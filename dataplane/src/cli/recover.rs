@@ -154,7 +154,7 @@ async fn recover(config: &Config, options: &Options) -> anyhow::Result<Report> {
     let dir = tempfile::tempdir()?;
     // To open it would make the folder.
     if let Some(folder) = config.object_store.folder()
-        && !folder.exists()
+        && matches!(folder.try_exists(), Ok(false))
     {
         return Err(archive::Error::NeverBegun(config.group.clone()).into());
     }
