@@ -148,15 +148,21 @@ fn has_halved(database: &group::Database, snapshot: &Snapshot) -> bool {
 
 /// INVARIANT: a base that is gone is not opened, which would make an empty one. Its manifests, two more with each attempt, would hide
 /// those that are brought back. Tested by `nothing_takes_the_place_of_a_base_that_is_gone`.
-async fn writer(group: &Group, database: &group::Database) -> Result<Writer, base::Error> {
+///
+/// INVARIANT: nor does a leader that no majority answers open one. It would fence the one that was elected meanwhile, again and again, until
+/// that one's overlay is full. Tested by `a_leader_that_nobody_confirms_opens_no_base`.
+async fn writer(group: &Group, database: &group::Database) -> Result<Writer, Error> {
+    if group.certain_term().is_none() {
+        group.barrier().await?;
+    }
     let bases = &group.pages.bases;
     let named = database.published.load().checkpoint.as_deref().copied();
     if let Some(named) = named
         && bases.checkpoints(named.database, named.epoch).await?.is_empty()
     {
-        return Err(lost(&named));
+        return Err(lost(&named).into());
     }
-    bases.writer(database.id, database.epoch).await
+    Ok(bases.writer(database.id, database.epoch).await?)
 }
 
 /// INVARIANT: changes are written only on top of the checkpoint that the log names. Into a base that lost it (an

@@ -1144,6 +1144,28 @@ async fn a_leader_that_nobody_confirms_says_nothing_of_databases() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_leader_that_nobody_confirms_opens_no_base() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let nodes = group(dir.path(), &[free_address(), free_address()]).await;
+    let alone = Arc::clone(leader(&nodes).await);
+    super::with_table(&alone, "app").await;
+    let other = nodes.iter().find(|node| node.id() != alone.id());
+    other.expect("a second").home.group.stop().await;
+    let (group, database) = alone.groups.find("app").expect("there");
+    group
+        .barrier()
+        .await
+        .expect_err("that took longer than its lease");
+    let stored = crate::materialize::materialize(&group, &database, &mut None).await;
+    stored.expect_err("it may not lead");
+    let tidied = crate::materialize::tidy(&group, &database).await;
+    tidied.expect_err("it may not lead");
+    let base = crate::base::Bases::path(database.id, database.epoch);
+    assert_eq!(alone.store().list(&base).await.expect("listed"), []);
+    stop(nodes).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_member_that_gave_a_wrong_address_corrects_it() {
     let dir = tempfile::tempdir().expect("a folder");
     let addresses = [free_address(), free_address(), free_address()];
