@@ -283,10 +283,12 @@ impl Archiver {
             }
             Err(error) => {
                 self.counters.failures.fetch_add(1, Relaxed);
-                let text = causes::text(&error);
-                if self.said.as_ref() != Some(&text) {
+                // Its causes say how long a request took.
+                let what = error.to_string();
+                if self.said.as_ref() != Some(&what) {
+                    let text = causes::text(&error);
                     tracing::warn!(group = %self.group.name, "the log archive lags, and is tried again: {text}");
-                    self.said = Some(text);
+                    self.said = Some(what);
                 }
                 // Somebody else may have gone on meanwhile.
                 self.lead = None;

@@ -1,7 +1,7 @@
 //! Materialization: bringing committed pages into the object store, their lasting home. The leader's job.
 //!
 //! # Order (design 5; SlateDB's writer epoch says who opened last, not who leads)
-//! 1. Open the base as its writer, which fences every other one.
+//! 1. Open the base as its writer, which fences every other one: so not without a lease or a quorum.
 //! 2. A barrier: a quorum confirms, after the open, that this node leads.
 //! 3. V := the version that is applied now. The archiver assents to it (`group/assent.rs`).
 //! 4. Write every page that changed since the last `Materialized`, exactly as of V; delete the keys of pages
@@ -17,6 +17,7 @@
 
 mod job;
 mod merges;
+mod outage;
 mod scheduler;
 
 pub(crate) use job::{check, is_small, store};

@@ -7,6 +7,7 @@
 use super::Error;
 use super::job::{OpenBase, is_small, materialize, tidy};
 use super::merges::Merges;
+use super::outage::Outage;
 use crate::group::{self, Group, Groups};
 use crate::{causes, store};
 use orion_api::{DatabaseId, Version};
@@ -73,6 +74,7 @@ pub(crate) struct Scheduler {
     urgent: HashSet<DatabaseId>,
     tasks: JoinSet<Ended>,
     merges: Merges,
+    outage: Outage,
     /// Whose they are.
     busy: HashMap<task::Id, DatabaseId>,
     /// Those of them that were not small when they began.
@@ -107,6 +109,7 @@ impl Scheduler {
             urgent: HashSet::new(),
             tasks: JoinSet::new(),
             merges,
+            outage: Outage::default(),
             busy: HashMap::new(),
             large: HashSet::new(),
         }
@@ -149,6 +152,7 @@ impl Scheduler {
                 self.open.clear();
                 self.untidy.clear();
                 self.merges.clear();
+                self.outage.end();
             }
             self.close_idle().await;
         }
@@ -182,14 +186,24 @@ impl Scheduler {
             self.busy.insert(task.id(), id);
             self.large.extend(is_large.then(|| task.id()));
         }
-        self.begin_to_tidy();
+        if !self.outage.is_on() {
+            self.begin_to_tidy();
+        }
     }
 
     /// The most urgent one that there is a place for.
     fn next_due(&mut self) -> Option<Arc<group::Database>> {
         let takes_large = self.large.len() < self.options.large_at_once;
-        let fits = |database: &Arc<group::Database>| takes_large || is_small(&database.published.load());
-        self.due.remove(self.due.iter().position(fits)?)
+        let fits = |database: &group::Database| takes_large || is_small(&database.published.load());
+        let due = self.due.iter().enumerate();
+        let mut fitting = due
+            .filter(|(_, database)| fits(database))
+            .map(|(position, database)| (position, database.id));
+        let position = match self.outage.is_on() {
+            true => self.outage.trial(fitting, Instant::now())?,
+            false => fitting.next()?.0,
+        };
+        self.due.remove(position)
     }
 
     /// While few others are under way: each reads all manifests of its base.
@@ -220,7 +234,7 @@ impl Scheduler {
         let task = ended.as_ref().map_or_else(JoinError::id, |(task, _)| *task);
         self.large.remove(&task);
         let id = self.busy.remove(&task)?;
-        let mut pause = RETRY_AFTER;
+        let (mut pause, mut is_news) = (RETRY_AFTER, true);
         let failure = match ended {
             Ok((_, (open, result))) => {
                 if let Some(mut open) = open {
@@ -231,6 +245,7 @@ impl Scheduler {
                 }
                 match &result {
                     Ok(_) => {
+                        self.outage.end();
                         // `count_stuck` may have said it again since the state machine took it back.
                         let was_stuck = self.stuck.remove(&id).and_then(|_| self.group.catalog.get(id));
                         if let Some(database) = was_stuck {
@@ -241,14 +256,22 @@ impl Scheduler {
                         let longer = |pause: &mut Duration| *pause = (*pause * 2).min(STUCK_RETRY_MAX);
                         pause = *self.stuck.entry(id).and_modify(longer).or_insert(RETRY_AFTER);
                     }
-                    Err(_) => {}
+                    Err(_) => is_news = self.outage.failed(id, Instant::now()),
                 }
                 result.err().map(|error| causes::text(&error))
             }
             Err(panic) => Some(panic.to_string()),
         };
         if let Some(error) = failure {
-            tracing::warn!(database = %id, error, "a database was not materialized; it will be tried again");
+            match (is_news, self.outage.is_on()) {
+                (true, false) => {
+                    tracing::warn!(database = %id, error, "a database was not materialized; it will be tried again")
+                }
+                (true, true) => {
+                    tracing::warn!(database = %id, error, "no database can be materialized; one after the other is tried until one is")
+                }
+                (false, _) => {}
+            }
             self.retry_after.insert(id, Instant::now() + pause);
         }
         Some(id)

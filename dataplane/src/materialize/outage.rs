@@ -1,0 +1,95 @@
+//! When no database can be materialized, because the object store is away or no majority answers: one at a time is tried.
+//!
+//! Thousands that were each tried every two seconds made hundreds of requests and of lines in the log a second.
+//!
+//! INVARIANT: databases that fail for reasons of their own hold up no other for more than a moment: who has not failed is tried first, and one
+//! success ends it. Tested by `who_has_not_failed_is_tried_first_and_ends_an_outage`.
+
+use orion_api::DatabaseId;
+use std::collections::HashMap;
+use std::time::{Duration, Instant};
+
+/// Databases that fail, with no success in between, before it is taken for an outage.
+const FAILED_MIN: usize = 8;
+
+/// Between two attempts during one.
+const TRIALS_APART: Duration = Duration::from_millis(400);
+
+/// Between two lines in the log.
+const REPORTS_APART: Duration = Duration::from_secs(30);
+
+/// The failures since the last success.
+#[derive(Debug, Default)]
+pub(super) struct Outage {
+    /// When each failed last.
+    failed: HashMap<DatabaseId, Instant>,
+    tried: Option<Instant>,
+    reported: Option<Instant>,
+}
+
+impl Outage {
+    pub(super) fn is_on(&self) -> bool {
+        self.failed.len() >= FAILED_MIN
+    }
+
+    pub(super) fn end(&mut self) {
+        *self = Outage::default();
+    }
+
+    /// Notes a failure. True if it is to be logged.
+    pub(super) fn failed(&mut self, database: DatabaseId, now: Instant) -> bool {
+        self.failed.insert(database, now);
+        !self.is_on() || is_time(&mut self.reported, REPORTS_APART, now)
+    }
+
+    /// Which of those that are `due` is to be tried now, if any: its position.
+    pub(super) fn trial(
+        &mut self,
+        due: impl Iterator<Item = (usize, DatabaseId)>,
+        now: Instant,
+    ) -> Option<usize> {
+        if !is_time(&mut self.tried, TRIALS_APART, now) {
+            return None;
+        }
+        let (position, _) = due.min_by_key(|(_, database)| self.failed.get(database))?;
+        Some(position)
+    }
+}
+
+/// Whether `last` is long enough ago; then it is now.
+fn is_time(last: &mut Option<Instant>, apart: Duration, now: Instant) -> bool {
+    let is_time = last.is_none_or(|last| now >= last + apart);
+    if is_time {
+        *last = Some(now);
+    }
+    is_time
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn who_has_not_failed_is_tried_first_and_ends_an_outage() {
+        let (mut outage, began) = (Outage::default(), Instant::now());
+        let ids: Vec<DatabaseId> = (0..=FAILED_MIN).map(|_| DatabaseId::random()).collect();
+        assert!(
+            (0..100).all(|_| outage.failed(ids[0], began)),
+            "one alone is none"
+        );
+        let later = |trials: u32| began + trials * TRIALS_APART;
+        assert!(ids[..FAILED_MIN].iter().all(|id| outage.failed(*id, began)));
+        assert!(outage.is_on() && !outage.failed(ids[0], later(1)));
+        let due = || ids.iter().copied().enumerate();
+        assert_eq!(outage.trial(due(), later(1)), Some(FAILED_MIN));
+        assert_eq!(outage.trial(due(), later(1)), None);
+        assert_eq!(
+            outage.trial(due().take(FAILED_MIN), later(2)),
+            Some(1),
+            "then who failed longest ago"
+        );
+        assert!(outage.failed(ids[1], began + REPORTS_APART));
+        outage.end();
+        assert!(!outage.is_on());
+    }
+}
