@@ -53,6 +53,34 @@ impl Default for Options {
     }
 }
 
+/// Ticks between two attempts at most.
+const ATTEMPTS_APART_MAX: u32 = 32;
+
+/// Of one local snapshot. One that has no room is written until the disk is full, and deleted: each second that was 77 MB/s.
+#[derive(Default)]
+struct Attempts {
+    apart: u32,
+    ticks: u32,
+    overlay_bytes: u64,
+}
+
+impl Attempts {
+    /// Asked at each tick. They are further and further apart, unless the snapshot would be smaller by now.
+    fn is_time(&mut self, overlay_bytes: u64) -> bool {
+        self.ticks += 1;
+        let is_time = self.ticks >= self.apart || overlay_bytes < self.overlay_bytes / 4 * 3;
+        if is_time {
+            let apart = (self.apart * 2).clamp(1, ATTEMPTS_APART_MAX);
+            *self = Attempts {
+                apart,
+                ticks: 0,
+                overlay_bytes,
+            };
+        }
+        is_time
+    }
+}
+
 impl Group {
     /// Writes a local snapshot and lets the log up to it go, whenever there is enough of it.
     pub(crate) async fn keep_log_short(self: Arc<Group>, stop: CancellationToken) {
@@ -64,6 +92,7 @@ impl Group {
         // members that lag, or the newest itself where nothing has happened for long. The files of the log are all groups'
         // together, and an idle one must not keep those of a busy one.
         let (mut newest, mut before) = (0, 0);
+        let mut attempts = Attempts::default();
         let mut ticks = tokio::time::interval(Duration::from_secs(1));
         while stop.run_until_cancelled(ticks.tick()).await.is_some() {
             let written = self.metrics().snapshot.map_or(0, |id| id.index);
@@ -71,6 +100,7 @@ impl Group {
                 self.snapshot_bytes.store(bytes, Ordering::Relaxed);
                 last = Instant::now();
                 before = newest;
+                attempts = Attempts::default();
             }
             newest = written;
             let applied = self.catalog.applied_bytes.load(Ordering::Relaxed);
@@ -88,6 +118,9 @@ impl Group {
             let enough =
                 (2 * self.catalog.overlay_bytes()).clamp(least, least.saturating_mul(LARGE_OVERLAYS));
             if since < enough && !(since > 0 && (is_old || lacks_room)) {
+                continue;
+            }
+            if !lacks_room && !attempts.is_time(self.catalog.overlay_bytes()) {
                 continue;
             }
             // While Raft writes one, it takes no notice: that one may have begun before, so it is asked again.
@@ -206,5 +239,18 @@ impl Group {
                 Err(_) => {}
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_snapshot_that_does_not_come_is_asked_for_less_often_until_it_would_be_smaller() {
+        let mut attempts = Attempts::default();
+        let ticks = Vec::from_iter((0..100).filter(|_| attempts.is_time(1000)));
+        assert_eq!(ticks, [0, 1, 3, 7, 15, 31, 63, 95]);
+        assert!(attempts.is_time(700));
     }
 }
