@@ -275,12 +275,12 @@ impl Hosted {
         if self.group.catalog.has_ended() {
             return Err(LifecycleError::Ended(self.group.name.clone()));
         }
-        if operation.is_some() && self.is_spent(&name, id).await? {
-            return Err(LifecycleError::NotFound(name.to_string()));
-        }
         let served = self.group.catalog.served();
         if served >= self.databases_max.load(Ordering::Relaxed) {
             return Err(LifecycleError::Full(served));
+        }
+        if operation.is_some() && self.is_spent(&name, id).await? {
+            return Err(LifecycleError::NotFound(name.to_string()));
         }
         // INVARIANT: without databases a member starts on any store (`witness.rs`). With one it would never start there again, nor could it be
         // recovered. Tested by `an_empty_group_takes_no_database_on_another_object_store`.

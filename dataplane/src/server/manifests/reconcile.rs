@@ -29,6 +29,9 @@ const AGAIN_ALL: Duration = Duration::from_secs(60);
 /// When those are looked at again that are not as they are to be.
 const AGAIN_WAITING: Duration = Duration::from_secs(2);
 
+/// LIMIT: of them in each such time, on the average. A look may cost requests to the object store.
+const WAITING_AT_ONCE: usize = 20;
+
 /// Acts that lead to further ones, in one look: to make, or to drop and let go.
 const ROUNDS: usize = 4;
 
@@ -72,7 +75,10 @@ impl Reconciler {
             let watches_members = hosted.group.serves() && objects.get(&group).is_some();
             let again = match waiting.is_empty() && !watches_members {
                 true => all_at.unwrap_or_else(|| Instant::now() + AGAIN_ALL),
-                false => Instant::now() + AGAIN_WAITING,
+                false => {
+                    Instant::now()
+                        + AGAIN_ALL.min(AGAIN_WAITING * (1 + waiting.len() / WAITING_AT_ONCE) as u32)
+                }
             };
             tokio::select! {
                 () = objects.changed() => {}
