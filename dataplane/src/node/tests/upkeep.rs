@@ -222,10 +222,8 @@ async fn small_materializations_go_beside_each_other_and_beside_large_ones() {
     }
     written("app", 10).await;
     stored(&node).await;
-    assert!(
-        fifth.published.load().checkpoint.is_none(),
-        "four large ones at a time"
-    );
+    let is_begun = fifth.writing_base.try_lock().is_err() || fifth.published.load().checkpoint.is_some();
+    assert!(!is_begun, "four large ones at a time");
     drop(locks);
     let done = group.wait_applied(|| fifth.published.load().checkpoint.is_some());
     tokio::time::timeout(PATIENCE, done)
