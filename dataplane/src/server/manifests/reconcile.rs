@@ -29,7 +29,7 @@ const AGAIN_ALL: Duration = Duration::from_secs(60);
 /// When those are looked at again that are not as they are to be.
 const AGAIN_WAITING: Duration = Duration::from_secs(2);
 
-/// LIMIT: of them in each such time, on the average. A look may cost requests to the object store.
+/// LIMIT: of them in each such time, on the average, and more when a script has ended. A look may cost requests to the object store.
 const WAITING_AT_ONCE: usize = 20;
 
 /// Acts that lead to further ones, in one look: to make, or to drop and let go.
@@ -50,14 +50,17 @@ impl Reconciler {
         let objects = &hosted.group.catalog.objects;
         let mut leadership = hosted.group.leadership_changes();
         let mut waiting = BTreeSet::new();
-        let mut all_at = None;
+        let (mut all_at, mut waiting_at) = (None, Instant::now());
         let group = group_key(&hosted);
         let mut reached = BTreeSet::new();
         while !stop.is_cancelled() {
             // Also where another node leads: what was written before it led here is no news.
             let mut due = objects.take_written();
             if hosted.group.serves() {
-                due.append(&mut waiting);
+                let looks_at_waiting = waiting.len() < WAITING_AT_ONCE || Instant::now() >= waiting_at;
+                if looks_at_waiting {
+                    due.append(&mut waiting);
+                }
                 if all_at.is_none_or(|at| Instant::now() >= at) {
                     all_at = Some(Instant::now() + AGAIN_ALL);
                     due.extend(objects.all().iter().map(|object| object.key.clone()));
@@ -66,7 +69,10 @@ impl Reconciler {
                 if before != reached {
                     due.insert(group.clone());
                 }
-                waiting = self.look_at(&hosted, due, &reached).await;
+                waiting.append(&mut self.look_at(&hosted, due, &reached).await);
+                if looks_at_waiting {
+                    waiting_at = Instant::now() + AGAIN_WAITING * (waiting.len() / WAITING_AT_ONCE) as u32;
+                }
             } else {
                 waiting.clear();
                 all_at = None;
@@ -75,15 +81,12 @@ impl Reconciler {
             let watches_members = hosted.group.serves() && objects.get(&group).is_some();
             let again = match waiting.is_empty() && !watches_members {
                 true => all_at.unwrap_or_else(|| Instant::now() + AGAIN_ALL),
-                false => {
-                    Instant::now()
-                        + AGAIN_ALL.min(AGAIN_WAITING * (1 + waiting.len() / WAITING_AT_ONCE) as u32)
-                }
+                false => Instant::now() + AGAIN_WAITING,
             };
             tokio::select! {
                 () = objects.changed() => {}
                 _ = leadership.changed() => {}
-                () = self.scripts.ended.notified() => {}
+                () = self.scripts.ended.notified() => waiting_at = Instant::now(),
                 () = tokio::time::sleep_until(again) => {}
                 () = stop.cancelled() => {}
             }
