@@ -83,6 +83,9 @@ impl Snapshotter {
     /// Makes a snapshot of what is applied; answers the index behind it.
     pub(super) async fn make(&self) -> Result<u64, Error> {
         let taken_at_ms = now_ms();
+        // INVARIANT: all that was acknowledged before that time is in it, which a leader that is cut off cannot say. Tested by
+        // `a_leader_that_nobody_confirms_opens_no_base_and_archives_no_snapshot`.
+        self.group.catch_up(false).await?;
         self.group.snapshot().await?;
         let (file, index) = self.group.snapshot_file()?;
         snapshots::upload(&self.chain.store, &self.chain.life, file, index, taken_at_ms).await?;

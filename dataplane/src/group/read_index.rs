@@ -86,6 +86,15 @@ impl Group {
         self.leadership.is_certain().then_some(term)
     }
 
+    /// Only a leader may go on that has its lease, or that a quorum confirms now. One that is cut off [serves](Group::serves) until it
+    /// hears of its successor.
+    pub(crate) async fn check_is_confirmed(&self) -> Result<(), Error> {
+        match self.leadership.is_certain() {
+            true => Ok(()),
+            false => self.barrier().await,
+        }
+    }
+
     /// True if nobody else can have been elected yet.
     #[cfg(test)]
     pub(crate) fn is_certain(&self) -> bool {

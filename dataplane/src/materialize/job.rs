@@ -36,6 +36,14 @@ pub(crate) struct OpenBase {
 }
 
 impl OpenBase {
+    pub(crate) fn new(writer: Writer) -> OpenBase {
+        OpenBase {
+            writer,
+            used: Instant::now(),
+            has_shrunk: false,
+        }
+    }
+
     /// The merge that would pay now.
     ///
     /// LIMIT: the newest checkpoint holds the tables of before a merge, until the database is written to again.
@@ -80,14 +88,7 @@ async fn attempt(
         // INVARIANT: the base of a dropped database is not opened, here or to tidy it: after its purge that would make a new one, which
         // nobody deletes. Tested by `upkeep_that_comes_after_a_purge_leaves_no_object`.
         None if !database.is_active() => return Ok(Version(0)),
-        None => {
-            let writer = writer(group, database).await?;
-            open.insert(OpenBase {
-                writer,
-                used: Instant::now(),
-                has_shrunk: false,
-            })
-        }
+        None => open.insert(OpenBase::new(writer(group, database).await?)),
     };
     fail::fail_point!("materialize::after_open");
     fail::fail_point!("materialize::held", database.name.as_str() == "held", |_| Err(
@@ -150,11 +151,9 @@ fn has_halved(database: &group::Database, snapshot: &Snapshot) -> bool {
 /// those that are brought back. Tested by `nothing_takes_the_place_of_a_base_that_is_gone`.
 ///
 /// INVARIANT: nor does a leader that no majority answers open one. It would fence the one that was elected meanwhile, again and again, until
-/// that one's overlay is full. Tested by `a_leader_that_nobody_confirms_opens_no_base`.
+/// that one's overlay is full. Tested by `a_leader_that_nobody_confirms_opens_no_base_and_archives_no_snapshot`.
 async fn writer(group: &Group, database: &group::Database) -> Result<Writer, Error> {
-    if group.certain_term().is_none() {
-        group.barrier().await?;
-    }
+    group.check_is_confirmed().await?;
     let bases = &group.pages.bases;
     let named = database.published.load().checkpoint.as_deref().copied();
     if let Some(named) = named
@@ -162,6 +161,8 @@ async fn writer(group: &Group, database: &group::Database) -> Result<Writer, Err
     {
         return Err(lost(&named).into());
     }
+    // That may have taken long.
+    group.check_is_confirmed().await?;
     Ok(bases.writer(database.id, database.epoch).await?)
 }
 

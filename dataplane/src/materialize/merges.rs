@@ -77,9 +77,12 @@ impl Merges {
                 continue;
             };
             self.under_way.push(id);
-            let bases = self.group.pages.bases.clone();
+            let group = Arc::clone(&self.group);
             self.tasks.spawn(async move {
-                if let Err(error) = merge(&bases, &database, tables).await {
+                // It would fence the merge of whoever was elected meanwhile.
+                if group.check_is_confirmed().await.is_ok()
+                    && let Err(error) = merge(&group.pages.bases, &database, tables).await
+                {
                     let error = causes::text(&error);
                     tracing::warn!(database = %id, error, "merging a base's tables did not get to its end; it goes on after the next materialization");
                 }

@@ -20,9 +20,9 @@ mod merges;
 mod outage;
 mod scheduler;
 
-pub(crate) use job::{check, is_small, store};
 #[cfg(test)]
-pub(crate) use job::{materialize, tidy};
+pub(crate) use job::{OpenBase, materialize, tidy};
+pub(crate) use job::{check, is_small, store};
 #[cfg(test)]
 pub(crate) use merges::merge;
 pub(crate) use scheduler::{Options, Scheduler};

@@ -21,7 +21,7 @@ const REPORTS_APART: Duration = Duration::from_secs(30);
 /// The failures since the last success.
 #[derive(Debug, Default)]
 pub(super) struct Outage {
-    /// When each failed last.
+    /// When each failed last, or had its trial: what that ends with may not be noted here.
     failed: HashMap<DatabaseId, Instant>,
     tried: Option<Instant>,
     reported: Option<Instant>,
@@ -51,7 +51,8 @@ impl Outage {
         if !is_time(&mut self.tried, TRIALS_APART, now) {
             return None;
         }
-        let (position, _) = due.min_by_key(|(_, database)| self.failed.get(database))?;
+        let (position, database) = due.min_by_key(|(_, database)| self.failed.get(database))?;
+        self.failed.insert(database, now);
         Some(position)
     }
 }
@@ -84,10 +85,11 @@ mod tests {
         assert_eq!(outage.trial(due(), later(1)), Some(FAILED_MIN));
         assert_eq!(outage.trial(due(), later(1)), None);
         assert_eq!(
-            outage.trial(due().take(FAILED_MIN), later(2)),
+            outage.trial(due(), later(2)),
             Some(1),
             "then who failed longest ago"
         );
+        assert_eq!(outage.trial(due(), later(3)), Some(2), "whatever became of that");
         assert!(outage.failed(ids[1], began + REPORTS_APART));
         outage.end();
         assert!(!outage.is_on());

@@ -805,7 +805,10 @@ async fn a_replaced_leader_writes_no_checkpoint() {
         all.expect("asked")
     };
     let before = checkpoints().await;
-    let late = crate::materialize::materialize(&group, &database, &mut None).await;
+    // As one that had its lease until it had opened the base.
+    let writer = group.pages.bases.writer(database.id, database.epoch).await;
+    let mut open = Some(crate::materialize::OpenBase::new(writer.expect("opened")));
+    let late = crate::materialize::materialize(&group, &database, &mut open).await;
     late.expect_err("it does not lead");
     assert_eq!(checkpoints().await, before);
     nodes.push(old);
@@ -1144,7 +1147,7 @@ async fn a_leader_that_nobody_confirms_says_nothing_of_databases() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_leader_that_nobody_confirms_opens_no_base() {
+async fn a_leader_that_nobody_confirms_opens_no_base_and_archives_no_snapshot() {
     let dir = tempfile::tempdir().expect("a folder");
     let nodes = group(dir.path(), &[free_address(), free_address()]).await;
     let alone = Arc::clone(leader(&nodes).await);
@@ -1162,6 +1165,17 @@ async fn a_leader_that_nobody_confirms_opens_no_base() {
     tidied.expect_err("it may not lead");
     let base = crate::base::Bases::path(database.id, database.epoch);
     assert_eq!(alone.store().list(&base).await.expect("listed"), []);
+    let archiver = archive::Archiver::new(
+        group,
+        alone.store().clone(),
+        archive::Options::default(),
+        Arc::default(),
+    );
+    archiver
+        .snapshotter
+        .once()
+        .await
+        .expect_err("others may have acknowledged more");
     stop(nodes).await;
 }
 
