@@ -4,7 +4,9 @@
 mod queue;
 
 use crate::cache::{Caches, ObjectKey, Scope, Target, Wake};
-use crate::effects::{Endpoint, Error, Events, Shared, Writes, reconcile_database, reconcile_group};
+use crate::effects::{
+    Endpoint, Error, Events, Shared, Writes, group_of, reconcile_database, reconcile_group,
+};
 use crate::metrics::{Kind, Metrics};
 use crate::names;
 use crate::plan::Lives;
@@ -23,8 +25,8 @@ use tokio::task::{JoinHandle, JoinSet};
 use tokio_util::sync::CancellationToken;
 use url::Url;
 
-/// Objects of a kind that are looked at at a time.
-const CONCURRENCY: usize = 16;
+/// Objects of a kind that are looked at at a time: the Databases of one group leave room for others'.
+const CONCURRENCY: usize = queue::LANE_MAX + 8;
 
 /// What is under way when a stop is asked for has so long to end.
 const END_TIME_MAX: Duration = Duration::from_secs(20);
@@ -201,27 +203,31 @@ impl Terms {
 fn wake(caches: &Arc<Caches>, queues: &Arc<Queues>) -> Wake {
     let (caches, queues) = (Arc::downgrade(caches), Arc::clone(queues));
     let terms = Terms::default();
-    Arc::new(move |target| match target {
-        Target::Database(key) => queues.databases.add(key),
-        Target::Namespace(name) => {
-            let its = caches
-                .upgrade()
-                .map(|caches| caches.databases.names(|key, _| key.namespace == name));
-            its.into_iter()
-                .flatten()
-                .for_each(|key| queues.databases.add(key));
-        }
-        Target::Group(key) => {
-            let caches = caches.upgrade();
-            let group = caches.as_ref().and_then(|caches| caches.groups.get(&key));
-            let concerns_all = terms.are_other(&key, group.as_deref());
-            for (database, object) in caches.iter().flat_map(|caches| caches.databases_of(&key)) {
-                let phase = object.status.as_ref().and_then(|status| status.phase);
-                if phase != Some(Phase::Ready) || concerns_all {
-                    queues.databases.add(database);
-                }
+    Arc::new(move |target| {
+        let add_database = |key: ObjectKey| {
+            let database = caches.upgrade().and_then(|caches| caches.databases.get(&key));
+            queues.databases.add(key, database.as_deref().map(group_of));
+        };
+        match target {
+            Target::Database(key) => add_database(key),
+            Target::Namespace(name) => {
+                let its = caches
+                    .upgrade()
+                    .map(|caches| caches.databases.names(|key, _| key.namespace == name));
+                its.into_iter().flatten().for_each(add_database);
             }
-            queues.groups.add(key);
+            Target::Group(key) => {
+                let caches = caches.upgrade();
+                let group = caches.as_ref().and_then(|caches| caches.groups.get(&key));
+                let concerns_all = terms.are_other(&key, group.as_deref());
+                for (database, object) in caches.iter().flat_map(|caches| caches.databases_of(&key)) {
+                    let phase = object.status.as_ref().and_then(|status| status.phase);
+                    if phase != Some(Phase::Ready) || concerns_all {
+                        queues.databases.add(database, Some(key.clone()));
+                    }
+                }
+                queues.groups.add(key, None);
+            }
         }
     })
 }

@@ -1,5 +1,8 @@
 //! Which object is looked at when. Each object is in it once, at the earliest time that anybody asked for, and is never
 //! looked at twice at the same time: what comes while it is looked at makes it come again.
+//!
+//! INVARIANT: of those whose time has come, the lane with the fewest looks under way is first. A group whose object store is away takes ten seconds
+//! for each of its Databases, and all others' tokens would expire behind them. Tested by `a_lane_whose_looks_hang_holds_up_no_other`.
 
 use std::collections::{BTreeMap, HashMap};
 use std::hash::Hash;
@@ -12,6 +15,9 @@ const BACK_OFF: Duration = Duration::from_millis(500);
 
 /// The longest time between two attempts.
 const BACK_OFF_MAX: Duration = Duration::from_secs(30);
+
+/// LIMIT: looks at a time in one lane.
+pub(super) const LANE_MAX: usize = 16;
 
 /// What came of a look.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -31,14 +37,20 @@ pub(super) struct Queue<K> {
 }
 
 struct Inner<K> {
-    /// By time; the number keeps those of one time apart, and in order.
-    due: BTreeMap<(Instant, u64), K>,
-    places: HashMap<K, Place>,
+    /// Those that have an object, by what their objects belong to.
+    lanes: HashMap<Option<K>, Lane<K>>,
+    places: HashMap<K, Place<K>>,
     next: u64,
 }
 
-#[derive(Default)]
-struct Place {
+struct Lane<K> {
+    /// By time; the number keeps those of one time apart, and in order.
+    due: BTreeMap<(Instant, u64), K>,
+    running: usize,
+}
+
+struct Place<K> {
+    lane: Option<K>,
     due: Option<(Instant, u64)>,
     is_running: bool,
     failures: u32,
@@ -47,7 +59,7 @@ struct Place {
 impl<K> Default for Queue<K> {
     fn default() -> Queue<K> {
         let inner = Inner {
-            due: BTreeMap::new(),
+            lanes: HashMap::new(),
             places: HashMap::new(),
             next: 0,
         };
@@ -63,16 +75,17 @@ impl<K: Clone + Eq + Hash> Queue<K> {
         self.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Asks for a look now.
-    pub(super) fn add(&self, key: K) {
-        self.lock().add(key, Instant::now());
+    /// Asks for a look now. An object stays in the first lane that is said of it.
+    pub(super) fn add(&self, key: K, lane: Option<K>) {
+        self.lock().add(key, lane, Instant::now());
         self.changed.notify_one();
     }
 
     /// How many are due.
     pub(super) fn depth(&self) -> usize {
         let now = Instant::now();
-        self.lock().due.range(..(now, u64::MAX)).count()
+        let due = |lane: &Lane<K>| lane.due.range(..(now, u64::MAX)).count();
+        self.lock().lanes.values().map(due).sum()
     }
 
     /// Waits for the next one, and says how long its time had come.
@@ -103,35 +116,56 @@ impl<K: Clone + Eq + Hash> Queue<K> {
 }
 
 impl<K: Clone + Eq + Hash> Inner<K> {
-    fn add(&mut self, key: K, time: Instant) {
-        let place = self.places.entry(key.clone()).or_default();
+    fn add(&mut self, key: K, lane: Option<K>, time: Instant) {
+        let place = self.places.entry(key.clone()).or_insert(Place {
+            lane: None,
+            due: None,
+            is_running: false,
+            failures: 0,
+        });
+        // What a Database owns may be listed before it.
+        if place.lane.is_none() && lane.is_some() && !place.is_running {
+            if let Some((due, unknown)) = place.due.take().zip(self.lanes.get_mut(&None)) {
+                unknown.due.remove(&due);
+            }
+            place.lane = lane;
+        }
+        let lane = self.lanes.entry(place.lane.clone()).or_insert(Lane {
+            due: BTreeMap::new(),
+            running: 0,
+        });
         if let Some(due) = place.due {
             if due.0 <= time {
                 return;
             }
-            self.due.remove(&due);
+            lane.due.remove(&due);
         }
         let due = (time, self.next);
         self.next += 1;
         place.due = Some(due);
         // One that runs comes back when it is done.
         if !place.is_running {
-            self.due.insert(due, key);
+            lane.due.insert(due, key);
         }
     }
 
     fn take(&mut self, now: Instant) -> Result<(K, Duration), Option<Instant>> {
-        let Some(first) = self.due.first_entry() else {
+        let open = self.lanes.values_mut().filter(|lane| lane.running < LANE_MAX);
+        let firsts = open.filter_map(|lane| Some((*lane.due.first_key_value()?.0, lane)));
+        // Where no time has come, the earliest.
+        let first = firsts.min_by_key(|(due, lane)| (due.0.max(now), lane.running, *due));
+        let Some(((time, _), lane)) = first else {
             return Err(None);
         };
-        let time = first.key().0;
         if time > now {
             return Err(Some(time));
         }
-        let key = first.remove();
-        let place = self.places.entry(key.clone()).or_default();
-        place.is_running = true;
-        place.due = None;
+        let (_, key) = lane.due.pop_first().ok_or(None)?;
+        lane.running += 1;
+        if let Some(place) = self.places.get_mut(&key) {
+            place.is_running = true;
+            place.due = None;
+        }
         Ok((key, now - time))
     }
 
@@ -139,6 +173,10 @@ impl<K: Clone + Eq + Hash> Inner<K> {
         let Some(place) = self.places.get_mut(key) else {
             return;
         };
+        let Some(lane) = self.lanes.get_mut(&place.lane) else {
+            return;
+        };
+        lane.running -= 1;
         place.is_running = false;
         let asked = place.due;
         place.failures = match outcome {
@@ -159,10 +197,14 @@ impl<K: Clone + Eq + Hash> Inner<K> {
         };
         self.next += 1;
         place.due = next;
-        match next {
-            Some(due) => drop(self.due.insert(due, key.clone())),
-            None => drop(self.places.remove(key)),
+        if let Some(due) = next {
+            lane.due.insert(due, key.clone());
+            return;
         }
+        if lane.running == 0 && lane.due.is_empty() {
+            self.lanes.remove(&place.lane);
+        }
+        self.places.remove(key);
     }
 }
 
@@ -185,10 +227,10 @@ mod tests {
     #[test]
     fn an_object_is_there_once_at_its_earliest_time() {
         let (mut queue, now) = inner();
-        queue.add("a", now + 5 * SECOND);
-        queue.add("b", now + SECOND);
-        queue.add("a", now);
-        queue.add("a", now + 9 * SECOND);
+        queue.add("a", None, now + 5 * SECOND);
+        queue.add("b", None, now + SECOND);
+        queue.add("a", None, now);
+        queue.add("a", None, now + 9 * SECOND);
         assert_eq!(queue.take(now), Ok(("a", Duration::ZERO)));
         assert_eq!(queue.take(now), Err(Some(now + SECOND)));
         assert_eq!(queue.take(now + 3 * SECOND), Ok(("b", 2 * SECOND)));
@@ -198,9 +240,9 @@ mod tests {
     #[test]
     fn what_comes_during_a_look_makes_it_come_again_and_not_twice_at_a_time() {
         let (mut queue, now) = inner();
-        queue.add("a", now);
+        queue.add("a", None, now);
         assert!(queue.take(now).is_ok());
-        queue.add("a", now);
+        queue.add("a", None, now);
         assert_eq!(queue.take(now), Err(None));
         queue.done(&"a", Outcome::Again(60 * SECOND), now);
         assert_eq!(queue.take(now), Ok(("a", Duration::ZERO)));
@@ -209,14 +251,33 @@ mod tests {
     }
 
     #[test]
+    fn a_lane_whose_looks_hang_holds_up_no_other() {
+        let (mut queue, now) = (
+            Queue::default().inner.into_inner().expect("no panic"),
+            Instant::now(),
+        );
+        let (troubled, healthy) = (Some(1000), Some(2000));
+        (0..100).for_each(|key| queue.add(key, troubled, now));
+        let taken = Vec::from_iter(std::iter::from_fn(|| Some(queue.take(now).ok()?.0)));
+        assert_eq!(taken, Vec::from_iter(0..LANE_MAX));
+        let later = now + SECOND;
+        queue.add(500, None, now);
+        queue.add(500, healthy, later);
+        assert_eq!(queue.take(now), Err(Some(later)));
+        queue.done(&0, Outcome::Failed, later);
+        assert_eq!(queue.take(later), Ok((500, Duration::ZERO)));
+        assert_eq!(queue.take(later), Ok((LANE_MAX, SECOND)));
+    }
+
+    #[test]
     fn failures_in_a_row_wait_longer_each_time_and_a_success_ends_it() {
         let (mut queue, now) = inner();
         let mut waits = Vec::new();
         let mut time = now;
-        queue.add("a", now);
+        queue.add("a", None, now);
         for _ in 0..8 {
             assert!(queue.take(time).is_ok());
-            queue.add("a", time);
+            queue.add("a", None, time);
             queue.done(&"a", Outcome::Failed, time);
             let next = queue.take(time).expect_err("not yet").expect("later");
             waits.push((next - time).as_millis());
@@ -225,6 +286,9 @@ mod tests {
         assert_eq!(waits, [500, 1000, 2000, 4000, 8000, 16_000, 30_000, 30_000]);
         assert!(queue.take(time).is_ok());
         queue.done(&"a", Outcome::Gone, time);
-        assert!(queue.places.is_empty(), "nothing is kept of what is gone");
+        assert!(
+            queue.places.is_empty() && queue.lanes.is_empty(),
+            "nothing is kept of what is gone"
+        );
     }
 }

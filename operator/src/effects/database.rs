@@ -15,6 +15,7 @@ use crate::plan::{
     note_limits, plan_database, present_group, retained_notice, shared_secret,
 };
 use crate::render::{DatabaseObjects, Home, TokenSecret, database_objects, endpoint};
+use k8s_openapi::jiff::Timestamp;
 use kube::{Api, Resource, ResourceExt};
 use orion_api::admin::Database as Made;
 use orion_api::client::Client;
@@ -31,6 +32,9 @@ const AGAIN_READY: Duration = Duration::from_secs(600);
 
 /// While it waits for something that does not wake it.
 const AGAIN_WAITING: Duration = Duration::from_secs(10);
+
+/// When that has lasted long.
+const AGAIN_WAITING_MAX: Duration = Duration::from_secs(120);
 
 /// While it waits for another script behind a URL, which is read as a whole each time.
 const AGAIN_FAR: Duration = Duration::from_secs(60);
@@ -97,12 +101,28 @@ async fn reconcile(shared: &Shared, database: &Database) -> Result<Duration, Err
     let again = match (is_ready, (is_busy && !was_refused) || was_unanswered) {
         (true, _) if look.observed.refused.is_some() => AGAIN_WAITING,
         (true, _) => look.again_ready(),
+        (false, true) if was_unanswered => Duration::from_millis(500).max(patience(&status, AGAIN_WAITING)),
         (false, true) => Duration::from_millis(500),
         (false, false) if is_not_loaded && source::is_far(database) => AGAIN_FAR,
-        (false, false) => AGAIN_WAITING,
+        (false, false) => AGAIN_WAITING.max(patience(&status, AGAIN_WAITING_MAX)),
     };
     let earlier = [look.waits, look.rotate().await?];
     Ok(earlier.into_iter().flatten().fold(again, Duration::min))
+}
+
+/// The group that a database is in, as far as is known.
+pub(crate) fn group_of(database: &Database) -> ObjectKey {
+    let present = present_group(database);
+    ObjectKey::new(present.namespace.as_deref().unwrap_or_default(), &present.name)
+}
+
+/// A tenth of the time for which a database has not been ready, up to `most`: each look may cost requests to the object store, and thousands may
+/// wait for days.
+fn patience(status: &DatabaseStatus, most: Duration) -> Duration {
+    let ready = status.conditions.first();
+    let since = ready.and_then(|ready| ready.last_transition_time.parse::<Timestamp>().ok());
+    let waited = since.and_then(|since| Duration::try_from(Timestamp::now().duration_since(since)).ok());
+    most.min(waited.unwrap_or_default() / 10)
 }
 
 pub(super) struct Look<'a> {
@@ -123,8 +143,7 @@ pub(super) struct Look<'a> {
 
 impl<'a> Look<'a> {
     async fn new(shared: &'a Shared, database: &'a Database) -> Result<Look<'a>, Error> {
-        let present = present_group(database);
-        let group_key = ObjectKey::new(present.namespace.as_deref().unwrap_or_default(), &present.name);
+        let group_key = group_of(database);
         let group = shared.caches.groups.get(&group_key);
         let own_namespace = namespace_of(shared, database, group.as_deref()).await?;
         let seen = match &group {
@@ -146,7 +165,7 @@ impl<'a> Look<'a> {
             }
         }
         let catalog = match &node {
-            Some(node) => shared.kept.catalogs.get(&group_key, node).await.ok(),
+            Some(node) => shared.kept.catalogs.get(&group_key, node).await,
             None => None,
         };
         let tls = group
@@ -171,7 +190,7 @@ impl<'a> Look<'a> {
                 rotation: Rotation::Done,
                 endpoint: endpoint(
                     tls,
-                    (&present.name, present.namespace.as_deref().unwrap_or_default()),
+                    (&group_key.name, &group_key.namespace),
                     &name_in_group(database),
                 ),
                 namespace_goes: own_namespace.is_none_or(|namespace| namespace.is_terminating),
@@ -491,5 +510,22 @@ async fn found(node: &Client, name: &str) -> Seen<Option<Made>> {
             tracing::info!(%error, %name, "a database could not be asked for");
             Seen::Unknown
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn who_has_waited_long_is_looked_at_less_often() {
+        let seconds = |waited: u64| {
+            let since = Timestamp::now() - Duration::from_secs(waited);
+            let ready = json!({"type": "Ready", "status": "False", "reason": "Refused", "message": "", "lastTransitionTime": since.to_string()});
+            let status = serde_json::from_value(json!({"conditions": [ready]})).expect("a status");
+            patience(&status, AGAIN_WAITING_MAX).as_secs()
+        };
+        assert_eq!([0, 300, 86_400].map(seconds), [0, 30, 120]);
     }
 }

@@ -31,6 +31,7 @@ mod trouble;
 mod unwanted;
 mod validity;
 
+pub(crate) use database::group_of;
 pub use database::reconcile_database;
 pub use error::Error;
 pub use events::Events;
