@@ -11,6 +11,9 @@ use std::time::{Duration, Instant};
 /// Groups that are ready are looked at more often: an older list is of one that does not answer.
 const AGE_MAX: Duration = Duration::from_secs(60);
 
+/// For so long after a list has failed, Databases ask for themselves alone.
+const FAILED_FOR: Duration = Duration::from_secs(5);
+
 /// The databases of one group by their names.
 #[derive(Debug)]
 pub(super) struct Catalog {
@@ -55,7 +58,14 @@ impl Catalog {
     }
 }
 
-type Slot = Arc<tokio::sync::Mutex<Option<Arc<Catalog>>>>;
+#[derive(Default)]
+struct Listed {
+    catalog: Option<Arc<Catalog>>,
+    /// When a Database last asked for one in vain.
+    failed: Option<Instant>,
+}
+
+type Slot = Arc<tokio::sync::Mutex<Listed>>;
 
 /// Of all groups.
 #[derive(Default)]
@@ -78,25 +88,63 @@ impl Catalogs {
         let slot = self.slot(group);
         let mut slot = slot.lock().await;
         let catalog = Arc::new(Catalog::list(client, &group.name).await?);
-        let before = slot.replace(Arc::clone(&catalog));
+        let before = slot.catalog.replace(Arc::clone(&catalog));
         Ok((catalog, before))
     }
 
     /// The last list, if it is not old; else it is listed, by one of those who ask.
-    pub(super) async fn get(&self, group: &ObjectKey, client: &Client) -> Result<Arc<Catalog>, Error> {
+    ///
+    /// INVARIANT: those who wait for a list fail with it, and do not each take their time in turn. Tested by `a_list_that_failed_is_not_asked_for_by_the_next`.
+    pub(super) async fn get(&self, group: &ObjectKey, client: &Client) -> Option<Arc<Catalog>> {
         let slot = self.slot(group);
         let mut slot = slot.lock().await;
-        if let Some(catalog) = slot.as_ref().filter(|catalog| catalog.listed.elapsed() < AGE_MAX) {
-            return Ok(Arc::clone(catalog));
+        if let Some(catalog) = slot
+            .catalog
+            .as_ref()
+            .filter(|catalog| catalog.listed.elapsed() < AGE_MAX)
+        {
+            return Some(Arc::clone(catalog));
         }
-        let catalog = Arc::new(Catalog::list(client, &group.name).await?);
-        *slot = Some(Arc::clone(&catalog));
-        Ok(catalog)
+        if slot.failed.is_some_and(|failed| failed.elapsed() < FAILED_FOR) {
+            return None;
+        }
+        let Ok(catalog) = Catalog::list(client, &group.name).await else {
+            slot.failed = Some(Instant::now());
+            return None;
+        };
+        Some(Arc::clone(slot.catalog.insert(Arc::new(catalog))))
     }
 
     /// Of a group that is gone.
     pub(super) fn forget(&self, group: &ObjectKey) {
         let mut slots = self.slots.lock().unwrap_or_else(PoisonError::into_inner);
         slots.remove(group);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_list_that_failed_is_not_asked_for_by_the_next() {
+        let hangs_up = tokio::net::TcpListener::bind("127.0.0.1:0")
+            .await
+            .expect("a port");
+        let url = format!("http://{}", hangs_up.local_addr().expect("its address"));
+        let client = Client::new(&url, None).expect("a client");
+        let (catalogs, group) = (Catalogs::default(), ObjectKey::new("default", "main"));
+        let mut calls = 0;
+        let counts = async {
+            while hangs_up.accept().await.is_ok() {
+                calls += 1;
+            }
+        };
+        let all = futures::future::join_all((0..16).map(|_| catalogs.get(&group, &client)));
+        tokio::select! {
+            all = all => assert!(all.iter().all(Option::is_none)),
+            () = counts => panic!("it listens no more"),
+        }
+        assert_eq!(calls, 1);
     }
 }
