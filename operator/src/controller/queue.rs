@@ -49,6 +49,12 @@ struct Lane<K> {
     running: usize,
 }
 
+impl<K> Lane<K> {
+    fn is_empty(&self) -> bool {
+        self.running == 0 && self.due.is_empty()
+    }
+}
+
 struct Place<K> {
     lane: Option<K>,
     due: Option<(Instant, u64)>,
@@ -75,7 +81,7 @@ impl<K: Clone + Eq + Hash> Queue<K> {
         self.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Asks for a look now. An object stays in the first lane that is said of it.
+    /// Asks for a look now. Without a lane it stays in the one that it has.
     pub(super) fn add(&self, key: K, lane: Option<K>) {
         self.lock().add(key, lane, Instant::now());
         self.changed.notify_one();
@@ -123,12 +129,15 @@ impl<K: Clone + Eq + Hash> Inner<K> {
             is_running: false,
             failures: 0,
         });
-        // What a Database owns may be listed before it.
-        if place.lane.is_none() && lane.is_some() && !place.is_running {
-            if let Some((due, unknown)) = place.due.take().zip(self.lanes.get_mut(&None)) {
-                unknown.due.remove(&due);
+        // What a Database owns may be listed before it, and one that is not made yet may be given another group.
+        if lane.is_some() && lane != place.lane && !place.is_running {
+            let before = std::mem::replace(&mut place.lane, lane);
+            if let Some((due, left)) = place.due.take().zip(self.lanes.get_mut(&before)) {
+                left.due.remove(&due);
+                if left.is_empty() {
+                    self.lanes.remove(&before);
+                }
             }
-            place.lane = lane;
         }
         let lane = self.lanes.entry(place.lane.clone()).or_insert(Lane {
             due: BTreeMap::new(),
@@ -201,7 +210,7 @@ impl<K: Clone + Eq + Hash> Inner<K> {
             lane.due.insert(due, key.clone());
             return;
         }
-        if lane.running == 0 && lane.due.is_empty() {
+        if lane.is_empty() {
             self.lanes.remove(&place.lane);
         }
         self.places.remove(key);
@@ -262,8 +271,9 @@ mod tests {
         assert_eq!(taken, Vec::from_iter(0..LANE_MAX));
         let later = now + SECOND;
         queue.add(500, None, now);
+        queue.add(500, troubled, now);
         queue.add(500, healthy, later);
-        assert_eq!(queue.take(now), Err(Some(later)));
+        assert_eq!((queue.take(now), queue.lanes.len()), (Err(Some(later)), 2));
         queue.done(&0, Outcome::Failed, later);
         assert_eq!(queue.take(later), Ok((500, Duration::ZERO)));
         assert_eq!(queue.take(later), Ok((LANE_MAX, SECOND)));

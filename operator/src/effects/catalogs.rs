@@ -61,8 +61,16 @@ impl Catalog {
 #[derive(Default)]
 struct Listed {
     catalog: Option<Arc<Catalog>>,
-    /// When a Database last asked for one in vain.
+    /// When one was last asked for in vain.
     failed: Option<Instant>,
+}
+
+impl Listed {
+    async fn anew(&mut self, client: &Client, group: &str) -> Result<Arc<Catalog>, Error> {
+        let listed = Catalog::list(client, group).await;
+        self.failed = listed.is_err().then(Instant::now);
+        Ok(Arc::clone(self.catalog.insert(Arc::new(listed?))))
+    }
 }
 
 type Slot = Arc<tokio::sync::Mutex<Listed>>;
@@ -87,9 +95,8 @@ impl Catalogs {
     ) -> Result<(Arc<Catalog>, Option<Arc<Catalog>>), Error> {
         let slot = self.slot(group);
         let mut slot = slot.lock().await;
-        let catalog = Arc::new(Catalog::list(client, &group.name).await?);
-        let before = slot.catalog.replace(Arc::clone(&catalog));
-        Ok((catalog, before))
+        let before = slot.catalog.clone();
+        Ok((slot.anew(client, &group.name).await?, before))
     }
 
     /// The last list, if it is not old; else it is listed, by one of those who ask.
@@ -108,11 +115,7 @@ impl Catalogs {
         if slot.failed.is_some_and(|failed| failed.elapsed() < FAILED_FOR) {
             return None;
         }
-        let Ok(catalog) = Catalog::list(client, &group.name).await else {
-            slot.failed = Some(Instant::now());
-            return None;
-        };
-        Some(Arc::clone(slot.catalog.insert(Arc::new(catalog))))
+        slot.anew(client, &group.name).await.ok()
     }
 
     /// Of a group that is gone.

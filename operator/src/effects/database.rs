@@ -104,7 +104,10 @@ async fn reconcile(shared: &Shared, database: &Database) -> Result<Duration, Err
         (false, true) if was_unanswered => Duration::from_millis(500).max(patience(&status, AGAIN_WAITING)),
         (false, true) => Duration::from_millis(500),
         (false, false) if is_not_loaded && source::is_far(database) => AGAIN_FAR,
-        (false, false) => AGAIN_WAITING.max(patience(&status, AGAIN_WAITING_MAX)),
+        // Its script had no turn.
+        (false, false) if is_not_loaded && look.observed.source == SourceSeen::Untried => AGAIN_WAITING,
+        // It may have tokens all the same.
+        (false, false) => AGAIN_WAITING.max(patience(&status, AGAIN_WAITING_MAX.min(look.again_ready()))),
     };
     let earlier = [look.waits, look.rotate().await?];
     Ok(earlier.into_iter().flatten().fold(again, Duration::min))
