@@ -73,7 +73,11 @@ impl Snapshotter {
     pub(crate) async fn once(&self) -> Result<(), Error> {
         // Whoever leads by now orders its own.
         if self.group.serves() {
-            self.make().await?;
+            let taken_at_ms = now_ms();
+            // INVARIANT: all that was acknowledged before that time is in it, which a leader that is cut off cannot say. Tested by
+            // `a_leader_that_nobody_confirms_opens_no_base_and_archives_no_snapshot`.
+            self.group.catch_up(false).await?;
+            self.make_as_of(taken_at_ms).await?;
             self.made.notify_one();
         }
         self.order.is_open.store(false, Relaxed);
@@ -81,11 +85,14 @@ impl Snapshotter {
     }
 
     /// Makes a snapshot of what is applied; answers the index behind it.
+    ///
+    /// LIMIT: also without a quorum, because nothing behind a gap is archived without it. Its time may then be later than what a successor
+    /// has acknowledged.
     pub(super) async fn make(&self) -> Result<u64, Error> {
-        let taken_at_ms = now_ms();
-        // INVARIANT: all that was acknowledged before that time is in it, which a leader that is cut off cannot say. Tested by
-        // `a_leader_that_nobody_confirms_opens_no_base_and_archives_no_snapshot`.
-        self.group.catch_up(false).await?;
+        self.make_as_of(now_ms()).await
+    }
+
+    async fn make_as_of(&self, taken_at_ms: u64) -> Result<u64, Error> {
         self.group.snapshot().await?;
         let (file, index) = self.group.snapshot_file()?;
         snapshots::upload(&self.chain.store, &self.chain.life, file, index, taken_at_ms).await?;

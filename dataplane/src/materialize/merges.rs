@@ -17,7 +17,8 @@ pub(super) struct Merges {
     group: Arc<Group>,
     waiting: VecDeque<(DatabaseId, Tables)>,
     under_way: Vec<DatabaseId>,
-    tasks: JoinSet<DatabaseId>,
+    /// Each ends with what is still to be merged.
+    tasks: JoinSet<(DatabaseId, Option<Tables>)>,
 }
 
 impl Merges {
@@ -47,7 +48,12 @@ impl Merges {
     /// Waits for the next one to end, and begins another. For ever where none is under way.
     pub(super) async fn next(&mut self) {
         match self.tasks.join_next().await {
-            Some(Ok(database)) => self.under_way.retain(|id| *id != database),
+            Some(Ok((database, left))) => {
+                self.under_way.retain(|id| *id != database);
+                if let Some(tables) = left.filter(|_| self.group.serves()) {
+                    self.want(database, tables);
+                }
+            }
             Some(Err(panic)) => {
                 tracing::error!(error = %panic, "a merge of a base's tables ended by a panic");
                 // Whose it was is not known, and a second merge of a database waits for the first.
@@ -80,13 +86,14 @@ impl Merges {
             let group = Arc::clone(&self.group);
             self.tasks.spawn(async move {
                 // It would fence the merge of whoever was elected meanwhile.
-                if group.check_is_confirmed().await.is_ok()
-                    && let Err(error) = merge(&group.pages.bases, &database, tables).await
-                {
+                if group.check_is_confirmed().await.is_err() {
+                    return (id, Some(tables));
+                }
+                if let Err(error) = merge(&group.pages.bases, &database, tables).await {
                     let error = causes::text(&error);
                     tracing::warn!(database = %id, error, "merging a base's tables did not get to its end; it goes on after the next materialization");
                 }
-                id
+                (id, None)
             });
         }
     }

@@ -73,18 +73,18 @@ pub(crate) struct Scheduler {
     /// Those of them, and of those under way, whose writers wait.
     urgent: HashSet<DatabaseId>,
     tasks: JoinSet<Ended>,
-    merges: Merges,
-    outage: Outage,
     /// Whose they are.
     busy: HashMap<task::Id, DatabaseId>,
     /// Those of them that were not small when they began.
     large: HashSet<task::Id>,
+    merges: Merges,
+    outage: Outage,
 }
 
 /// The base, if it is open, and what came of it.
 type Ended = (Option<OpenBase>, Result<Version, Error>);
 
-/// Each writer that waits asks, and a look at tens of thousands of databases takes long: it takes a part in so many of the time.
+/// Each writer that waits asks, and a look at tens of thousands of databases takes long: looks on request are so many times their length apart.
 const LOOKS_APART: u32 = 5;
 
 /// Pause after a failed attempt.

@@ -54,6 +54,8 @@ impl Reconciler {
         let group = group_key(&hosted);
         let mut reached = BTreeSet::new();
         while !stop.is_cancelled() {
+            // Before the look, during which one may end.
+            let script_ended = self.scripts.ended.notified();
             // Also where another node leads: what was written before it led here is no news.
             let mut due = objects.take_written();
             if hosted.group.serves() {
@@ -84,9 +86,10 @@ impl Reconciler {
                 false => Instant::now() + AGAIN_WAITING,
             };
             tokio::select! {
+                biased;
+                () = script_ended => waiting_at = Instant::now(),
                 () = objects.changed() => {}
                 _ = leadership.changed() => {}
-                () = self.scripts.ended.notified() => waiting_at = Instant::now(),
                 () = tokio::time::sleep_until(again) => {}
                 () = stop.cancelled() => {}
             }
