@@ -18,6 +18,7 @@
 mod job;
 mod merges;
 mod outage;
+mod places;
 mod scheduler;
 
 #[cfg(test)]

@@ -8,6 +8,7 @@ use super::Error;
 use super::job::{OpenBase, is_small, materialize, tidy};
 use super::merges::Merges;
 use super::outage::Outage;
+use super::places::Places;
 use crate::group::{self, Group, Groups};
 use crate::{causes, store};
 use orion_api::{DatabaseId, Version};
@@ -31,6 +32,8 @@ pub(crate) struct Options {
     pub(crate) at_once: usize,
     /// Those of them that are not [small](is_small).
     pub(crate) large_at_once: usize,
+    /// A small one that takes no longer than this shows that the object store can take more.
+    pub(crate) quick: Duration,
     /// How long a base stays open after its last materialization.
     pub(crate) idle: Duration,
     /// Bases open at once.
@@ -48,6 +51,7 @@ impl Options {
             // A small one is some seventeen requests in a row: far away a second of waiting, and here syncs of the disk that the log is on.
             at_once: if store.is_remote() { 32 } else { 4 },
             large_at_once: 4,
+            quick: store.retry.attempt / 2,
             idle: Duration::from_secs(120),
             open_max: 64,
         }
@@ -75,8 +79,7 @@ pub(crate) struct Scheduler {
     tasks: JoinSet<Ended>,
     /// Whose they are.
     busy: HashMap<task::Id, DatabaseId>,
-    /// Those of them that were not small when they began.
-    large: HashSet<task::Id>,
+    places: Places<task::Id>,
     merges: Merges,
     outage: Outage,
 }
@@ -87,6 +90,9 @@ type Ended = (Option<OpenBase>, Result<Version, Error>);
 /// Each writer that waits asks, and a look at tens of thousands of databases takes long: looks on request are so many times their length apart.
 const LOOKS_APART: u32 = 5;
 
+/// While only large ones have a place, so many of those that are due are looked at: they are by size, and thousands may be small.
+const LARGE_AMONG: usize = 1000;
+
 /// Pause after a failed attempt.
 const RETRY_AFTER: Duration = Duration::from_secs(2);
 
@@ -96,7 +102,7 @@ const STUCK_RETRY_MAX: Duration = Duration::from_secs(60);
 
 impl Scheduler {
     pub(crate) fn new(group: Arc<Group>, groups: Arc<Groups>, options: Options) -> Scheduler {
-        let merges = Merges::new(Arc::clone(&group));
+        let (merges, places) = (Merges::new(Arc::clone(&group)), Places::new(&options));
         Scheduler {
             group,
             groups,
@@ -111,7 +117,7 @@ impl Scheduler {
             merges,
             outage: Outage::default(),
             busy: HashMap::new(),
-            large: HashSet::new(),
+            places,
         }
     }
 
@@ -174,7 +180,7 @@ impl Scheduler {
         while self.tasks.len() < self.options.at_once
             && let Some(database) = self.next_due()
         {
-            let is_large = !is_small(&database.published.load());
+            let is_small = is_small(&database.published.load());
             self.urgent.remove(&database.id);
             self.untidy.remove(&database.id);
             let (id, group) = (database.id, Arc::clone(&self.group));
@@ -184,7 +190,7 @@ impl Scheduler {
                 (open, result)
             });
             self.busy.insert(task.id(), id);
-            self.large.extend(is_large.then(|| task.id()));
+            self.places.take(task.id(), is_small, Instant::now());
         }
         if !self.outage.is_on() {
             self.begin_to_tidy();
@@ -193,9 +199,13 @@ impl Scheduler {
 
     /// The most urgent one that there is a place for.
     fn next_due(&mut self) -> Option<Arc<group::Database>> {
-        let takes_large = self.large.len() < self.options.large_at_once;
-        let fits = |database: &group::Database| takes_large || is_small(&database.published.load());
-        let due = self.due.iter().enumerate();
+        let fits = |database: &group::Database| self.places.has(is_small(&database.published.load()));
+        let most = if self.places.has(true) {
+            usize::MAX
+        } else {
+            LARGE_AMONG
+        };
+        let due = self.due.iter().enumerate().take(most);
         let mut fitting = due
             .filter(|(_, database)| fits(database))
             .map(|(position, database)| (position, database.id));
@@ -232,7 +242,8 @@ impl Scheduler {
     /// Answers whose it was.
     fn ended(&mut self, ended: Result<(task::Id, Ended), JoinError>) -> Option<DatabaseId> {
         let task = ended.as_ref().map_or_else(JoinError::id, |(task, _)| *task);
-        self.large.remove(&task);
+        let has_failed = !matches!(ended, Ok((_, (_, Ok(_)))));
+        self.places.free(&task, has_failed, Instant::now());
         let id = self.busy.remove(&task)?;
         let (mut pause, mut is_news) = (RETRY_AFTER, true);
         let failure = match ended {

@@ -199,6 +199,7 @@ async fn small_materializations_go_beside_each_other_and_beside_large_ones() {
     let mut options = options(dir.path());
     let far = crate::store::Config::new("s3://bucket".parse().expect("a url"));
     options.materialize = crate::materialize::Options::new(&far);
+    options.materialize.quick = PATIENCE;
     let node = Node::start(options).await.expect("starts");
     let group = &node.home.group;
     let written = async |name: &str, bytes: usize| {
@@ -211,6 +212,9 @@ async fn small_materializations_go_beside_each_other_and_beside_large_ones() {
         .await;
         group.catalog.find(name).expect("there")
     };
+    // It is quick, so there is a place for a fifth small one.
+    written("first", 10).await;
+    stored_as(&node, "first").await;
     let mut held = Vec::new();
     for (number, bytes) in [[2_000_000; 4], [10; 4]].into_iter().flatten().enumerate() {
         held.push(written(&format!("held-{number}"), bytes).await);
