@@ -198,13 +198,9 @@ impl<'a, Name: AsRef<str> + ?Sized> From<&'a Name> for Meant<'a> {
 }
 
 impl Hosted {
-    /// All databases, tombstones included where asked for, in no order.
+    /// All databases, tombstones included where asked for.
     pub(crate) fn list(&self, with_dropped: bool) -> Vec<DatabaseInfo> {
-        let all = self.group.catalog.all();
-        all.iter()
-            .filter(|database| with_dropped || database.is_active())
-            .map(|database| self.info(database))
-            .collect()
+        self.after("", with_dropped, usize::MAX)
     }
 
     /// See [`Catalog::after`](group::Catalog::after).

@@ -15,6 +15,17 @@ struct Key {
     no: PageNo,
 }
 
+impl Key {
+    fn new((database, epoch): (DatabaseId, Epoch), no: PageNo, version: Version) -> Key {
+        Key {
+            database,
+            epoch,
+            version,
+            no,
+        }
+    }
+}
+
 #[derive(Clone, Debug)]
 struct Bytes;
 
@@ -46,12 +57,7 @@ impl PageCache {
 
     /// The image of a page as `version` left it.
     pub(crate) fn get(&self, of: (DatabaseId, Epoch), no: PageNo, version: Version) -> Option<Image> {
-        let found = self.images.get(&Key {
-            database: of.0,
-            epoch: of.1,
-            version,
-            no,
-        });
+        let found = self.images.get(&Key::new(of, no, version));
         let counter = if found.is_some() { &self.hits } else { &self.misses };
         counter.fetch_add(1, Ordering::Relaxed);
         found
@@ -59,35 +65,17 @@ impl PageCache {
 
     /// Whether that is there. It counts as no use of it.
     pub(super) fn has(&self, of: (DatabaseId, Epoch), no: PageNo, version: Version) -> bool {
-        self.images.contains_key(&Key {
-            database: of.0,
-            epoch: of.1,
-            version,
-            no,
-        })
+        self.images.contains_key(&Key::new(of, no, version))
     }
 
     /// Keeps an image whose checksum was verified.
     pub(crate) fn put(&self, of: (DatabaseId, Epoch), no: PageNo, version: Version, image: Image) {
-        self.images.insert(
-            Key {
-                database: of.0,
-                epoch: of.1,
-                version,
-                no,
-            },
-            image,
-        );
+        self.images.insert(Key::new(of, no, version), image);
     }
 
     /// Lets go of an image, if it is there.
     pub(crate) fn remove(&self, of: (DatabaseId, Epoch), no: PageNo, version: Version) {
-        self.images.remove(&Key {
-            database: of.0,
-            epoch: of.1,
-            version,
-            no,
-        });
+        self.images.remove(&Key::new(of, no, version));
     }
 
     /// Bytes that it has room for.
