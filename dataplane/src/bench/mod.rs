@@ -12,6 +12,7 @@ mod disk;
 mod load;
 mod options;
 mod outcome;
+mod pace;
 mod payload;
 mod reply;
 mod report;

@@ -221,10 +221,13 @@ fn connection_close_is_no_error() {
 
 #[test]
 fn an_open_loop_keeps_its_rate() {
-    let (report, ok) = bench(Mood::Fine, "insert -c 8 --rate 1000");
-    assert!(ok && report.rate == Some(1000.0));
-    let count = report.writes.expect("writes").count;
-    assert!((199..=201).contains(&count), "{count} of 200 in 0.2 s");
+    for threads in [1, 3] {
+        let options = format!("insert -c 8 --rate 1000 --threads {threads}");
+        let (report, ok) = bench(Mood::Fine, &options);
+        assert!(ok && report.rate == Some(1000.0));
+        let count = report.writes.expect("writes").count;
+        assert!((199..=201).contains(&count), "{count} of 200 in 0.2 s");
+    }
 }
 
 #[test]

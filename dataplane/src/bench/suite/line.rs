@@ -3,6 +3,7 @@
 use std::fmt;
 use std::io::{self, Write};
 
+use crate::bench::load::Load;
 use crate::bench::report::Report;
 
 /// What was measured, reached and wanted.
@@ -138,6 +139,12 @@ pub(super) fn summary(report: &Report) -> String {
         text += ", ROWS LOST OR INVENTED";
     }
     text
+}
+
+/// What the line of an open loop is called.
+pub(super) fn open_loop_work(load: &Load) -> String {
+    let (rate, connections) = (load.rate.unwrap_or_default(), load.connections);
+    format!("open loop at {rate:.0}/s on {connections} connections, insert p99")
 }
 
 #[cfg(test)]

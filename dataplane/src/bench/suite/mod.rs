@@ -18,6 +18,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use super::load::Load;
+use super::report::Report;
 use super::target::Target;
 use super::workload::Workload;
 use child::Child;
@@ -133,6 +134,16 @@ impl Suite {
             warm_up: self.warm_up,
             duration: self.duration,
             rate: None,
+        }
+    }
+
+    /// An open loop of inserts at half the rate of the faster of two closed ones, and on as many connections as that had: fewer would be
+    /// a limit of their own, closer to the rate.
+    fn half_of(&self, [few, many]: [&Report; 2], target: &Target) -> Load {
+        let faster = std::cmp::max_by(few, many, |a, b| a.ops_per_second.total_cmp(&b.ops_per_second));
+        Load {
+            rate: Some((faster.ops_per_second / 2.0).max(1.0)),
+            ..self.load(target, Workload::Insert, faster.connections)
         }
     }
 }

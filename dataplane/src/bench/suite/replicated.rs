@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::anyhow;
 
-use super::line::summary;
+use super::line::{open_loop_work, summary};
 use super::nodes::{Nodes, votes};
 use super::{Line, Suite};
 use crate::bench::load::Load;
@@ -62,12 +62,8 @@ pub(super) fn measure(suite: &Suite) -> anyhow::Result<Vec<Line>> {
         "three nodes: insert, 64 connections at a follower",
         summary(&passed_on),
     ));
-    lines.push(open_loop(
-        suite,
-        &nodes,
-        leader,
-        insert.ops_per_second.max(many.ops_per_second) / 2.0,
-    )?);
+    let half = suite.half_of([&insert, &many], &nodes.children[leader].target);
+    lines.push(open_loop(&half)?);
     lines.push(hand_overs(suite, &nodes)?);
     lines.push(failovers(&mut nodes)?);
     Ok(lines)
@@ -167,15 +163,11 @@ fn spread(suite: &Suite, nodes: &Nodes) -> anyhow::Result<Line> {
     ))
 }
 
-fn open_loop(suite: &Suite, nodes: &Nodes, leader: usize, rate: f64) -> anyhow::Result<Line> {
-    let load = Load {
-        rate: Some(rate.max(1.0)),
-        ..suite.load(&nodes.children[leader].target, Workload::Insert, 64)
-    };
-    let report = crate::bench::measure(&load, None)?;
+fn open_loop(load: &Load) -> anyhow::Result<Line> {
+    let report = crate::bench::measure(load, None)?;
     let p99 = report.writes.map_or(f64::MAX, |writes| writes.p99_ms);
     Ok(Line::new(
-        &format!("three nodes: open loop at {rate:.0}/s, insert p99"),
+        &format!("three nodes: {}", open_loop_work(load)),
         summary(&report),
         "p99 ≤ 15 ms",
         report.is_sound() && p99 <= 15.0,

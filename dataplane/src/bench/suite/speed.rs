@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use super::hostile::{Hostile, Tenant};
-use super::line::summary;
+use super::line::{open_loop_work, summary};
 use super::{Child, Line, Suite, memory};
 use crate::bench::load::Load;
 use crate::bench::report::Report;
@@ -63,11 +63,8 @@ pub(super) fn one_database(suite: &Suite) -> anyhow::Result<Vec<Line>> {
         "bulk, one statement of 1,000 rows",
         &run(Workload::BulkValues(1000), 1)?,
     ));
-    lines.extend(open_loop(
-        suite,
-        &server,
-        insert.ops_per_second.max(many.ops_per_second) / 2.0,
-    )?);
+    let half = suite.half_of([&insert, &many], &server.target);
+    lines.extend(open_loop(suite, &half)?);
     drop(server);
     lines.push(select_with_token(suite)?);
     Ok(lines)
@@ -152,30 +149,25 @@ fn insert_alone(suite: &Suite, server: &Child) -> anyhow::Result<Vec<Line>> {
     Ok(lines)
 }
 
-fn open_loop(suite: &Suite, server: &Child, rate: f64) -> anyhow::Result<Vec<Line>> {
-    let load = Load {
-        rate: Some(rate.max(1.0)),
-        ..suite.load(&server.target, Workload::Insert, 64)
-    };
-    let alone = measure(suite, &load)?;
+fn open_loop(suite: &Suite, load: &Load) -> anyhow::Result<Vec<Line>> {
+    let alone = measure(suite, load)?;
     let p99 = |report: &Report| report.writes.map_or(f64::MAX, |writes| writes.p99_ms);
     let p50 = |report: &Report| report.writes.map_or(f64::MAX, |writes| writes.p50_ms);
     let mut lines = vec![Line::new(
-        &format!("open loop at {rate:.0}/s, insert p99"),
+        &open_loop_work(load),
         summary(&alone),
         &format!("p99 ≤ {OPEN_LOOP_P99_MS} ms"),
         alone.is_sound() && p99(&alone) <= OPEN_LOOP_P99_MS,
     )];
     for tenant in Tenant::ALL {
         let work = format!("the same beside {}", tenant.name());
-        let beside =
-            match crate::bench::measure_beside(&load, None, || Hostile::start(&server.target, tenant)) {
-                Ok(report) => report,
-                Err(error) => {
-                    lines.push(Line::failed(&work, &error));
-                    continue;
-                }
-            };
+        let beside = match crate::bench::measure_beside(load, None, || Hostile::start(&load.target, tenant)) {
+            Ok(report) => report,
+            Err(error) => {
+                lines.push(Line::failed(&work, &error));
+                continue;
+            }
+        };
         lines.push(Line::new(
             &work,
             format!(
