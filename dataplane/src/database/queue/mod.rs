@@ -290,6 +290,12 @@ impl Queue {
         self.state.lock().head.fresh_bytes
     }
 
+    /// The number of the last transaction that went in parts.
+    #[cfg(test)]
+    pub(super) fn last_in_parts(&self) -> u64 {
+        self.transactions.load(Ordering::Relaxed) - 1
+    }
+
     /// Requests that are in no entry yet.
     #[cfg(test)]
     pub(super) fn fresh_requests(&self) -> usize {

@@ -2,8 +2,8 @@
 
 use super::{Setup, run, until};
 use crate::database::Database;
-use crate::database::convoy::{Abandonment, Convoy};
-use crate::entry::{Limits, PageChange, PageContent, Pages};
+use crate::database::convoy::Convoy;
+use crate::entry::{Kind, Limits, PageChange, PageContent, Pages, Proposal};
 use bytes::Bytes;
 use orion_api::Code;
 use std::sync::Arc;
@@ -32,17 +32,25 @@ impl Setup {
 async fn a_convoy_ends_with_the_first_part_that_is_refused() {
     let dir = tempfile::tempdir().expect("a folder");
     let setup = Setup::start(dir.path(), |_| {}).await;
-    let queue = &setup.database.queue;
-    let (sender, ended) = oneshot::channel();
-    let parts = setup.parts(&[0, 1, 9, 2, 3, 4, 5]);
-    let abandonment = Abandonment::of(&parts).expect("parts");
-    Convoy::set_out(Arc::clone(queue), parts, move |way| {
-        drop(sender.send(way));
-    });
-    let error = ended.await.expect("once").expect_err("the third part is refused");
+    let (queue, group) = (&setup.database.queue, &setup.node.home.group);
+    let stalls = crate::failpoints::Fault::inject("log::sync_error", "pause", dir.path());
+    let comes_between = async {
+        until("two parts are on their way", || group.on_their_way() == 2).await;
+        // It takes the place of the third.
+        let other = Kind::Pages(Pages {
+            transaction: queue.last_in_parts(),
+            ..setup.parts(&[2]).remove(0)
+        });
+        group.propose(Proposal::new(other), drop).expect("proposed");
+        drop(stalls);
+    };
+    let (refused, ()) = tokio::join!(
+        setup.try_run(&["INSERT INTO t (v) VALUES (randomblob(7000000))"]),
+        comes_between
+    );
+    let error = refused.expect_err("the third part is refused");
     assert_eq!(error.code, Code::NotLeader, "nothing was applied: {error:?}");
     assert!(queue.parts_arrived() <= 3, "and what was in the air with it");
-    abandonment.propose(&queue.group);
     until("the parts are dropped", || {
         setup.database.entry.pages_in_parts() == 0
     })
