@@ -21,9 +21,10 @@ use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
 use orion_api::{DatabaseId, Epoch, Version};
 use slatedb::config::{
-    CheckpointOptions, CheckpointScope, CloseOptions, CompressionCodec, Settings, SstBlockSize,
+    CheckpointOptions, CheckpointScope, CloseOptions, CompressionCodec, ScanOptions, Settings, SstBlockSize,
 };
 use slatedb::{BlockTransformer, Db, WriteBatch};
+use std::ops::Bound;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -42,6 +43,9 @@ const BATCH_BYTES: usize = 1 << 20;
 
 /// Expired records that are deleted together.
 const EXPIRED_AT_ONCE: usize = 1000;
+
+/// Bytes of a table that hold so many, with keys of the usual length.
+const EXPIRED_READ_AHEAD: usize = 128 << 10;
 
 /// Records that are read at once: each may be a request.
 const READS_AT_ONCE: usize = 64;
@@ -155,13 +159,19 @@ impl Writer {
         self.write(batch).await
     }
 
-    /// Deletes the records whose time was over at `now_ms`. Reads the object store.
-    pub async fn delete_expired_records(&mut self, now_ms: u64) -> Result<(), Error> {
+    /// Deletes the records whose time was over at `now_ms`; that of none was before `earliest_ms`. Reads the object store.
+    ///
+    /// INVARIANT: what was deleted before is not read again. Its tombstones stay until all tables are merged, in a large database for ever: after some
+    /// days of keyed writes a scan of them outlasted its time, and nothing was materialized any more. Tested by
+    /// `expired_records_cost_no_more_after_many_days`.
+    pub async fn delete_expired_records(&mut self, earliest_ms: u64, now_ms: u64) -> Result<(), Error> {
+        let mut from = Bound::Included(format::expiry_key(earliest_ms, &[]));
         loop {
-            let expired = self.expired_records(now_ms).await?;
-            if expired.is_empty() {
+            let expired = self.expired_records(from, now_ms).await?;
+            let Some(last) = expired.last() else {
                 return Ok(());
-            }
+            };
+            from = Bound::Excluded(last.clone());
             let mut batch = Batch::default();
             for (expiry, is_over) in self.look_at_records(expired, now_ms).await? {
                 if is_over {
@@ -174,11 +184,22 @@ impl Writer {
         }
     }
 
+    /// Some, as long as there are any.
+    #[cfg(test)]
+    pub(super) async fn expired(&mut self, now_ms: u64) -> usize {
+        let all = Bound::Included(format::expiry_key(0, &[]));
+        self.expired_records(all, now_ms).await.expect("read").len()
+    }
+
     /// Keys of the first expiries that are over.
-    async fn expired_records(&mut self, now_ms: u64) -> Result<Vec<Bytes>, Error> {
-        let keys = format::expiry_key(0, &[])..format::expiry_key(now_ms.saturating_add(1), &[]);
+    async fn expired_records(&mut self, from: Bound<Bytes>, now_ms: u64) -> Result<Vec<Bytes>, Error> {
+        let keys = (
+            from,
+            Bound::Excluded(format::expiry_key(now_ms.saturating_add(1), &[])),
+        );
         let scan = async {
-            let mut found = self.slate.scan(keys).await?;
+            let options = ScanOptions::default().with_read_ahead_bytes(EXPIRED_READ_AHEAD);
+            let mut found = self.slate.scan_with_options(keys, &options).await?;
             let mut expired = Vec::new();
             while expired.len() < EXPIRED_AT_ONCE
                 && let Some(entry) = found.next().await?

@@ -24,6 +24,9 @@ const SMALL_BYTES: u64 = 1 << 20;
 /// and its next materialization waits for them.
 const GIVEN_UP_WHILE_WRITTEN: usize = 3;
 
+/// Fewer manifests that a tidying leaves do not pay for the requests of another one, which leaves some too.
+const MANIFESTS_LEFT_MAX: usize = 8;
+
 /// Fewer pages that a database gives up do not pay for the requests of a merge.
 const FREED_PAGES_MIN: u32 = 256;
 
@@ -190,6 +193,8 @@ fn lost(named: &Checkpoint) -> base::Error {
 }
 
 /// Steps 4 and 5: the snapshot's changes, without the records whose time is over, and a checkpoint of them.
+///
+/// LIMIT: records that the snapshot does not count may stay: those that a recovery found in the base and not in the archive.
 pub(crate) async fn store(
     pages: &Arc<Pages>,
     snapshot: &Arc<Snapshot>,
@@ -197,8 +202,8 @@ pub(crate) async fn store(
     now_ms: u64,
 ) -> Result<Checkpoint, Error> {
     write_pages(pages, snapshot, writer).await?;
-    if snapshot.expiries.over(now_ms) > 0 {
-        writer.delete_expired_records(now_ms).await?;
+    if let Some(earliest_ms) = snapshot.expiries.earliest().filter(|at| *at <= now_ms) {
+        writer.delete_expired_records(earliest_ms, now_ms).await?;
     }
     write_records(snapshot, writer, now_ms).await?;
     let header = Header {
@@ -282,20 +287,35 @@ async fn write_records(snapshot: &Snapshot, writer: &mut Writer, now_ms: u64) ->
     Ok(())
 }
 
+/// What a tidying has left.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Left {
+    /// Nothing that is worth the requests of another one.
+    Little,
+    /// A checkpoint that a copy is taken of; or a manifest for each of many that were given up, which are too young to be collected.
+    More,
+}
+
 /// Gives up the outdated checkpoints of a database that nobody writes to any more, and deletes what only they held.
-pub(crate) async fn tidy(group: &Arc<Group>, database: &Arc<group::Database>) -> Result<(), Error> {
+pub(crate) async fn tidy(group: &Arc<Group>, database: &Arc<group::Database>) -> Result<Left, Error> {
     let _one = database.writing_base.lock().await;
     if !database.is_active() {
-        return Ok(());
+        return Ok(Left::Little);
     }
     let mut writer = writer(group, database).await?;
     group.barrier().await?;
+    let outdated = writer.outdated();
+    let is_held = outdated.iter().any(|at| group.pages.walked.has(at));
     let current = database.published.load().checkpoint.clone();
     if let Some(current) = current.filter(|_| database.is_active()) {
         give_up_outdated(group, database, &mut writer, &current).await?;
         writer.collect_garbage().await?;
     }
-    Ok(writer.close().await?)
+    writer.close().await?;
+    Ok(match is_held || outdated.len() > MANIFESTS_LEFT_MAX {
+        true => Left::More,
+        false => Left::Little,
+    })
 }
 
 /// Gives up checkpoints that were outdated for so long that no reader can have them.

@@ -22,7 +22,7 @@ mod places;
 mod scheduler;
 
 #[cfg(test)]
-pub(crate) use job::{OpenBase, materialize, tidy};
+pub(crate) use job::{Left, OpenBase, materialize, tidy};
 pub(crate) use job::{check, is_small, store};
 #[cfg(test)]
 pub(crate) use merges::merge;

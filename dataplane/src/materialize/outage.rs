@@ -2,11 +2,11 @@
 //!
 //! Thousands that were each tried every two seconds made hundreds of requests and of lines in the log a second.
 //!
-//! INVARIANT: databases that fail for reasons of their own hold up no other for more than a moment: who has not failed is tried first, and one
+//! INVARIANT: databases that fail for reasons of their own hold up others only until each has failed once: who has not failed is tried first, and one
 //! success ends it. Tested by `who_has_not_failed_is_tried_first_and_ends_an_outage`.
 
 use orion_api::DatabaseId;
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::time::{Duration, Instant};
 
 /// Databases that fail, with no success in between, before it is taken for an outage.
@@ -18,28 +18,44 @@ const TRIALS_APART: Duration = Duration::from_millis(400);
 /// Between two lines in the log.
 const REPORTS_APART: Duration = Duration::from_secs(30);
 
-/// The failures since the last success.
+/// What has failed.
 #[derive(Debug, Default)]
 pub(super) struct Outage {
-    /// When each failed last, or had its trial: what that ends with may not be noted here.
+    /// Those that have not succeeded since, with when each failed last, or had its trial: what that ends with may not be noted here.
     failed: HashMap<DatabaseId, Instant>,
+    /// The first of those that failed since the last success of any.
+    in_a_row: HashSet<DatabaseId>,
     tried: Option<Instant>,
     reported: Option<Instant>,
 }
 
 impl Outage {
     pub(super) fn is_on(&self) -> bool {
-        self.failed.len() >= FAILED_MIN
+        self.in_a_row.len() >= FAILED_MIN
     }
 
-    pub(super) fn end(&mut self) {
-        *self = Outage::default();
+    /// Whether its last attempt failed.
+    pub(super) fn has_failed(&self, database: DatabaseId) -> bool {
+        self.failed.contains_key(&database)
+    }
+
+    pub(super) fn succeeded(&mut self, database: DatabaseId) {
+        self.failed.remove(&database);
+        self.in_a_row.clear();
     }
 
     /// Notes a failure. True if it is to be logged.
     pub(super) fn failed(&mut self, database: DatabaseId, now: Instant) -> bool {
-        self.failed.insert(database, now);
-        !self.is_on() || is_time(&mut self.reported, REPORTS_APART, now)
+        let is_first = self.failed.insert(database, now).is_none();
+        if !self.is_on() {
+            self.in_a_row.insert(database);
+        }
+        (is_first && !self.is_on()) || is_time(&mut self.reported, REPORTS_APART, now)
+    }
+
+    /// Forgets those that have nothing to store any more.
+    pub(super) fn retain(&mut self, is_dirty: impl Fn(DatabaseId) -> bool) {
+        self.failed.retain(|database, _| is_dirty(*database));
     }
 
     /// Which of those that are `due` is to be tried now, if any: its position.
@@ -74,12 +90,9 @@ mod tests {
     fn who_has_not_failed_is_tried_first_and_ends_an_outage() {
         let (mut outage, began) = (Outage::default(), Instant::now());
         let ids: Vec<DatabaseId> = (0..=FAILED_MIN).map(|_| DatabaseId::random()).collect();
-        assert!(
-            (0..100).all(|_| outage.failed(ids[0], began)),
-            "one alone is none"
-        );
         let later = |trials: u32| began + trials * TRIALS_APART;
-        assert!(ids[..FAILED_MIN].iter().all(|id| outage.failed(*id, began)));
+        let logged = ids[..FAILED_MIN].iter().filter(|id| outage.failed(**id, began));
+        assert_eq!(logged.count(), FAILED_MIN);
         assert!(outage.is_on() && !outage.failed(ids[0], later(1)));
         let due = || ids.iter().copied().enumerate();
         assert_eq!(outage.trial(due(), later(1)), Some(FAILED_MIN));
@@ -91,7 +104,15 @@ mod tests {
         );
         assert_eq!(outage.trial(due(), later(3)), Some(2), "whatever became of that");
         assert!(outage.failed(ids[1], began + REPORTS_APART));
-        outage.end();
+        outage.succeeded(ids[FAILED_MIN]);
         assert!(!outage.is_on());
+        let again = began + REPORTS_APART;
+        assert!((0..100).all(|_| !outage.failed(ids[0], again)), "it was said");
+        assert!(!outage.is_on(), "one alone is none");
+        assert_eq!(
+            outage.trial(due(), again),
+            Some(FAILED_MIN),
+            "who failed is still known"
+        );
     }
 }

@@ -5,13 +5,14 @@
 //! change costs nothing.
 
 use super::Error;
-use super::job::{OpenBase, is_small, materialize, tidy};
+use super::job::{Left, OpenBase, is_small, materialize, tidy};
 use super::merges::Merges;
 use super::outage::Outage;
 use super::places::Places;
 use crate::group::{self, Group, Groups};
 use crate::{causes, store};
-use orion_api::{DatabaseId, Version};
+use orion_api::DatabaseId;
+use std::cmp::Reverse;
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -72,7 +73,7 @@ pub(crate) struct Scheduler {
     untidy: HashMap<DatabaseId, Instant>,
     /// Those whose materialization found damage, and their last pause.
     stuck: HashMap<DatabaseId, Duration>,
-    /// Those whose time it is, the most urgent first.
+    /// Those whose time it is: the large ones, then the small ones, each with the most urgent first.
     due: VecDeque<Arc<group::Database>>,
     /// Those of them, and of those under way, whose writers wait.
     urgent: HashSet<DatabaseId>,
@@ -84,14 +85,15 @@ pub(crate) struct Scheduler {
     outage: Outage,
 }
 
-/// The base, if it is open, and what came of it.
-type Ended = (Option<OpenBase>, Result<Version, Error>);
+/// What came of a task.
+enum Ended {
+    /// With the base, if it is open.
+    Materialization(Option<Box<OpenBase>>, Result<(), Error>),
+    Tidying(Left),
+}
 
 /// Each writer that waits asks, and a look at tens of thousands of databases takes long: looks on request are so many times their length apart.
 const LOOKS_APART: u32 = 5;
-
-/// While only large ones have a place, so many of those that are due are looked at: they are by size, and thousands may be small.
-const LARGE_AMONG: usize = 1000;
 
 /// Pause after a failed attempt.
 const RETRY_AFTER: Duration = Duration::from_secs(2);
@@ -158,7 +160,7 @@ impl Scheduler {
                 self.open.clear();
                 self.untidy.clear();
                 self.merges.clear();
-                self.outage.end();
+                self.outage = Outage::default();
             }
             self.close_idle().await;
         }
@@ -187,7 +189,7 @@ impl Scheduler {
             let mut open = self.open.remove(&id);
             let task = self.tasks.spawn(async move {
                 let result = materialize(&group, &database, &mut open).await;
-                (open, result)
+                Ended::Materialization(open.map(Box::new), result.map(drop))
             });
             self.busy.insert(task.id(), id);
             self.places.take(task.id(), is_small, Instant::now());
@@ -199,21 +201,24 @@ impl Scheduler {
 
     /// The most urgent one that there is a place for.
     fn next_due(&mut self) -> Option<Arc<group::Database>> {
-        let fits = |database: &group::Database| self.places.has(is_small(&database.published.load()));
-        let most = if self.places.has(true) {
-            usize::MAX
-        } else {
-            LARGE_AMONG
-        };
-        let due = self.due.iter().enumerate().take(most);
+        let (for_small, for_large) = (self.places.has(true), self.places.has(false));
+        let due = self.due.iter().enumerate();
         let mut fitting = due
-            .filter(|(_, database)| fits(database))
-            .map(|(position, database)| (position, database.id));
+            .map(|(position, database)| (position, database.id, is_small(&database.published.load())))
+            // Thousands may be small.
+            .take_while(|(_, _, is_small)| for_small || !is_small)
+            .filter(|(_, _, is_small)| for_large || *is_small)
+            .map(|(position, id, _)| (position, id));
         let position = match self.outage.is_on() {
             true => self.outage.trial(fitting, Instant::now())?,
             false => fitting.next()?.0,
         };
         self.due.remove(position)
+    }
+
+    fn tidy_later(&mut self, id: DatabaseId) {
+        let at = Instant::now() + self.group.pages.bases.outdated_for();
+        self.untidy.insert(id, at);
     }
 
     /// While few others are under way: each reads all manifests of its base.
@@ -229,11 +234,11 @@ impl Scheduler {
             };
             let group = Arc::clone(&self.group);
             let task = self.tasks.spawn(async move {
-                if let Err(error) = tidy(&group, &database).await {
+                Ended::Tidying(tidy(&group, &database).await.unwrap_or_else(|error| {
                     let error = causes::text(&error);
-                    tracing::warn!(database = %id, error, "outdated pages stay in the object store until the database is written to");
-                }
-                (None, Ok(database.published.load().version))
+                    tracing::warn!(database = %id, error, "outdated pages stay in the object store for now");
+                    Left::More
+                }))
             });
             self.busy.insert(task.id(), id);
         }
@@ -242,21 +247,27 @@ impl Scheduler {
     /// Answers whose it was.
     fn ended(&mut self, ended: Result<(task::Id, Ended), JoinError>) -> Option<DatabaseId> {
         let task = ended.as_ref().map_or_else(JoinError::id, |(task, _)| *task);
-        let has_failed = !matches!(ended, Ok((_, (_, Ok(_)))));
+        let has_failed = !matches!(ended, Ok((_, Ended::Materialization(_, Ok(())))));
         self.places.free(&task, has_failed, Instant::now());
         let id = self.busy.remove(&task)?;
         let (mut pause, mut is_news) = (RETRY_AFTER, true);
         let failure = match ended {
-            Ok((_, (open, result))) => {
+            Ok((_, Ended::Tidying(left))) => {
+                if left == Left::More {
+                    self.tidy_later(id);
+                }
+                None
+            }
+            Ok((_, Ended::Materialization(open, result))) => {
                 if let Some(mut open) = open {
                     if let Some(tables) = open.take_merge() {
                         self.merges.want(id, tables);
                     }
-                    self.open.insert(id, open);
+                    self.open.insert(id, *open);
                 }
                 match &result {
-                    Ok(_) => {
-                        self.outage.end();
+                    Ok(()) => {
+                        self.outage.succeeded(id);
                         // `count_stuck` may have said it again since the state machine took it back.
                         let was_stuck = self.stuck.remove(&id).and_then(|_| self.group.catalog.get(id));
                         if let Some(database) = was_stuck {
@@ -309,23 +320,29 @@ impl Scheduler {
         catalog.stuck_bytes.store(bytes, Ordering::Relaxed);
     }
 
+    /// INVARIANT: no room is expected of a database whose last attempt failed, and it goes behind others: a few large ones that cannot be stored would
+    /// else be all that is due at the node's limit. Tested by `databases_that_cannot_be_stored_keep_no_other_from_making_room`.
     fn due(&mut self) -> VecDeque<Arc<group::Database>> {
         let now = Instant::now();
         self.urgent.extend(self.group.catalog.take_urgent());
         self.retry_after.retain(|_, at| *at > now);
+        let catalog = &self.group.catalog;
+        let is_dirty = |database: Arc<group::Database>| database.published.load().changed_since.is_some();
+        self.outage.retain(|id| catalog.get(id).is_some_and(is_dirty));
+        let (urgent, options, outage) = (&self.urgent, &self.options, &self.outage);
+        let freed = |id, bytes| if outage.has_failed(id) { 0 } else { bytes };
         let busy: HashSet<DatabaseId> = self.busy.values().copied().collect();
         let mut node_bytes = self.groups.led_overlay_bytes();
         let mut dirty = Vec::new();
-        for database in self.group.catalog.dirty() {
+        for database in catalog.dirty() {
             let bytes = database.published.load().overlay_bytes;
             if busy.contains(&database.id) {
-                node_bytes = node_bytes.saturating_sub(bytes);
+                node_bytes = node_bytes.saturating_sub(freed(database.id, bytes));
             } else if !self.retry_after.contains_key(&database.id) {
                 dirty.push((bytes, database));
             }
         }
-        let (urgent, options) = (&self.urgent, &self.options);
-        dirty.sort_by_key(|(bytes, database)| std::cmp::Reverse((urgent.contains(&database.id), *bytes)));
+        dirty.sort_by_key(|(bytes, database)| Reverse((urgent.contains(&database.id), *bytes)));
         dirty.retain(|(bytes, database)| {
             let snapshot = database.published.load();
             let is_old = snapshot
@@ -334,9 +351,13 @@ impl Scheduler {
             let is_over = node_bytes > options.node_bytes / 4 * 3;
             let is_due = is_old || is_over || *bytes >= options.flush_bytes || urgent.contains(&database.id);
             if is_due {
-                node_bytes = node_bytes.saturating_sub(*bytes);
+                node_bytes = node_bytes.saturating_sub(freed(database.id, *bytes));
             }
             is_due
+        });
+        dirty.sort_by_cached_key(|(_, database)| {
+            let goes_last = outage.has_failed(database.id) && !urgent.contains(&database.id);
+            (is_small(&database.published.load()), goes_last)
         });
         // Whoever is neither among them nor under way does not wait any more.
         let due = dirty.iter().map(|(_, database)| database.id).chain(busy);
@@ -358,8 +379,7 @@ impl Scheduler {
                 continue;
             };
             if base.writer.checkpoints().len() > 1 {
-                let outdated_for = self.group.pages.bases.outdated_for();
-                self.untidy.insert(id, Instant::now() + outdated_for);
+                self.tidy_later(id);
             }
             closing.push(async move {
                 if let Err(error) = base.writer.close().await {

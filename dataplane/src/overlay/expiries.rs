@@ -42,6 +42,11 @@ impl Expiries {
         self.by_time.range(..=now_ms).map(|(_, many)| many).sum()
     }
 
+    /// When the first one's time is over.
+    pub(crate) fn earliest(&self) -> Option<u64> {
+        self.by_time.get_min().map(|(time, _)| *time)
+    }
+
     /// Times with how many records end then.
     pub(crate) fn iter(&self) -> impl Iterator<Item = (u64, u64)> {
         self.by_time.iter().map(|(time, many)| (*time, *many))
@@ -70,6 +75,7 @@ mod tests {
                 let live = list.iter().filter(|time| **time > now).count() as u64;
                 prop_assert_eq!(expiries.live(now), live);
                 prop_assert_eq!(expiries.over(now), list.len() as u64 - live);
+                prop_assert_eq!(expiries.earliest(), list.iter().min().copied());
             }
         }
     }

@@ -176,3 +176,33 @@ async fn a_materialization_of_many_tables_ends() {
     assert_page(&bases, &after, 25_600, 1).await;
     assert_page(&bases, &after, 7, 2).await;
 }
+
+#[tokio::test]
+async fn expired_records_cost_no_more_after_many_days() {
+    let store = Store::memory();
+    let mut options = options();
+    (options.block_cache_bytes, options.table_bytes) = (0, 16 << 20);
+    let bases = Bases::new(store.clone(), options);
+    let mut writer = bases.writer(DatabaseId::random(), EPOCH).await.expect("open");
+    let read = || {
+        let of_area = |area| store.metrics().count(Operation::Get, area).bytes;
+        Area::ALL.map(of_area).iter().sum::<u64>()
+    };
+    for day in 1..=4 {
+        for key in std::iter::repeat_with(|| [rand::random::<[u8; 32]>(); 8].concat()).take(1200) {
+            writer.put_record(&key, day, b"reply").await.expect("put");
+        }
+        writer.checkpoint(Version(day)).await.expect("stored");
+        writer.delete_expired_records(day, day).await.expect("deleted");
+        writer.checkpoint(Version(day)).await.expect("stored");
+        assert_eq!(writer.expired(day).await, 0);
+        let before = read();
+        writer
+            .delete_expired_records(day + 1, day + 1)
+            .await
+            .expect("there is none");
+        // A day's keys are 300 KB. Of each table its index and a block may be read.
+        let bytes = read() - before;
+        assert!(bytes <= writer.tables() as u64 * 40_000, "{bytes} on day {day}");
+    }
+}

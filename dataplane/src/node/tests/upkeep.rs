@@ -1,8 +1,8 @@
 //! What stays in the object store, and what goes.
 
-use super::{PATIENCE, insert, options, run, with_table};
+use super::{PATIENCE, insert, options, run, started, until, with_table};
 use crate::base::{self, Checkpoint};
-use crate::materialize::{materialize, tidy};
+use crate::materialize::{Left, materialize, tidy};
 use crate::node::Node;
 use crate::overlay::Walk;
 use object_store::ObjectMeta;
@@ -42,9 +42,11 @@ async fn a_copy_that_takes_long_keeps_its_checkpoint() {
     let group = &node.home.group;
     let database = group.catalog.find("app").expect("there");
     let is_kept = async || {
-        tidy(group, &database).await.expect("tidied");
+        let left = tidy(group, &database).await.expect("tidied");
         let all = group.pages.bases.checkpoints(database.id, database.epoch).await;
-        all.expect("asked").contains(&first)
+        let is_kept = all.expect("asked").contains(&first);
+        assert_eq!(left == Left::More, is_kept, "it is tidied again then");
+        is_kept
     };
     let mut walk = Walk::new(&group.pages, &database.published.load_full());
     insert(&node, "app", 1).await;
@@ -80,6 +82,29 @@ async fn copies_that_take_long_keep_no_other_checkpoint_of_a_database_that_is_wr
     tidy(group, &database).await.expect("tidied");
     let left = group.pages.bases.checkpoints(database.id, database.epoch).await;
     assert_eq!(left.expect("asked").len(), walks.len() + 1);
+    node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_manifests_of_a_tidying_go_too() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let mut options = options(dir.path());
+    options.materialize.idle = Duration::from_secs(1);
+    // Longer than it takes to make the checkpoints, and to give them up.
+    options.base.outdated_for = Duration::from_secs(4);
+    options.base.garbage_age = Duration::from_secs(2);
+    options.base.tables_max = usize::MAX;
+    let node = Node::start(options).await.expect("starts");
+    with_table(&node, "app").await;
+    let mut last = stored(&node).await;
+    for _ in 0..20 {
+        insert(&node, "app", 1).await;
+        last = stored(&node).await;
+    }
+    let manifests = format!("objects/db/{}/{:020}/manifest", last.database, 1);
+    let count = || std::fs::read_dir(dir.path().join(&manifests)).map_or(0, Iterator::count);
+    assert!(count() > 20);
+    until("few are left", || count() < 16).await;
     node.stop().await;
 }
 
@@ -263,5 +288,53 @@ async fn at_the_nodes_limit_the_largest_overlays_go_and_not_those_of_who_waits()
     insert(&node, "large", 1).await;
     stored_as(&node, "large").await;
     assert!(app.published.load().checkpoint.is_none());
+    node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn databases_that_cannot_be_stored_keep_no_other_from_making_room() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let mut options = options(dir.path());
+    (options.overlay_node_bytes, options.database.overlay_node_bytes) = (4 << 20, 4 << 20);
+    options.database.overlay_wait = PATIENCE;
+    let node = Node::start(options).await.expect("starts");
+    let bases = dir.path().join("objects/db");
+    let write = async |name: &str, bytes: usize| {
+        let sql = format!("INSERT INTO t (v) VALUES (randomblob({bytes}))");
+        run(&node, name, &[&sql]).await.remove(0).expect("it is written");
+    };
+    // Half of the limit, and larger than all others.
+    for number in 0..20 {
+        let name = format!("failing-{number}");
+        with_table(&node, &name).await;
+        let id = node.home.group.catalog.find(&name).expect("there").id;
+        std::fs::write(bases.join(format!("{id}/{:020}", 1)), "no folder").expect("it is in the way");
+        write(&name, 100_000).await;
+    }
+    for number in 0..50 {
+        let name = format!("sound-{number}");
+        with_table(&node, &name).await;
+        write(&name, 60_000).await;
+    }
+    node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_local_snapshot_without_room_is_a_trouble_until_there_is_one() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let mut options = options(dir.path());
+    options.snapshot_age = Duration::ZERO;
+    let node = started(options).await;
+    let is_said = || {
+        let troubles = node.troubles(&node.home);
+        troubles
+            .iter()
+            .any(|it| it.kind == orion_api::admin::TroubleKind::DiskFull)
+    };
+    let no_room = crate::failpoints::Fault::inject("snapshot::no_room", "return", dir.path());
+    with_table(&node, "app").await;
+    until("it is said", is_said).await;
+    drop(no_room);
+    until("it is said no more", || !is_said()).await;
     node.stop().await;
 }
