@@ -13,7 +13,7 @@ use super::chain::Chain;
 use super::{Counters, Error, snapshots};
 use crate::causes;
 use crate::clock::now_ms;
-use crate::group::Group;
+use crate::group::{self, Group};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
@@ -22,6 +22,9 @@ use tokio_util::sync::CancellationToken;
 
 /// Pause after a failure: each attempt may write as much as there is room for.
 const RETRY_AFTER: Duration = Duration::from_secs(300);
+
+/// The same where no majority answered: nothing was written.
+const UNCONFIRMED_RETRY_AFTER: Duration = Duration::from_secs(5);
 
 /// Makes the snapshots of one group that are ordered, one at a time.
 #[derive(Clone)]
@@ -52,8 +55,11 @@ impl Snapshotter {
             while let Some(Err(error)) = stop.run_until_cancelled(self.once()).await {
                 self.counters.failures.fetch_add(1, Relaxed);
                 tracing::warn!(group = %self.group.name, "the log archive goes on without a new snapshot, which is tried again: {}", causes::text(&error));
-                let pause = tokio::time::sleep(RETRY_AFTER);
-                stop.run_until_cancelled(pause).await;
+                let pause = match error {
+                    Error::Group(group::Error::NotLeader) => UNCONFIRMED_RETRY_AFTER,
+                    _ => RETRY_AFTER,
+                };
+                stop.run_until_cancelled(tokio::time::sleep(pause)).await;
             }
         }
     }
