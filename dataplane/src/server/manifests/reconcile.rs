@@ -29,7 +29,7 @@ const AGAIN_ALL: Duration = Duration::from_secs(60);
 /// When those are looked at again that are not as they are to be.
 const AGAIN_WAITING: Duration = Duration::from_secs(2);
 
-/// LIMIT: of them in each such time, on the average, and more when a script has ended. A look may cost requests to the object store.
+/// LIMIT: of them in each such time, on the average; more when a script has ended, and all with all others. A look may cost requests to the object store.
 const WAITING_AT_ONCE: usize = 20;
 
 /// Acts that lead to further ones, in one look: to make, or to drop and let go.
@@ -71,10 +71,10 @@ impl Reconciler {
                 if before != reached {
                     due.insert(group.clone());
                 }
+                waiting.retain(|key| !due.contains(key));
                 waiting.append(&mut self.look_at(&hosted, due, &reached).await);
-                if looks_at_waiting {
-                    waiting_at = Instant::now() + AGAIN_WAITING * (waiting.len() / WAITING_AT_ONCE) as u32;
-                }
+                let at = Instant::now() + AGAIN_WAITING * (waiting.len() / WAITING_AT_ONCE) as u32;
+                waiting_at = if looks_at_waiting { at } else { at.min(waiting_at) };
             } else {
                 waiting.clear();
                 all_at = None;
