@@ -302,6 +302,8 @@ pub(crate) struct Catalog {
     overlay_bytes: AtomicU64,
     /// Those of them that no materialization makes fewer.
     pub(crate) stuck_bytes: AtomicU64,
+    /// The last local snapshot that was tried had no room on the disk.
+    pub(crate) snapshot_lacks_room: AtomicBool,
     /// Notes of pages that are in the base, of all databases.
     notes: AtomicU64,
     pub(super) applied_index: AtomicU64,

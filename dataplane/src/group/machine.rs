@@ -377,7 +377,7 @@ fn database_id(bytes: &[u8]) -> Result<DatabaseId, Refused> {
 
 impl RaftStateMachine<Types> for Machine {
     type SnapshotData = SnapshotFile;
-    type SnapshotBuilder = Captured;
+    type SnapshotBuilder = Builder;
 
     async fn applied_state(&mut self) -> io::Result<(Option<LogId>, StoredMembership)> {
         Ok((self.last, self.membership.clone()))
@@ -397,8 +397,8 @@ impl RaftStateMachine<Types> for Machine {
         Ok(())
     }
 
-    async fn get_snapshot_builder(&mut self) -> Captured {
-        Captured {
+    async fn get_snapshot_builder(&mut self) -> Builder {
+        let captured = Captured {
             last: self.last,
             membership: self.membership.clone(),
             format_level: self.catalog.format_level(),
@@ -409,7 +409,9 @@ impl RaftStateMachine<Types> for Machine {
             objects: self.catalog.objects.all(),
             databases: self.catalog.all().iter().map(Captured::database).collect(),
             path: self.path.clone(),
-        }
+        };
+        let catalog = Arc::clone(&self.catalog);
+        Builder { captured, catalog }
     }
 
     async fn install_snapshot(
@@ -448,28 +450,39 @@ impl RaftStateMachine<Types> for Machine {
     }
 }
 
-impl RaftSnapshotBuilder<Types> for Captured {
+/// Writes a local snapshot.
+pub(crate) struct Builder {
+    pub(super) captured: Captured,
+    catalog: Arc<Catalog>,
+}
+
+impl RaftSnapshotBuilder<Types> for Builder {
     type SnapshotData = SnapshotFile;
 
     async fn build_snapshot(&mut self) -> io::Result<SnapshotOf<Types, SnapshotFile>> {
-        let captured = self.clone();
-        match durable::aside(move || captured.write()).await? {
+        let captured = self.captured.clone();
+        let written = durable::aside(move || captured.write()).await?;
+        let lacks_room = written.as_ref().is_err_and(|error| error.is_for_lack_of_room());
+        self.catalog
+            .snapshot_lacks_room
+            .store(lacks_room, Ordering::Relaxed);
+        match written {
             Ok(snapshot) => Ok(SnapshotOf::<Types, SnapshotFile> {
                 meta: SnapshotMetaOf::<Types> {
-                    last_log_id: self.last,
-                    last_membership: self.membership.clone(),
+                    last_log_id: self.captured.last,
+                    last_membership: self.captured.membership.clone(),
                 },
                 snapshot,
             }),
             // To Raft a snapshot that failed is the end of the group. One that holds nothing is older than any and
             // changes nothing; the next that is asked for may be smaller, because what was materialized meanwhile
             // is not in it.
-            Err(error) if error.is_for_lack_of_room() => {
+            Err(error) if lacks_room => {
                 tracing::warn!(%error, "no room for a local snapshot; it will be tried again");
                 Ok(SnapshotOf::<Types, SnapshotFile> {
                     meta: SnapshotMetaOf::<Types>::default(),
                     snapshot: SnapshotFile {
-                        path: self.path.clone(),
+                        path: self.captured.path.clone(),
                     },
                 })
             }

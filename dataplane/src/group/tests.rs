@@ -589,6 +589,7 @@ async fn rich(dir: &Path) -> (Member, SnapshotFile) {
         .machine
         .get_snapshot_builder()
         .await
+        .captured
         .write()
         .expect("written");
     (member, file)

@@ -72,37 +72,40 @@ enum Error {
 }
 
 impl Error {
-    fn trouble(&self, text: &str) -> Trouble {
+    /// The same for as long as it lasts: the causes of a request to the object store say how long it took.
+    fn trouble(&self) -> Trouble {
         let kind = match self {
             Error::Elsewhere(_) => TroubleKind::GroupElsewhere,
             _ => TroubleKind::NotInGroup,
         };
-        Trouble {
-            kind,
-            message: text.to_owned(),
-        }
+        let message = match self {
+            Error::Owner(crate::owner::Error::Store(error)) => format!("{self}: {error}"),
+            _ => causes::text(self),
+        };
+        Trouble { kind, message }
     }
 }
 
 impl Companion {
     /// Runs until `stop`.
     pub(super) async fn run(self, stop: CancellationToken) {
-        let mut said = String::new();
+        let mut said = None;
         loop {
             let Some(stepped) = stop.run_until_cancelled(self.step()).await else {
                 return;
             };
             if let Err(error) = &stepped {
-                let text = causes::text(error);
-                self.unsettled.note(error.trouble(&text));
-                if text != said {
+                let trouble = error.trouble();
+                self.unsettled.note(trouble.clone());
+                if said.as_ref() != Some(&trouble) {
+                    let text = causes::text(error);
                     // In the log only: the operator puts its own advice behind the trouble, and has little room.
                     let advice = match error {
                         Error::Elsewhere(_) => "; if no disk of the group is left, see `orion recover`",
                         _ => "",
                     };
                     tracing::info!(group = %self.group.name, "not settled in the group yet: {text}{advice}");
-                    said = text;
+                    said = Some(trouble);
                 }
             } else {
                 self.unsettled.clear();

@@ -5,6 +5,7 @@ use crate::store::{Kind, Probe};
 use orion_api::admin::{Trouble, TroubleKind};
 use parking_lot::Mutex;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 /// What a start has to wait for anyway is no trouble yet.
@@ -77,12 +78,18 @@ impl Node {
                     "the object store does not answer",
                 ),
             });
-        let of_disk = (!self.disk().is_writable()).then(|| {
-            trouble(
-                TroubleKind::DiskFull,
-                "the disk has no room for the log: nothing is written",
-            )
-        });
+        let snapshot_lacks_room = &hosted.group.catalog.snapshot_lacks_room;
+        let of_disk = match (
+            self.disk().is_writable(),
+            snapshot_lacks_room.load(Ordering::Relaxed),
+        ) {
+            (false, _) => Some("the disk has no room for the log: nothing is written"),
+            (true, true) => {
+                Some("the disk has no room for a local snapshot: the log grows until there is one")
+            }
+            (true, false) => None,
+        };
+        let of_disk = of_disk.map(|message| trouble(TroubleKind::DiskFull, message));
         let retired = hosted
             .group
             .retired()

@@ -80,7 +80,7 @@ pub enum TroubleKind {
     ObjectStoreUnavailable,
     /// The object store refuses the credentials.
     ObjectStoreDenied,
-    /// The disk has no room for the log.
+    /// The disk has no room for the log, or for the local snapshot that makes it shorter.
     DiskFull,
     /// The group of this name in the object store was begun by a node that nobody here knows.
     GroupElsewhere,

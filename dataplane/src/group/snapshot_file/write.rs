@@ -64,6 +64,15 @@ impl Captured {
                 source,
             }
         };
+        fail::fail_point!(
+            "snapshot::no_room",
+            crate::failpoints::strikes(&self.path),
+            |_| {
+                Err(io("write the local snapshot")(
+                    std::io::ErrorKind::StorageFull.into(),
+                ))
+            }
+        );
         let file = File::create(&temporary).map_err(io("create the local snapshot"))?;
         let mut out = BufWriter::with_capacity(64 << 10, InPieces::new(&file));
         self.write_to(&mut out).map_err(io("write the local snapshot"))?;
