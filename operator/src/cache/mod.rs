@@ -234,16 +234,25 @@ impl Caches {
 
     /// Databases that are in a group, or are to be.
     pub fn databases_of(&self, group: &ObjectKey) -> Vec<(ObjectKey, Arc<Database>)> {
-        self.databases
-            .all(|key, database| refers_to(database, &key.namespace, group))
+        let group = (group.namespace.as_str(), group.name.as_str());
+        self.databases.all(|_, database| home(database) == group)
     }
 }
 
-/// Whether a Database is in a group as far as is known: see `plan::present_group`.
-fn refers_to(database: &Database, own_namespace: &str, group: &ObjectKey) -> bool {
+/// The group that a Database is in as far as is known: see `plan::present_group`.
+pub(crate) fn home_of(database: &Database) -> ObjectKey {
+    let (namespace, name) = home(database);
+    ObjectKey::new(namespace, name)
+}
+
+/// Its namespace and name, not copied: all Databases are asked at each look at a group.
+fn home(database: &Database) -> (&str, &str) {
     let status = database.status.as_ref();
     let handled = status.and_then(|status| status.handled_group_ref.as_ref());
     let present = handled.unwrap_or(&database.spec.group_ref);
-    let namespace = present.namespace.as_deref().unwrap_or(own_namespace);
-    present.name == group.name && namespace == group.namespace
+    let namespace = present
+        .namespace
+        .as_ref()
+        .or(database.metadata.namespace.as_ref());
+    (namespace.map_or("", String::as_str), &present.name)
 }

@@ -7,7 +7,7 @@
 use crate::names::DATABASE;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::runtime::watcher::Event;
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 /// Name of an object in its namespace; the namespace is empty for objects of the cluster.
@@ -103,45 +103,81 @@ pub fn version(metadata: &ObjectMeta) -> u64 {
 /// All objects of a kind.
 #[derive(Debug)]
 pub struct Store<T> {
-    entries: RwLock<HashMap<ObjectKey, Arc<Entry<T>>>>,
+    entries: RwLock<Entries<T>>,
+}
+
+#[derive(Debug)]
+struct Entries<T> {
+    by_name: HashMap<ObjectKey, Arc<Entry<T>>>,
+    /// Names by the identity of their controller: each look at one of thousands of Databases asks for its own.
+    by_owner: HashMap<String, Vec<ObjectKey>>,
+}
+
+impl<T> Entries<T> {
+    fn insert(&mut self, key: ObjectKey, entry: Entry<T>) {
+        self.remove(&key);
+        if let Some(owner) = entry.owner.clone() {
+            self.by_owner.entry(owner).or_default().push(key.clone());
+        }
+        self.by_name.insert(key, Arc::new(entry));
+    }
+
+    fn remove(&mut self, key: &ObjectKey) {
+        if let Some(entry) = self.by_name.remove(key)
+            && let Some(owner) = &entry.owner
+            && let Some(owned) = self.by_owner.get_mut(owner)
+        {
+            owned.retain(|other| other != key);
+            if owned.is_empty() {
+                self.by_owner.remove(owner);
+            }
+        }
+    }
 }
 
 impl<T> Default for Store<T> {
     fn default() -> Store<T> {
+        let entries = Entries {
+            by_name: HashMap::new(),
+            by_owner: HashMap::new(),
+        };
         Store {
-            entries: RwLock::default(),
+            entries: RwLock::new(entries),
         }
     }
 }
 
 impl<T> Store<T> {
-    fn read(&self) -> RwLockReadGuard<'_, HashMap<ObjectKey, Arc<Entry<T>>>> {
+    fn read(&self) -> RwLockReadGuard<'_, Entries<T>> {
         self.entries.read().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn write(&self) -> RwLockWriteGuard<'_, HashMap<ObjectKey, Arc<Entry<T>>>> {
+    fn write(&self) -> RwLockWriteGuard<'_, Entries<T>> {
         self.entries.write().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// How many there are.
     pub fn count(&self) -> usize {
-        self.read().len()
+        self.read().by_name.len()
     }
 
     /// One of them.
     pub fn entry(&self, key: &ObjectKey) -> Option<Arc<Entry<T>>> {
-        self.read().get(key).cloned()
+        self.read().by_name.get(key).cloned()
     }
 
     /// What is kept of one of them.
     pub fn get(&self, key: &ObjectKey) -> Option<Arc<T>> {
-        self.read().get(key).map(|entry| Arc::clone(&entry.value))
+        self.read().by_name.get(key).map(|entry| Arc::clone(&entry.value))
     }
 
     /// All that are wanted, in no order.
     pub fn all(&self, mut is_wanted: impl FnMut(&ObjectKey, &T) -> bool) -> Vec<(ObjectKey, Arc<T>)> {
         let entries = self.read();
-        let wanted = entries.iter().filter(|(key, entry)| is_wanted(key, &entry.value));
+        let wanted = entries
+            .by_name
+            .iter()
+            .filter(|(key, entry)| is_wanted(key, &entry.value));
         wanted
             .map(|(key, entry)| (key.clone(), Arc::clone(&entry.value)))
             .collect()
@@ -150,13 +186,24 @@ impl<T> Store<T> {
     /// Names of all that are wanted, in no order.
     pub fn names(&self, is_wanted: impl Fn(&ObjectKey, &Entry<T>) -> bool) -> Vec<ObjectKey> {
         let entries = self.read();
-        let wanted = entries.iter().filter(|(key, entry)| is_wanted(key, entry));
+        let wanted = entries
+            .by_name
+            .iter()
+            .filter(|(key, entry)| is_wanted(key, entry));
         wanted.map(|(key, _)| key.clone()).collect()
+    }
+
+    /// Those whose controller has this identity, in no order.
+    pub fn owned_by(&self, owner: &str) -> Vec<(ObjectKey, Arc<Entry<T>>)> {
+        let entries = self.read();
+        let owned = entries.by_owner.get(owner).into_iter().flatten();
+        let with_entry = |key: &ObjectKey| Some((key.clone(), Arc::clone(entries.by_name.get(key)?)));
+        owned.filter_map(with_entry).collect()
     }
 
     /// Looks at each of them.
     pub fn for_each(&self, mut look: impl FnMut(&ObjectKey, &T)) {
-        for (key, entry) in self.read().iter() {
+        for (key, entry) in &self.read().by_name {
             look(key, &entry.value);
         }
     }
@@ -164,22 +211,31 @@ impl<T> Store<T> {
     /// An object as the watch has it, or as the server answered to a write.
     pub fn put(&self, key: ObjectKey, entry: Entry<T>) {
         let mut entries = self.write();
-        if entries.get(&key).is_none_or(|there| there.is_replaced_by(&entry)) {
-            entries.insert(key, Arc::new(entry));
+        if entries
+            .by_name
+            .get(&key)
+            .is_none_or(|there| there.is_replaced_by(&entry))
+        {
+            entries.insert(key, entry);
         }
     }
 
     /// An object that is gone. Another one of its name stays.
     pub fn gone(&self, key: &ObjectKey, uid: &str) {
         let mut entries = self.write();
-        if entries.get(key).is_some_and(|there| there.uid == uid) {
+        if entries.by_name.get(key).is_some_and(|there| there.uid == uid) {
             entries.remove(key);
         }
     }
 
     /// Notes that this version of an object holds that content.
     pub fn verified(&self, key: &ObjectKey, version: u64, content: Content) {
-        if let Some(entry) = self.read().get(key).filter(|entry| entry.version == version) {
+        if let Some(entry) = self
+            .read()
+            .by_name
+            .get(key)
+            .filter(|entry| entry.version == version)
+        {
             *entry.holds.lock().unwrap_or_else(PoisonError::into_inner) = Some(content);
         }
     }
@@ -208,10 +264,16 @@ impl Listing {
                 store.put(key, entry);
             }
             Event::InitDone => {
-                let seen: std::collections::HashSet<ObjectKey> =
-                    self.seen.take().unwrap_or_default().into_iter().collect();
+                let seen: HashSet<ObjectKey> = self.seen.take().unwrap_or_default().into_iter().collect();
                 let is_ours = |key: &ObjectKey| namespace.is_none_or(|namespace| key.namespace == namespace);
-                store.write().retain(|key, _| !is_ours(key) || seen.contains(key));
+                let entries = &mut *store.write();
+                let gone = entries
+                    .by_name
+                    .keys()
+                    .filter(|key| is_ours(key) && !seen.contains(key));
+                for key in Vec::from_iter(gone.cloned()) {
+                    entries.remove(&key);
+                }
                 return true;
             }
             Event::Apply(object) => {
@@ -280,6 +342,27 @@ mod tests {
             assert!(listing.apply(&store, namespace, Event::InitDone, |(): ()| entry("a", 1)));
             assert_eq!(seen(&store), left, "{namespace:?}");
         }
+    }
+
+    #[test]
+    fn an_object_is_found_by_its_present_owner_only() {
+        let (store, mut listing) = (Store::default(), Listing::default());
+        let owned = |(owner, version): (&str, u64)| {
+            let (key, mut entry) = entry("a", version);
+            entry.owner = Some(owner.to_owned());
+            (key, entry)
+        };
+        let mut after = |event| {
+            listing.apply(&store, None, event, owned);
+            ["first", "second"].map(|owner| store.owned_by(owner).len())
+        };
+        assert_eq!(after(Event::Apply(("first", 1))), [1, 0]);
+        assert_eq!(after(Event::Apply(("first", 2))), [1, 0]);
+        assert_eq!(after(Event::Apply(("second", 3))), [0, 1]);
+        assert_eq!(after(Event::Delete(("second", 4))), [0, 0]);
+        assert_eq!(after(Event::Apply(("first", 5))), [1, 0]);
+        assert_eq!(after(Event::InitDone), [0, 0]);
+        assert!(store.read().by_owner.is_empty());
     }
 
     #[test]

@@ -3,10 +3,8 @@
 
 mod queue;
 
-use crate::cache::{Caches, ObjectKey, Scope, Target, Wake};
-use crate::effects::{
-    Endpoint, Error, Events, Shared, Writes, group_of, reconcile_database, reconcile_group,
-};
+use crate::cache::{Caches, ObjectKey, Scope, Target, Wake, home_of};
+use crate::effects::{Endpoint, Error, Events, Shared, Writes, reconcile_database, reconcile_group};
 use crate::metrics::{Kind, Metrics};
 use crate::names;
 use crate::plan::Lives;
@@ -206,7 +204,7 @@ fn wake(caches: &Arc<Caches>, queues: &Arc<Queues>) -> Wake {
     Arc::new(move |target| {
         let add_database = |key: ObjectKey| {
             let database = caches.upgrade().and_then(|caches| caches.databases.get(&key));
-            queues.databases.add(key, database.as_deref().map(group_of));
+            queues.databases.add(key, database.as_deref().map(home_of));
         };
         match target {
             Target::Database(key) => add_database(key),

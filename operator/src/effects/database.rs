@@ -7,12 +7,12 @@ use super::home::{namespace_of, node_of, see_group};
 use super::keys::Key;
 use super::objects::{Ensured, Objects, title};
 use super::{Error, Shared, now, secrets, source, status, unix_now};
-use crate::cache::{ObjectKey, Owned};
+use crate::cache::{ObjectKey, Owned, home_of};
 use crate::metrics;
 use crate::plan::{
     DatabaseAction, DatabaseObserved, DatabasePlan, GroupSeen, ObjectsSeen, Rotation, Seen, SourceSeen,
     database_action_notice, database_notices, is_adopted, is_loaded, main_secret_name, name_in_group,
-    note_limits, plan_database, present_group, retained_notice, shared_secret,
+    note_limits, plan_database, retained_notice, shared_secret,
 };
 use crate::render::{DatabaseObjects, Home, TokenSecret, database_objects, endpoint};
 use k8s_openapi::jiff::Timestamp;
@@ -113,12 +113,6 @@ async fn reconcile(shared: &Shared, database: &Database) -> Result<Duration, Err
     Ok(earlier.into_iter().flatten().fold(again, Duration::min))
 }
 
-/// The group that a database is in, as far as is known.
-pub(crate) fn group_of(database: &Database) -> ObjectKey {
-    let present = present_group(database);
-    ObjectKey::new(present.namespace.as_deref().unwrap_or_default(), &present.name)
-}
-
 /// A tenth of the time for which a database has not been ready, up to `most`: each look may cost requests to the object store, and thousands may
 /// wait for days.
 fn patience(status: &DatabaseStatus, most: Duration) -> Duration {
@@ -146,7 +140,7 @@ pub(super) struct Look<'a> {
 
 impl<'a> Look<'a> {
     async fn new(shared: &'a Shared, database: &'a Database) -> Result<Look<'a>, Error> {
-        let group_key = group_of(database);
+        let group_key = home_of(database);
         let group = shared.caches.groups.get(&group_key);
         let own_namespace = namespace_of(shared, database, group.as_deref()).await?;
         let seen = match &group {

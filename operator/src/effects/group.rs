@@ -24,10 +24,14 @@ use orion_crds::database::Phase;
 use orion_crds::group::{AuthMode, ReplicationGroupStatus, TlsPolicy, condition, reason};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// When actions are tried again that the API server refused. A change of the spec makes a look at once.
 const AGAIN_REFUSED: Duration = Duration::from_secs(10);
+
+/// For so long the number of databases in a status stays as it is. Each write of it brings another look, which lists them all: while many are
+/// made that would go on without a pause.
+pub(super) const COUNTED_FOR: Duration = Duration::from_secs(2);
 
 /// Looks, plans, writes the status, and does what is planned. Returns when to look again at the latest.
 pub async fn reconcile_group(shared: &Shared, group: &ReplicationGroup) -> Result<Duration, Error> {
@@ -47,6 +51,14 @@ pub async fn reconcile_group(shared: &Shared, group: &ReplicationGroup) -> Resul
         plan = look.plan()?;
     }
     let before = group.status.as_ref();
+    let counted = before.and_then(|before| before.databases.clone());
+    let is_other = counted != plan.status.databases;
+    let is_count_due = is_other && shared.kept.counted.has(&key.to_string(), Instant::now());
+    if is_count_due {
+        plan.status.databases = counted;
+    } else if is_other {
+        shared.kept.counted.note(key.to_string(), Instant::now());
+    }
     let written = status::write(&api, &shared.writes, group, before, &plan.status).await?;
     if plan.may_go {
         status::finalize(&api, &shared.writes, written.as_ref().unwrap_or(group), false).await?;
@@ -80,6 +92,7 @@ pub async fn reconcile_group(shared: &Shared, group: &ReplicationGroup) -> Resul
         (false, _) if shared.kept.refusals.waits(&key) => AGAIN_BUDGET,
         (false, _) => Duration::from_millis(500),
         (true, _) if rotates => Duration::from_secs(1),
+        (true, _) if is_count_due => COUNTED_FOR,
         (true, false) if is_only_refused => AGAIN_REFUSED,
         (true, false) => Duration::from_secs(2),
         (true, true) => again_ready(shared.caches.groups.count(), shared.caches.databases.count()),

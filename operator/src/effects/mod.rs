@@ -31,7 +31,6 @@ mod trouble;
 mod unwanted;
 mod validity;
 
-pub(crate) use database::group_of;
 pub use database::reconcile_database;
 pub use error::Error;
 pub use events::Events;
@@ -120,6 +119,8 @@ pub(crate) struct Kept {
     refused_scripts: recent::Recent<5>,
     /// Databases whose look failed at the API server, and could not say so in their status. They are tried again within half a minute.
     failing: recent::Recent<120>,
+    /// Groups whose status got another number of databases.
+    counted: recent::Recent<{ group::COUNTED_FOR.as_secs() }>,
     refusals: refusals::Refusals,
 }
 

@@ -4,7 +4,7 @@
 use super::Error;
 use super::database::Look;
 use super::objects::Objects;
-use crate::cache::{Entry, ObjectKey};
+use crate::cache::Store;
 use crate::plan::{keys_secret_name, main_secret_name};
 use crate::render::{database_object, service_name};
 use kube::ResourceExt;
@@ -17,19 +17,19 @@ impl Look<'_> {
     pub(super) fn unwanted(&self) -> Vec<Value> {
         let database = self.database;
         let (own, namespace) = (database.name_any(), database.namespace().unwrap_or_default());
-        let is_ours = |key: &ObjectKey, entry: &Entry<()>| {
-            key.namespace == namespace
-                && entry.owner.is_some()
-                && entry.owner == database.metadata.uid
-                && entry.database.as_ref() == Some(&own)
-                && !entry.is_terminating
+        let ours = |store: &Store<()>| {
+            let owned = database.metadata.uid.iter().flat_map(|uid| store.owned_by(uid));
+            let ours = owned.filter(|(key, entry)| {
+                key.namespace == namespace && entry.database.as_ref() == Some(&own) && !entry.is_terminating
+            });
+            Vec::from_iter(ours.map(|(key, _)| key))
         };
         let mut named = vec![main_secret_name(database), keys_secret_name(database)];
         named.extend(database.spec.tokens.iter().map(|token| token.secret_name.clone()));
         let caches = &self.shared.caches;
-        let mut secrets = caches.secrets.names(is_ours);
+        let mut secrets = ours(&caches.secrets);
         secrets.retain(|key| !named.contains(&key.name));
-        let mut services = caches.services.names(is_ours);
+        let mut services = ours(&caches.services);
         services.retain(|key| Some(key.name.as_str()) != service_name(database));
         let secrets = secrets.iter().map(|key| ("Secret", &key.name));
         let services = services.iter().map(|key| ("Service", &key.name));

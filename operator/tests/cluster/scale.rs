@@ -26,9 +26,12 @@ struct Scale {
     rest: Duration,
 }
 
+#[derive(Debug)]
 struct Figures {
     groups_ready: Duration,
     databases_ready: Duration,
+    /// Looks at a group meanwhile, a second.
+    looks_at_a_group: f64,
     one_more_ready: Duration,
     refused: f64,
     cpu_of_a_core: f64,
@@ -44,6 +47,8 @@ async fn five_groups_and_500_databases_settle_and_then_nothing_is_asked() {
     };
     let figures = run(&scale).await;
     assert_eq!(figures.refused, 0.0, "the server was asked for too much");
+    // Two for each new count, which stays for two seconds.
+    assert!(figures.looks_at_a_group <= 1.5, "{figures:?}");
     assert!(
         figures.one_more_ready <= Duration::from_secs(2),
         "{:?}",
@@ -105,7 +110,8 @@ async fn run(scale: &Scale) -> Figures {
     }
     are_ready(&program, "ReplicationGroup", scale.groups).await;
     let groups_ready = begun.elapsed();
-    let begun = Instant::now();
+    let looks = || program.metric("orion_operator_reconciles_total", "ReplicationGroup");
+    let (looked, begun) = (looks().await, Instant::now());
     let wishes =
         (0..scale.databases).map(|number| (&namespaces[number % scale.groups], format!("db-{number}")));
     stream::iter(wishes)
@@ -113,6 +119,7 @@ async fn run(scale: &Scale) -> Figures {
         .await;
     are_ready(&program, "Database", scale.databases).await;
     let databases_ready = begun.elapsed();
+    let looks_at_a_group = (looks().await - looked) / scale.groups as f64 / databases_ready.as_secs_f64();
 
     // Groups say at their next look how many databases they have.
     all_are_looked_at(&ground, &program, &namespaces, "first").await;
@@ -145,6 +152,7 @@ async fn run(scale: &Scale) -> Figures {
     Figures {
         groups_ready,
         databases_ready,
+        looks_at_a_group,
         one_more_ready: begun.elapsed(),
         refused: program.metric("orion_operator_api_requests_total", "429").await,
         cpu_of_a_core,
