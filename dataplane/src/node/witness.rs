@@ -19,11 +19,16 @@ use orion_api::{DatabaseId, GroupName, NodeId};
 use std::collections::HashSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 use tokio::sync::SetOnce;
 use tokio::time::timeout;
+use tokio_util::sync::CancellationToken;
 
 /// Databases that are looked for at a time.
 const AT_ONCE: usize = 16;
+
+/// How long a store that answers may take to list the archive: a busy week of it is some hundred pages.
+const LISTING: Duration = Duration::from_secs(60);
 
 /// Rounds in which the store answers of the group and not of some databases, after which those keep the others waiting no longer.
 const ROUNDS_IN_DOUBT: u32 = 10;
@@ -59,14 +64,26 @@ pub(super) struct Witness {
 }
 
 impl Witness {
+    /// INVARIANT: a store that answers has the time to list a long archive. Tested by `a_long_archive_is_looked_at_to_its_end`.
     pub(super) async fn ask(start: &Start<'_>, incarnation: Incarnation) -> Witness {
-        let (founder, reach) = tokio::join!(
-            timeout(LOOK, Founder::of(start.chains, start.group, incarnation)),
-            timeout(LOOK, archive::reach(start.store, start.group, incarnation)),
-        );
+        let (group, is_silent) = (start.group, CancellationToken::new());
+        let founder = async {
+            let founder = timeout(LOOK, Founder::of(start.chains, group, incarnation)).await;
+            let founder = founder.unwrap_or(Founder::Unanswered);
+            if matches!(founder, Founder::Unanswered) {
+                is_silent.cancel();
+            }
+            founder
+        };
+        let listed = timeout(LISTING, archive::reach(start.store, group, incarnation));
+        let (founder, reach) = tokio::join!(founder, is_silent.run_until_cancelled(listed));
+        let reach = reach.and_then(|reach| reach.ok()?.ok());
+        if reach.is_none() {
+            tracing::warn!(%group, "the object store does not say how far the log archive reaches; a data directory from a backup would not be noticed");
+        }
         Witness {
-            founder: founder.unwrap_or(Founder::Unanswered),
-            reach: reach.ok().and_then(Result::ok),
+            founder,
+            reach,
             in_doubt: HashSet::new(),
         }
     }
@@ -193,5 +210,40 @@ async fn lacks(group: &Group, chains: &Chains, database: &Database) -> Result<bo
         Ok(there) => Ok(there.iter().all(|checkpoint| checkpoint.version < named.version)),
         Err(base::Kind::Unavailable | base::Kind::Denied) => Err(Kind::Unavailable),
         Err(_) => Ok(false),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::store::Store;
+    use object_store::ObjectStoreExt;
+    use object_store::memory::InMemory;
+    use object_store::throttle::{ThrottleConfig, ThrottledStore};
+    use tokio::time::Instant;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_long_archive_is_looked_at_to_its_end() {
+        let objects = Arc::new(ThrottledStore::new(InMemory::new(), ThrottleConfig::default()));
+        let store = Store::wrap(objects.clone());
+        let (group, incarnation): (GroupName, _) = ("default".parse().expect("a name"), Incarnation(1));
+        let life = archive::Life { group, incarnation };
+        let head = format!("{}/snapshots/{:020}-{:020}-a/head", life.path(), 99, 1);
+        objects.put(&head.into(), "".into()).await.expect("put");
+        let start = Start {
+            options: &crate::node::tests::options("/nowhere".as_ref()),
+            group: &life.group,
+            node: NodeId(1),
+            chains: &Chains::new(store.clone()),
+            store: &store,
+            is_new: false,
+            is_begun: true,
+        };
+        objects.config_mut(|slow| slow.wait_list_per_call = 2 * LOOK);
+        assert_eq!(Witness::ask(&start, incarnation).await.committed_below(), 100);
+        objects.config_mut(|slow| slow.wait_get_per_call = 2 * LOOK);
+        let began = Instant::now();
+        assert!(!Witness::ask(&start, incarnation).await.has_answered());
+        assert_eq!(began.elapsed(), LOOK, "one that is silent holds up no start");
     }
 }
