@@ -11,9 +11,9 @@ use super::bases::{Bases, bounded};
 use super::clock::Clock;
 use super::writer::{BLOCK_SIZE, GivesWay};
 use super::{Error, Options};
+use bytes::Bytes;
 use orion_api::{DatabaseId, Epoch};
 use parking_lot::Mutex;
-use slatedb::CompactorBuilder;
 use slatedb::compactor::{
     CompactionScheduler, CompactionSchedulerSupplier, CompactionSpec, CompactionStatus, CompactorStateView,
     SizeTieredCompactionSchedulerSupplier, SourceId,
@@ -21,17 +21,22 @@ use slatedb::compactor::{
 use slatedb::config::{
     CompactionWorkerOptions, CompactorOptions, CompressionCodec, SizeTieredCompactionSchedulerOptions,
 };
+use slatedb::{BlockTransformer, CompactorBuilder};
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::sync::Notify;
+use tokio::time::Instant;
 
 /// Merges of one base at once: new tables do not wait for a large one, which takes minutes.
 const AT_ONCE: usize = 2;
 
 /// Polls that find a merge waiting for its worker, at which it is taken for failing: one that does not fail is taken up at the next.
 const WAITS_MAX: usize = 20;
+
+/// LIMIT: so many time-outs a merge may last that moves: six hours, for some hundred GB.
+const TIMEOUTS_MAX: u32 = 36;
 
 /// Which tables are merged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -61,22 +66,18 @@ pub(super) async fn compact(
     let compactor = CompactorBuilder::new(Bases::path(database, epoch), bases.0.objects.clone())
         .with_options(options(&bases.0.options))
         .with_sst_block_size(BLOCK_SIZE)
-        .with_block_transformer(Arc::new(GivesWay))
+        .with_block_transformer(Arc::clone(&progress) as _)
         .with_system_clock(clock)
         .with_scheduler_supplier(Arc::new(UntilIdle(Arc::clone(&progress))))
         .build();
-    let run = async {
-        tokio::select! {
-            ended = compactor.run() => ended.map(Ok),
-            () = progress.idle.notified() => Ok(Ok(())),
-            () = progress.fails.notified() => Ok(Err(Error::MergeFails { database })),
-            () = bases.0.merging.stop.cancelled() => Ok(Ok(())),
-        }
+    let (what, timeout) = ("a compaction", bases.0.options.compaction_timeout);
+    let outcome = tokio::select! {
+        ended = compactor.run() => ended.map_err(|error| Error::of(database, epoch, error)),
+        () = progress.idle.notified() => Ok(()),
+        () = progress.fails.notified() => Err(Error::MergeFails { database }),
+        () = progress.overdue(&bases.0.options) => Err(Error::TimedOut { what, after: timeout }),
+        () = bases.0.merging.stop.cancelled() => Ok(()),
     };
-    let timeout = bases.0.options.compaction_timeout;
-    let outcome = bounded((database, epoch), "a compaction", timeout, run)
-        .await
-        .flatten();
     let stop = compactor.stop();
     let stopped = bounded((database, epoch), "stopping a compaction", timeout, stop).await;
     outcome.and(stopped)
@@ -117,6 +118,39 @@ struct Progress {
     waits: Mutex<HashMap<u128, usize>>,
     idle: Notify,
     fails: Notify,
+    /// When a block was last read or written.
+    moved: Mutex<Option<Instant>>,
+}
+
+impl Progress {
+    /// Waits until others are to have their turn: a database that is written to always has more to merge.
+    ///
+    /// INVARIANT: merges that are under way then go on as long as blocks move. SlateDB resumes one behind its last table, and pages that were deleted make
+    /// none: that of a large shrink would begin anew for ever. Tested by `a_merge_outlasts_its_time_while_it_moves`.
+    async fn overdue(&self, options: &Options) {
+        let (began, timeout) = (Instant::now(), options.compaction_timeout);
+        tokio::time::sleep(timeout).await;
+        let under_way = Vec::from_iter(self.waits.lock().keys().copied());
+        while under_way.iter().any(|id| self.waits.lock().contains_key(id))
+            && self.moved.lock().is_some_and(|at| at.elapsed() < timeout)
+            && began.elapsed() < TIMEOUTS_MAX * timeout
+        {
+            tokio::time::sleep(options.compaction_poll).await;
+        }
+    }
+}
+
+#[async_trait::async_trait]
+impl BlockTransformer for Progress {
+    async fn encode(&self, block: Bytes) -> Result<Bytes, slatedb::Error> {
+        *self.moved.lock() = Some(Instant::now());
+        GivesWay.encode(block).await
+    }
+
+    async fn decode(&self, block: Bytes) -> Result<Bytes, slatedb::Error> {
+        *self.moved.lock() = Some(Instant::now());
+        GivesWay.decode(block).await
+    }
 }
 
 /// Tells when there is nothing left to do.
@@ -180,5 +214,36 @@ impl CompactionScheduler for Scheduler {
 
     fn validate(&self, state: &CompactorStateView, spec: &CompactionSpec) -> Result<(), slatedb::Error> {
         self.choice.validate(state, spec)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_merge_outlasts_its_time_while_it_moves() {
+        let options = Options::default();
+        // In time-outs: for how long blocks move, when another merge takes the place of the first, and when all is over.
+        for (moves, lasts, expected) in [(0, 99, 1), (3, 99, 3), (99, 5, 5), (99, 99, TIMEOUTS_MAX)] {
+            let (progress, began) = (Progress::default(), Instant::now());
+            let merges = async {
+                let mut timeouts = tokio::time::interval(options.compaction_timeout);
+                for passed in 0.. {
+                    timeouts.tick().await;
+                    *progress.waits.lock() = HashMap::from([(u128::from(passed >= lasts), 0)]);
+                    if passed < moves {
+                        progress.decode(Bytes::new()).await.expect("as it is");
+                    }
+                }
+            };
+            tokio::select! {
+                biased;
+                () = merges => {}
+                () = progress.overdue(&options) => {}
+            }
+            let passed = began.elapsed().div_duration_f64(options.compaction_timeout);
+            assert_eq!(passed.round() as u32, expected, "{moves} {lasts}");
+        }
     }
 }

@@ -345,6 +345,14 @@ impl Writer {
         self.slate.manifest().l0().len()
     }
 
+    /// Of all tables, about.
+    pub fn bytes(&self) -> u64 {
+        let manifest = self.slate.manifest();
+        let new = manifest.l0().iter().map(|table| table.estimate_size());
+        new.chain(manifest.compacted().iter().map(|run| run.estimate_size()))
+            .sum()
+    }
+
     /// Merges tables until nothing is left to merge, and learns of it.
     pub async fn compact(&mut self) -> Result<(), Error> {
         let bases = self.bases.clone();

@@ -35,6 +35,8 @@ pub(crate) struct Options {
     pub(crate) large_at_once: usize,
     /// A small one that takes no longer than this shows that the object store can take more.
     pub(crate) quick: Duration,
+    /// Bases whose tables are merged at once.
+    pub(crate) merges_at_once: usize,
     /// How long a base stays open after its last materialization.
     pub(crate) idle: Duration,
     /// Bases open at once.
@@ -53,6 +55,7 @@ impl Options {
             at_once: if store.is_remote() { 32 } else { 4 },
             large_at_once: 4,
             quick: store.retry.attempt / 2,
+            merges_at_once: if store.is_remote() { 8 } else { 2 },
             idle: Duration::from_secs(120),
             open_max: 64,
         }
@@ -104,7 +107,8 @@ const STUCK_RETRY_MAX: Duration = Duration::from_secs(60);
 
 impl Scheduler {
     pub(crate) fn new(group: Arc<Group>, groups: Arc<Groups>, options: Options) -> Scheduler {
-        let (merges, places) = (Merges::new(Arc::clone(&group)), Places::new(&options));
+        let merges = Merges::new(Arc::clone(&group), options.merges_at_once);
+        let places = Places::new(&options);
         Scheduler {
             group,
             groups,
@@ -261,7 +265,7 @@ impl Scheduler {
             Ok((_, Ended::Materialization(open, result))) => {
                 if let Some(mut open) = open {
                     if let Some(tables) = open.take_merge() {
-                        self.merges.want(id, tables);
+                        self.merges.want(&open.writer, tables);
                     }
                     self.open.insert(id, *open);
                 }
