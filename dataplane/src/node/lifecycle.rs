@@ -347,9 +347,9 @@ impl Hosted {
 
     /// Whether a database of this id was dropped, here or in another group.
     ///
-    /// LIMIT: a request to the object store for each time that the name was taken or freed before.
+    /// LIMIT: of other groups only the last databases of the name: each costs two requests, and a name that each test run takes has thousands.
     async fn is_spent(&self, name: &DatabaseName, id: DatabaseId) -> Result<bool, LifecycleError> {
-        let anywhere = async { Ok(self.chains.was_released(name, id).await?) };
+        let anywhere = async { Ok(self.chains.was_released_lately(name, id).await?) };
         let (here, anywhere) = tokio::try_join!(self.has_dropped(id), anywhere)?;
         Ok(here || anywhere)
     }

@@ -14,6 +14,9 @@ const ATTEMPTS: usize = 16;
 /// Entries that are read at a time: a name that each test run takes has thousands.
 const READS: usize = 32;
 
+/// Entries that are read in about a second.
+const RECENT: usize = 512;
+
 /// One entry: from here on the name means `database`, or nothing.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -91,10 +94,30 @@ impl Chains {
 
     /// Whether `name` has meant `database`, and does no more. A request for each entry since.
     pub async fn was_released(&self, name: &DatabaseName, database: DatabaseId) -> Result<bool, Error> {
+        self.is_released_among(usize::MAX, name, database).await
+    }
+
+    /// The same, of the last 256 databases of that name.
+    pub async fn was_released_lately(
+        &self,
+        name: &DatabaseName,
+        database: DatabaseId,
+    ) -> Result<bool, Error> {
+        self.is_released_among(RECENT, name, database).await
+    }
+
+    async fn is_released_among(
+        &self,
+        last: usize,
+        name: &DatabaseName,
+        database: DatabaseId,
+    ) -> Result<bool, Error> {
         let chain = self.names(name);
         let highest = chain.highest().await?.map_or(0, |(number, _)| number);
         let read = async |number| Ok::<_, Error>((number, chain.get(number).await?));
-        let mut entries = stream::iter((1..=highest).rev()).map(read).buffered(READS);
+        let mut entries = stream::iter((1..=highest).rev().take(last))
+            .map(read)
+            .buffered(READS);
         while let Some((number, entry)) = entries.try_next().await? {
             if entry.is_some_and(|entry| entry.database == Some(database)) {
                 return Ok(number < highest);
@@ -141,5 +164,28 @@ impl Chains {
 fn contended(chain: &Sequence<'_, Entry>) -> Error {
     Error::Contended {
         path: chain.path().clone(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::store::Store;
+
+    #[tokio::test]
+    async fn of_a_name_that_was_often_taken_the_last_databases_are_asked_for() {
+        let (chains, name) = (Chains::new(Store::memory()), "ci".parse().expect("a name"));
+        let ids = Vec::from_iter((0..=RECENT / 2).map(|_| DatabaseId::random()));
+        for id in &ids {
+            let claim = chains.claim_name(&name, *id, Uuid::new_v4()).await;
+            assert_eq!(claim.expect("claimed"), NameClaim::Won);
+            chains
+                .release_name(&name, *id, Uuid::new_v4())
+                .await
+                .expect("released");
+        }
+        assert!(chains.was_released_lately(&name, ids[1]).await.expect("read"));
+        assert!(!chains.was_released_lately(&name, ids[0]).await.expect("read"));
+        assert!(chains.was_released(&name, ids[0]).await.expect("read"));
     }
 }
