@@ -25,6 +25,9 @@ const LOOKS: u32 = 3;
 /// How long a write may take that is to show that the store works.
 const WRITE: Duration = Duration::from_secs(2);
 
+/// The same for a node that stops, and serves on meanwhile.
+const WRITE_BEFORE_STOP: Duration = Duration::from_millis(500);
+
 impl Group {
     /// Runs for ever. It makes no request while the store answers.
     pub(crate) async fn make_way_without_store(self: Arc<Group>) {
@@ -45,38 +48,65 @@ impl Group {
             }
             in_a_row = 0;
             if self.hand_over_to(move |node| able.contains(&node)).await {
-                tracing::warn!(group = %self.name, "the object store takes no writes from here: another node leads now");
+                tracing::warn!(group = %self.name, "the object store does not work from here: another node leads now");
             }
         }
     }
 
     /// The voters that can write to the store now, if this node cannot.
     pub(crate) async fn better_off(&self) -> Vec<NodeId> {
-        let mut others: Vec<NodeId> = voters(&self.metrics()).into_iter().map(NodeId).collect();
-        others.retain(|node| *node != self.node && !self.is_peer_full(*node));
+        let others = self.others_with_room();
         if others.is_empty() || self.can_store().await {
             return Vec::new();
         }
-        let asked = others.into_iter().map(|node| self.if_it_can_store(node));
+        self.those_that_can_store(others, WRITE).await
+    }
+
+    /// Hands over where there is a choice to one that has the object store: another one could serve no cold database, until it made way itself. Tested by
+    /// `a_leader_that_stops_hands_over_to_who_has_the_store`.
+    pub(crate) async fn hand_over_with_store(self: &Arc<Group>) -> bool {
+        let able = match self.others_with_room() {
+            others if others.len() > 1 => self.those_that_can_store(others, WRITE_BEFORE_STOP).await,
+            _ => Vec::new(),
+        };
+        self.hand_over_to(move |node| able.is_empty() || able.contains(&node))
+            .await
+    }
+
+    /// Of the voters.
+    fn others_with_room(&self) -> Vec<NodeId> {
+        let voters = voters(&self.metrics()).into_iter().map(NodeId);
+        voters
+            .filter(|node| *node != self.node && !self.is_peer_full(*node))
+            .collect()
+    }
+
+    async fn those_that_can_store(&self, nodes: Vec<NodeId>, within: Duration) -> Vec<NodeId> {
+        let asked = nodes.into_iter().map(|node| self.if_it_can_store(node, within));
         join_all(asked).await.into_iter().flatten().collect()
     }
 
-    async fn if_it_can_store(&self, node: NodeId) -> Option<NodeId> {
+    async fn if_it_can_store(&self, node: NodeId, within: Duration) -> Option<NodeId> {
         let link = self.peers.as_ref()?.links.to(node)?;
         let request = link.request(Some((&self.name, self.incarnation)), TryStore {});
-        let answer = timeout(WRITE, link.control.clone().try_store(request)).await;
+        let answer = timeout(within, link.control.clone().try_store(request)).await;
         answer.ok()?.ok()?.into_inner().works.then_some(node)
     }
 
-    /// Whether a write works, and soon.
+    /// Whether a write and a read work, and soon.
     pub(super) async fn can_store(&self) -> bool {
-        timeout(WRITE, self.write_probe()).await.unwrap_or(false)
+        let objects = self.pages.bases.store().objects();
+        let both = async { self.write_probe().await && objects.get(&self.probe()).await.is_ok() };
+        timeout(WRITE, both).await.unwrap_or(false)
     }
 
     /// Writes an empty object, unless the group has ended: nobody would delete it.
     pub(crate) async fn write_probe(&self) -> bool {
-        let path = Path::from_iter(["groups", self.name.as_str(), "probe"]);
         let objects = self.pages.bases.store().objects();
-        !self.catalog.has_ended() && objects.put(&path, PutPayload::new()).await.is_ok()
+        !self.catalog.has_ended() && objects.put(&self.probe(), PutPayload::new()).await.is_ok()
+    }
+
+    fn probe(&self) -> Path {
+        Path::from_iter(["groups", self.name.as_str(), "probe"])
     }
 }
