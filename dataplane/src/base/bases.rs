@@ -40,7 +40,7 @@ pub struct Options {
     pub read_timeout: Duration,
     /// Bound on one flush with its checkpoint, and on changing a manifest; at least twice the store's on one operation.
     pub write_timeout: Duration,
-    /// Bound on one compaction.
+    /// After this a compaction only finishes the merges that it is at. Also bounds one that does not move, and a collection.
     pub compaction_timeout: Duration,
     /// How often a compaction that runs looks at the object store, with about eight requests.
     pub compaction_poll: Duration,
@@ -291,6 +291,10 @@ impl Bases {
         let Err(error @ (Error::Corrupt { .. } | Error::SlateDb(_))) = outcome else {
             return outcome;
         };
+        // It would be refused too, and SlateDB asks that again without an end.
+        if error.kind() == super::Kind::Denied {
+            return Err(error);
+        }
         match super::garbage::checkpoint_exists(self, at).await {
             Ok(false) => {
                 self.forget(at);

@@ -10,6 +10,9 @@
 //! they do not, because they run something *long*, the relief thread notices within [`RELIEF`] and wakes others:
 //! a thread with a long task counts as asleep until the task is over, so that tasks that come later do not wait.
 //!
+//! A thread that waits for the object store uses no core, and the first use of a database there is ten requests in a row. Where all are taken, one more
+//! is started for each that waits: else a node that begins to lead could warm 27 databases a second, and refused the writes of the others.
+//!
 //! # Giving way
 //! A task that has used [`HEAVY`] of CPU is a query that nobody expects an answer from at once, or a hostile one.
 //! From then on its thread is nicer by [`NICER`] (setpriority(2)), so that on a full machine it has a tenth of what another thread has.
@@ -19,7 +22,7 @@
 //! starting a thread costs as much as such a task.
 //!
 //! LIMIT: per lane the number of tasks that run, and of tasks that wait; threads that are set aside, beyond which a task goes on as any
-//! other; and so all threads, at those that were started and [`ASIDE_MAX`].
+//! other; and so all threads, at those that were started, [`ASIDE_MAX`] and [`WAITING_MAX`].
 
 use super::crowd::{self, Crowd, Standing};
 use super::line::Line;
@@ -51,6 +54,10 @@ const NICER: i32 = 10;
 
 /// Threads that are set aside at a time.
 const ASIDE_MAX: usize = 64;
+
+/// Threads that are started in the place of those that wait for the object store. They stay, asleep.
+const WAITING_MAX: usize = 112;
+
 /// How long the stop waits for what runs.
 const STOP: Duration = Duration::from_secs(5);
 
@@ -79,6 +86,8 @@ struct Shared {
     /// Threads that are not set aside, at least.
     count: usize,
     cores: usize,
+    /// Says how many wait for the object store.
+    waiting: Box<dyn Fn() -> usize + Send + Sync>,
 }
 
 #[derive(Default)]
@@ -183,8 +192,12 @@ impl Lane {
 }
 
 impl SqlThreads {
-    /// Starts `count` threads, for a process that has so many `cores`.
-    pub(crate) fn start(count: usize, cores: usize) -> std::io::Result<Arc<SqlThreads>> {
+    /// Starts `count` threads, for a process that has so many `cores`. `waiting` says how many wait for the object store.
+    pub(crate) fn start(
+        count: usize,
+        cores: usize,
+        waiting: impl Fn() -> usize + Send + Sync + 'static,
+    ) -> std::io::Result<Arc<SqlThreads>> {
         let shared = Arc::new(Shared {
             state: Mutex::default(),
             relief: Condvar::new(),
@@ -193,6 +206,7 @@ impl SqlThreads {
             gave_way: AtomicU64::new(0),
             count,
             cores: cores.min(count),
+            waiting: Box::new(waiting),
         });
         {
             let state = &mut *shared.state.lock();
@@ -396,6 +410,19 @@ impl Shared {
                     Shared::call_one(state);
                 }
             }
+            self.make_up_for_waits(state);
+        }
+    }
+
+    /// Starts a thread if a task finds none, though some only wait.
+    fn make_up_for_waits(self: &Arc<Self>, state: &mut State) {
+        let is_wanted = !state.ready.is_empty() && state.asleep.is_empty() && self.may_wake(state);
+        if is_wanted
+            && !state.stopped
+            && state.crew.len() - self.crowd.aside() < self.count + (self.waiting)().min(WAITING_MAX)
+            && let Err(error) = Shared::hire(self, state)
+        {
+            tracing::debug!(%error, "cannot start a thread in place of one that waits for the object store");
         }
     }
 
@@ -562,7 +589,7 @@ mod tests {
     const DEADLINE: Duration = Duration::from_secs(10);
 
     fn start(count: usize) -> Arc<SqlThreads> {
-        SqlThreads::start(count, 2).expect("threads")
+        SqlThreads::start(count, 2, || 0).expect("threads")
     }
 
     fn nice_value() -> i32 {
@@ -613,6 +640,25 @@ mod tests {
                 .expect("it runs beside the long ones");
         }
         drop(release);
+        threads.stop();
+    }
+
+    #[test]
+    fn those_that_wait_for_the_object_store_keep_no_task_from_a_thread() {
+        let waiting = Arc::new(AtomicUsize::new(0));
+        let count = Arc::clone(&waiting);
+        let threads = SqlThreads::start(1, 2, move || count.load(Ordering::Relaxed)).expect("threads");
+        let lane = Lane::new(usize::MAX, 100);
+        let waits = |_| {
+            let held = occupy(&threads, &lane);
+            waiting.fetch_add(1, Ordering::Relaxed);
+            held
+        };
+        let held = Vec::from_iter((0..=WAITING_MAX).map(waits));
+        let one_more = submit_one(&threads, &lane).expect("queued");
+        assert!(one_more.recv_timeout(50 * RELIEF).is_err(), "there is a limit");
+        drop(held);
+        one_more.recv_timeout(DEADLINE).expect("it runs");
         threads.stop();
     }
 

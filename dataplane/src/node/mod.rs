@@ -227,7 +227,8 @@ impl Node {
                 Some(listen(&options, cluster, id, threads, &stop_peers).await?)
             }
         };
-        let threads = SqlThreads::start(options.sql_threads, options.cores)
+        let of_threads = Arc::clone(&pages);
+        let threads = SqlThreads::start(options.sql_threads, options.cores, move || of_threads.waiting())
             .map_err(io("start SQL threads for", dir))?;
         let (groups, tasks, stop) = (
             Arc::<Groups>::default(),

@@ -2,9 +2,13 @@
 
 use crate::page::{Image, PageNo};
 use orion_api::{DatabaseId, Epoch, Version};
-use quick_cache::Weighter;
 use quick_cache::sync::Cache;
+use quick_cache::{OptionsBuilder, Weighter};
 use std::sync::atomic::{AtomicU64, Ordering};
+
+/// The part of a full cache for pages that were used again. The rest holds what was read ahead until its reader comes to it: in the
+/// library's 3 % six scans at once pushed out each other's pages, and took six times the requests.
+const HOT: f64 = 0.8;
 
 /// One content for ever: the page as the version left it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -48,8 +52,14 @@ impl PageCache {
     /// A cache of at most `bytes_max`.
     pub(crate) fn new(bytes_max: u64) -> PageCache {
         let expected = (bytes_max / 4224).clamp(16, 1 << 20) as usize;
+        let options = OptionsBuilder::new()
+            .estimated_items_capacity(expected)
+            .weight_capacity(bytes_max)
+            .hot_allocation(HOT)
+            .build();
+        let options = options.expect("both capacities are given");
         PageCache {
-            images: Cache::with_weighter(expected, bytes_max, Bytes),
+            images: Cache::with_options(options, Bytes, Default::default(), Default::default()),
             hits: AtomicU64::new(0),
             misses: AtomicU64::new(0),
         }

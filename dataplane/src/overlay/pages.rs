@@ -8,11 +8,13 @@ use super::waits::Waits;
 use super::walk::Walked;
 use crate::base::{self, Bases, Checkpoint, StoredPage};
 use crate::page::{self, Delta, Extent, Image, PageNo};
+use crate::store::{Area, Operation};
 use crate::vfs::{ReadError, View};
 use crate::{causes, durable, pause};
 use bytes::Bytes;
 use orion_api::Version;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
@@ -32,6 +34,8 @@ pub(crate) struct Pages {
     pub(super) read_ahead: ReadAhead,
     runtime: Handle,
     pub(super) waits: Waits,
+    /// The last read that a thread waited for found no object store.
+    has_failed: AtomicBool,
     pub(super) cold_reads: Semaphore,
 }
 
@@ -52,6 +56,7 @@ impl Pages {
             walked: Walked::default(),
             runtime,
             waits: Waits::new(base_timeout),
+            has_failed: AtomicBool::new(false),
             cold_reads: Semaphore::new(super::cold::AT_ONCE),
         }
     }
@@ -228,8 +233,7 @@ impl Pages {
         checkpoint: &Checkpoint,
         no: PageNo,
     ) -> Result<Option<StoredPage>, ReadError> {
-        let size = snapshot.extent.page_size;
-        if let Some(span) = size.and_then(|size| self.read_ahead.missed(snapshot.database, no, size)) {
+        if let Some(span) = self.read_ahead.missed(snapshot.database, snapshot.extent, no) {
             let pages = match self.block_on(no, self.bases.pages(checkpoint, span)) {
                 // A damaged neighbour is not this reader's trouble.
                 Err(ReadError::Corrupt { .. }) => Vec::new(),
@@ -292,7 +296,27 @@ impl Pages {
         page: PageNo,
         read: impl Future<Output = Result<T, base::Error>>,
     ) -> Result<T, ReadError> {
-        of_base(page, self.runtime.block_on(self.waits.bounded(read)))
+        let metrics = self.bases.store().metrics();
+        let received = || {
+            Area::ALL
+                .map(|area| metrics.count(Operation::Get, area).bytes)
+                .iter()
+                .sum()
+        };
+        let read = of_base(page, self.waits.block_on(&self.runtime, read, received));
+        let has_failed = matches!(read, Err(ReadError::Unavailable { .. }));
+        self.has_failed.store(has_failed, Ordering::Relaxed);
+        read
+    }
+
+    /// Threads that wait for the object store.
+    pub(crate) fn waiting(&self) -> usize {
+        self.waits.threads()
+    }
+
+    /// Whether threads wait for it, and the last one did in vain.
+    pub(crate) fn is_waited_for_in_vain(&self) -> bool {
+        self.has_failed.load(Ordering::Relaxed) && self.waiting() > 0
     }
 }
 

@@ -3,11 +3,13 @@
 //!
 //! A database is cut into *spans* of equal size. One is read as a whole when several of the node's latest misses fell into it, or a span next
 //! to it was just read: that finds scans in both directions, also of tables whose pages lie between others'. Misses that are scattered over a
-//! database larger than the cache hardly ever meet, and cost a page each.
+//! database larger than the cache hardly ever meet, and cost a page each. Of one that fits into the cache all spans are read whole once half of the latest misses are its own.
+//!
+//! LIMIT: a query that jumps about in a larger database takes a round trip for each page.
 //!
 //! Only decides; `pages.rs` and `cold.rs` read.
 
-use crate::page::{PageNo, PageSize};
+use crate::page::{Extent, PageNo, PageSize};
 use orion_api::DatabaseId;
 use parking_lot::Mutex;
 use std::collections::VecDeque;
@@ -31,6 +33,7 @@ const SPAN_PAGES_MAX: u64 = 256;
 #[derive(Debug)]
 pub(super) struct ReadAhead {
     span_bytes: u64,
+    cache_bytes: u64,
     recent: Mutex<VecDeque<Miss>>,
 }
 
@@ -46,6 +49,7 @@ impl ReadAhead {
     pub(super) fn new(cache_bytes: u64) -> ReadAhead {
         ReadAhead {
             span_bytes: (cache_bytes / SPANS_MIN).min(SPAN_BYTES_MAX),
+            cache_bytes,
             recent: Mutex::default(),
         }
     }
@@ -69,9 +73,10 @@ impl ReadAhead {
     pub(super) fn missed(
         &self,
         database: DatabaseId,
+        extent: Extent,
         no: PageNo,
-        size: PageSize,
     ) -> Option<RangeInclusive<PageNo>> {
+        let size = extent.page_size?;
         let pages = self.span_pages(size);
         if pages < 2 {
             return None;
@@ -84,8 +89,10 @@ impl ReadAhead {
                 .filter(move |miss| miss.database == database && miss.span.abs_diff(span) == distance)
         };
         let was_read = |distance| at(distance).any(|miss| miss.was_read_whole);
+        let fits = u64::from(extent.page_count) * u64::from(size.bytes()) <= self.cache_bytes / 2;
+        let is_busy = || recent.iter().filter(|miss| miss.database == database).count() >= RECENT / 2;
         // Not twice: another reader is at it, or it cannot be read as a whole.
-        let is_due = !was_read(0) && (was_read(1) || at(0).count() >= SINGLE_MAX);
+        let is_due = !was_read(0) && (was_read(1) || at(0).count() >= SINGLE_MAX || (fits && is_busy()));
         recent.truncate(RECENT - 1);
         recent.push_front(Miss {
             database,
@@ -106,12 +113,16 @@ mod tests {
 
     /// Requests and pages that it takes to read these.
     fn cost(numbers: impl Iterator<Item = u32>) -> (usize, usize) {
+        let numbers = Vec::from_iter(numbers);
         let (ahead, database) = (ReadAhead::new(128 << 20), DatabaseId::random());
-        let size = PageSize::new(4096).expect("a size");
+        let extent = Extent {
+            page_size: PageSize::new(4096),
+            page_count: numbers.iter().copied().max().unwrap_or(0),
+        };
         let (mut requests, mut read) = (0, HashSet::new());
-        for no in numbers.filter_map(PageNo::new) {
+        for no in numbers.into_iter().filter_map(PageNo::new) {
             if !read.contains(&no.get()) {
-                let range = ahead.missed(database, no, size).unwrap_or(no..=no);
+                let range = ahead.missed(database, extent, no).unwrap_or(no..=no);
                 assert!(range.contains(&no));
                 read.extend(range.start().get()..=range.end().get());
                 requests += 1;
@@ -136,6 +147,13 @@ mod tests {
             Vec::from_iter(requests.iter().map(|some| some.len())),
             [1, 1, 1, 5, 1]
         );
+    }
+
+    #[test]
+    fn a_database_that_fits_into_the_cache_is_soon_read_by_spans() {
+        let (mut random, spans) = (StdRng::seed_from_u64(1), 60);
+        let (requests, _) = cost((0..5000).map(|_| random.random_range(1..=spans * 256)));
+        assert!(requests <= RECENT / 2 + spans as usize, "{requests}");
     }
 
     #[test]

@@ -1,15 +1,17 @@
 //! How long threads wait for the object store. Each read of the base holds an SQL thread, so while the store hangs, a few cold databases
 //! would take all of them from those whose pages are in memory.
 //!
-//! INVARIANT: at most [`LONG_MAX`] threads wait for longer than [`SHORT`]; while so many do, others hardly wait at all. Tested by
-//! `a_store_that_hangs_holds_few_threads`.
+//! INVARIANT: while nothing comes from the store at most [`LONG_MAX`] threads wait for longer than [`SHORT`]; while so many do, others hardly wait at all. One
+//! that is only busy fails nobody by that. Tested by `a_store_that_hangs_holds_few_threads` and `a_store_that_is_busy_is_waited_for`.
 
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
+use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout, timeout_at};
 
-/// Three quarters of a node's SQL threads: more than the readers of one database, whose objects alone may be the ones that hang.
-const LONG_MAX: usize = 12;
+/// Three quarters of the SQL threads that a node has while they wait.
+const LONG_MAX: usize = 96;
 
 /// Longer than a healthy store takes, and well within the deadline of a commit that waits for a thread.
 const SHORT: Duration = Duration::from_secs(2);
@@ -22,6 +24,16 @@ const GLANCE: Duration = Duration::from_millis(250);
 pub(super) struct Waits {
     longest: Duration,
     long: Semaphore,
+    threads: AtomicUsize,
+}
+
+/// Counted until it is dropped.
+struct Waiting<'a>(&'a AtomicUsize);
+
+impl Drop for Waiting<'_> {
+    fn drop(&mut self) {
+        self.0.fetch_sub(1, Ordering::Relaxed);
+    }
 }
 
 impl Waits {
@@ -30,21 +42,51 @@ impl Waits {
         Waits {
             longest,
             long: Semaphore::new(LONG_MAX),
+            threads: AtomicUsize::new(0),
         }
     }
 
-    /// What `read` gives, or the time after which it was given up.
-    pub(super) async fn bounded<T>(&self, read: impl Future<Output = T>) -> Result<T, Duration> {
-        let (mut read, end) = (std::pin::pin!(read), Instant::now() + self.longest);
-        let first = match self.long.available_permits() {
-            0 => GLANCE,
-            _ => SHORT,
+    /// That wait now.
+    pub(super) fn threads(&self) -> usize {
+        self.threads.load(Ordering::Relaxed)
+    }
+
+    /// [`Waits::bounded`] on this thread.
+    pub(super) fn block_on<T>(
+        &self,
+        runtime: &Handle,
+        read: impl Future<Output = T>,
+        received: impl Fn() -> u64,
+    ) -> Result<T, Duration> {
+        self.threads.fetch_add(1, Ordering::Relaxed);
+        let _waits = Waiting(&self.threads);
+        runtime.block_on(self.bounded(read, received))
+    }
+
+    /// What `read` gives, or the time after which it was given up. `received` grows with all that comes from the store.
+    async fn bounded<T>(
+        &self,
+        read: impl Future<Output = T>,
+        received: impl Fn() -> u64,
+    ) -> Result<T, Duration> {
+        let (mut read, began) = (std::pin::pin!(read), Instant::now());
+        let end = began + self.longest;
+        let _permit = loop {
+            let before = received();
+            let time = match self.long.available_permits() {
+                0 => GLANCE,
+                _ => SHORT,
+            };
+            if let Ok(value) = timeout_at(end.min(Instant::now() + time), &mut read).await {
+                return Ok(value);
+            }
+            match self.long.try_acquire() {
+                Ok(permit) => break permit,
+                Err(_) if Instant::now() >= end => return Err(self.longest),
+                Err(_) if received() == before => return Err(time),
+                Err(_) => {}
+            }
         };
-        let first = first.min(self.longest);
-        if let Ok(value) = timeout(first, &mut read).await {
-            return Ok(value);
-        }
-        let _permit = self.long.try_acquire().map_err(|_| first)?;
         timeout_at(end, read).await.map_err(|_| self.longest)
     }
 
@@ -66,15 +108,26 @@ mod tests {
     async fn a_store_that_hangs_holds_few_threads() {
         let longest = Duration::from_secs(10);
         let (waits, began) = (Waits::new(longest), Instant::now());
-        let hangs = || waits.bounded(pending::<()>());
+        let hangs = || waits.bounded(pending::<()>(), || 0);
         let one_more = async {
             assert_eq!(hangs().await, Err(SHORT));
             assert_eq!(hangs().await, Err(GLANCE));
-            assert_eq!(waits.bounded(ready(7)).await, Ok(7));
+            assert_eq!(waits.bounded(ready(7), || 0).await, Ok(7));
             assert_eq!(began.elapsed(), SHORT + GLANCE);
         };
         let (first, ()) = futures::join!(join_all((0..LONG_MAX).map(|_| hangs())), one_more);
         assert_eq!(first, [Err(longest); LONG_MAX]);
         assert_eq!(hangs().await, Err(longest), "their places are free again");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_store_that_is_busy_is_waited_for() {
+        let (waits, began) = (Waits::new(5 * SHORT), Instant::now());
+        let received = || began.elapsed().as_millis() as u64;
+        let slow = |time| waits.bounded(tokio::time::sleep(time), received);
+        let all = join_all((0..2 * LONG_MAX).map(|_| slow(3 * SHORT)));
+        let (all, too_slow) = futures::join!(all, slow(6 * SHORT));
+        assert!(all.iter().all(Result::is_ok));
+        assert_eq!(too_slow, Err(5 * SHORT));
     }
 }

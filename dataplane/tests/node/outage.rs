@@ -283,26 +283,83 @@ async fn a_lost_base_is_not_begun_anew() {
     node.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_leader_that_alone_has_no_store_makes_way() {
-    let dir = tempfile::tempdir().expect("a folder");
-    let peers = [free_address(), free_address()];
+/// So many voters, of which the first leads. Each has a way of its own to the same objects.
+async fn voters(dir: &Path, many: usize) -> Vec<(Running, S3Server)> {
+    let peers = Vec::from_iter((0..many).map(|_| free_address()));
     let mut nodes = Vec::new();
-    for own in peers {
-        // A way of its own to the same objects.
+    for own in &peers {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
-        let way = S3Server::serve(0, listener, &dir.path().join("objects")).expect("served");
-        let cluster = format!(
-            "cluster: {{listen: '{own}', peers: ['{}', '{}']}}\n",
-            peers[0], peers[1]
-        );
-        let config = on_s3(&dir.path().join(own.port().to_string()), &way, &cluster);
+        let way = S3Server::serve(0, listener, &dir.join("objects")).expect("served");
+        let peers = Vec::from_iter(peers.iter().map(ToString::to_string));
+        let settings =
+            format!("{SETTINGS}page_cache_bytes: 1048576\ncluster: {{listen: '{own}', peers: {peers:?}}}\n");
+        let config = on_s3(&dir.join(own.port().to_string()), &way, &settings);
         let node = Running::start(config).await.expect("starts");
         let members = nodes.len() + 1;
         let all_vote = |group: &Group| group.members.iter().filter(|member| member.votes).count() == members;
         group_when(&node, "all vote", all_vote).await;
         nodes.push((node, way));
     }
+    nodes
+}
+
+fn hangs() -> Trouble {
+    Trouble {
+        hung: 1000,
+        ..Trouble::default()
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_leader_that_stops_hands_over_to_who_has_the_store() {
+    // Of equals the one with the higher id would be chosen.
+    let dir = tempfile::tempdir().expect("a folder");
+    let mut nodes = voters(dir.path(), 3).await;
+    let (leader, _way) = nodes.remove(0);
+    let name = "default".parse().expect("a name");
+    let group_at = async |node: &Running| node.client.get_group(&name).await.expect("the group");
+    if group_at(&nodes[0].0).await.node > group_at(&nodes[1].0).await.node {
+        nodes.swap(0, 1);
+    }
+    nodes[1].1.make(hangs());
+    leader.stop().await;
+    let group = group_at(&nodes[0].0).await;
+    assert_eq!(group.leader, group.node);
+    for (node, way) in nodes {
+        way.make(Trouble::default());
+        node.stop().await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_follower_that_alone_has_no_store_soon_passes_cold_reads_on_at_once() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let nodes = voters(dir.path(), 3).await;
+    let ((leader, _), (follower, way)) = (&nodes[0], &nodes[2]);
+    leader.create("app").await;
+    let larger_than_the_cache = "CREATE TABLE t AS SELECT randomblob(3000000) AS v";
+    leader.run("app", larger_than_the_cache).await.expect("written");
+    follower.run("app", "SELECT 1").await.expect("it has all");
+    follower.materialized().await;
+    way.make(hangs());
+    let read = || follower.run("app", "SELECT length(hex(v)) FROM t");
+    read().await.expect("after the time-out");
+    read().await.expect("from the leader");
+    let metrics = follower.client.text("/metrics").await.expect("it answers");
+    assert!(
+        metrics.contains("orion_sql_threads_busy 1\n"),
+        "its own read still waits"
+    );
+    way.make(Trouble::default());
+    for (node, _way) in nodes {
+        node.stop().await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_leader_that_alone_has_no_store_makes_way() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let nodes = voters(dir.path(), 2).await;
     let (first, its_way) = &nodes[0];
     first.create("app").await;
     its_way.make(Trouble {

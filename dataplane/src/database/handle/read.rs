@@ -4,13 +4,16 @@ use super::{Database, stopped};
 use crate::database::brief::{BRIEF, briefly};
 use crate::database::hints::Unit;
 use crate::database::interrupt::interruptible;
-use crate::database::{Error, Progress, Work};
+use crate::database::{Elsewhere, Error, Progress, Work};
 use crate::sql::Connection;
 use orion_api::{Code, Version};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
+
+/// How often a member that does not lead looks whether its read is worth waiting for.
+const LOOK: Duration = Duration::from_millis(100);
 
 /// How a read on a reader ended.
 pub(super) enum Read<W> {
@@ -69,7 +72,13 @@ impl Database {
             drop(reply.send(result));
         });
         let _awaited = submitted.map_err(|full| Error::new(Code::Overloaded, full.to_string()))?;
-        let read = receiver.await.map_err(|_| stopped())?;
+        let read = match self.leader_elsewhere() {
+            None => receiver.await,
+            Some(leader) => Box::pin(self.unless_in_vain(receiver))
+                .await
+                .ok_or_else(|| no_page(leader))?,
+        };
+        let read = read.map_err(|_| stopped())?;
         let lacked_page = match &read {
             Ok((.., lacked_page)) => *lacked_page,
             // Opening reads pages too.
@@ -77,14 +86,26 @@ impl Database {
         };
         // The leader may have it: in its cache, or in a newer checkpoint where this member lags so far that its own is gone.
         if lacked_page && let Some(leader) = self.leader_elsewhere() {
-            let message = "this member could not read a page from the object store; nothing was done";
-            return Err(Error {
-                elsewhere: Some(leader),
-                ..Error::new(Code::Unavailable, message)
-            });
+            return Err(no_page(leader));
         }
         let (work, progress, version, _) = read?;
         Ok(self.read_ended(work, progress, version))
+    }
+
+    /// None: the leader is to answer.
+    ///
+    /// INVARIANT: of a member that alone has no object store only the first reads wait for their time-out. A thread goes on waiting, and finds out when it is back.
+    /// Tested by `a_follower_that_alone_has_no_store_soon_passes_cold_reads_on_at_once`.
+    async fn unless_in_vain<T>(&self, read: impl Future<Output = T>) -> Option<T> {
+        let mut read = std::pin::pin!(read);
+        loop {
+            if let Ok(read) = tokio::time::timeout(LOOK, &mut read).await {
+                return Some(read);
+            }
+            if self.group.pages.is_waited_for_in_vain() && self.group.leader().is_some() {
+                return None;
+            }
+        }
     }
 
     fn read_ended<W: Work>(&self, work: W, progress: Progress, version: Option<Version>) -> Read<W> {
@@ -93,6 +114,14 @@ impl Database {
         }
         self.counters.reads.fetch_add(1, Ordering::Relaxed);
         Read::Done(work, version.unwrap_or_else(|| self.position().version))
+    }
+}
+
+fn no_page(leader: Elsewhere) -> Error {
+    let message = "this member could not read a page from the object store; nothing was done";
+    Error {
+        elsewhere: Some(leader),
+        ..Error::new(Code::Unavailable, message)
     }
 }
 

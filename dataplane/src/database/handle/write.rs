@@ -143,7 +143,8 @@ fn overloaded() -> Error {
 }
 
 fn busy() -> Error {
-    let message = "other writers of this database took too long; nothing was done, try again";
+    let message =
+        "other writers of this database took too long, or the node is too busy; nothing was done, try again";
     Error::new(Code::TransactionBusy, message)
 }
 
