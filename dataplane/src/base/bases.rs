@@ -218,7 +218,7 @@ impl Bases {
     pub async fn purge(&self, database: DatabaseId) -> Result<(), Error> {
         self.0.readers.lock().retain(|at, _| at.database != database);
         // A merge would go on to write, and nobody would delete that.
-        let _turn = self.0.merging.turn(database).await;
+        let _turn = self.0.merging.last_turn(database).await;
         super::purge::purge(&self.0.store, database).await
     }
 
@@ -291,8 +291,8 @@ impl Bases {
         let Err(error @ (Error::Corrupt { .. } | Error::SlateDb(_))) = outcome else {
             return outcome;
         };
-        // It would be refused too, and SlateDB asks that again without an end.
-        if error.kind() == super::Kind::Denied {
+        // The question would fail too, and SlateDB repeats it without an end.
+        if matches!(error.kind(), super::Kind::Denied | super::Kind::Unavailable) {
             return Err(error);
         }
         match super::garbage::checkpoint_exists(self, at).await {

@@ -47,7 +47,7 @@ pub enum Tables {
     All,
 }
 
-/// Ends when there is nothing left to merge, or all merges are to end. The caller has the database's turn, and does not drop
+/// Ends when there is nothing left to merge, or it is to end. The caller has the database's turn, and does not drop
 /// this: SlateDB's loops would go on for ever.
 ///
 /// INVARIANT: a merge that cannot succeed ends soon: it holds one of few places that all databases share. Tested by
@@ -76,7 +76,7 @@ pub(super) async fn compact(
         () = progress.idle.notified() => Ok(()),
         () = progress.fails.notified() => Err(Error::MergeFails { database }),
         () = progress.overdue(&bases.0.options) => Err(Error::TimedOut { what, after: timeout }),
-        () = bases.0.merging.stop.cancelled() => Ok(()),
+        () = bases.0.merging.unwanted(database) => Ok(()),
     };
     let stop = compactor.stop();
     let stopped = bounded((database, epoch), "stopping a compaction", timeout, stop).await;

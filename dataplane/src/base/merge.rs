@@ -4,10 +4,10 @@ use super::bases::Bases;
 use super::{Error, Tables, compaction};
 use orion_api::{DatabaseId, Epoch};
 use parking_lot::Mutex;
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
-use tokio::sync::{Mutex as Turn, OwnedMutexGuard};
+use tokio::sync::{Mutex as Turn, OwnedMutexGuard, watch};
 use tokio_util::sync::CancellationToken;
 
 /// Who merges on this node.
@@ -17,6 +17,8 @@ pub(super) struct Merging {
     turns: Mutex<HashMap<DatabaseId, Weak<Turn<()>>>>,
     /// When garbage was last collected after a merge, as long as that counts.
     collected: Mutex<HashMap<DatabaseId, Instant>>,
+    /// Databases whose merge is to end, because a purge waits for it.
+    purged: watch::Sender<HashSet<DatabaseId>>,
     /// Ends all of them.
     pub(super) stop: CancellationToken,
 }
@@ -29,6 +31,21 @@ impl Merging {
         let is_due = !collected.contains_key(&database);
         collected.entry(database).or_insert(now);
         is_due
+    }
+
+    /// Waits until the merge of this database is to end.
+    pub(super) async fn unwanted(&self, database: DatabaseId) {
+        let mut purged = self.purged.subscribe();
+        let is_purged = async { drop(purged.wait_for(|all| all.contains(&database)).await) };
+        self.stop.run_until_cancelled(is_purged).await;
+    }
+
+    /// The turn of a database that is purged: a merge may last for hours, and is ended.
+    pub(super) async fn last_turn(&self, database: DatabaseId) -> OwnedMutexGuard<()> {
+        self.purged.send_if_modified(|all| all.insert(database));
+        let turn = self.turn(database).await;
+        self.purged.send_if_modified(|all| all.remove(&database));
+        turn
     }
 
     /// Waits until nobody merges the tables of this database.
@@ -71,6 +88,20 @@ pub(super) async fn merge(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use futures::poll;
+
+    #[tokio::test]
+    async fn a_purge_ends_the_merge_of_its_database_only() {
+        let (merging, database) = (Merging::default(), DatabaseId::random());
+        let turn = merging.turn(database).await;
+        let mut purge = Box::pin(merging.last_turn(database));
+        assert!(poll!(&mut purge).is_pending());
+        assert!(poll!(Box::pin(merging.unwanted(database))).is_ready());
+        assert!(poll!(Box::pin(merging.unwanted(DatabaseId::random()))).is_pending());
+        drop(turn);
+        drop(purge.await);
+        assert!(merging.purged.borrow().is_empty());
+    }
 
     #[test]
     fn garbage_is_collected_once_in_a_pause_however_often_tables_are_merged() {

@@ -225,15 +225,18 @@ impl Writer {
         expired: Vec<Bytes>,
         now_ms: u64,
     ) -> Result<Vec<(Bytes, bool)>, Error> {
-        let slate = self.slate.clone();
-        let looks = expired.into_iter().map(|expiry| async {
+        let slate = &self.slate;
+        let look = |expiry: Bytes| async move {
             let key = format::expired_key(&expiry).unwrap_or_default();
             let value = slate.get(format::record_key(key)).await?;
             let record = value.and_then(|value| Some(format::decode_record(key, &value).ok()?.0));
             let is_over = record.is_some_and(|expires_at_ms| expires_at_ms <= now_ms);
             Ok((expiry, is_over))
-        });
-        let looks = stream::iter(looks).buffered(READS_AT_ONCE).try_collect();
+        };
+        // Neighbours one after the other: at once each of them would ask for the block that they share.
+        let rows = expired.chunks(expired.len().div_ceil(READS_AT_ONCE).max(1));
+        let rows = rows.map(|row| stream::iter(row.to_vec()).then(&look).boxed());
+        let looks = stream::select_all(rows).try_collect();
         let looked = bounded(self.base(), "reading records", self.write_timeout(), looks).await;
         self.spend_on_failure(looked)
     }
