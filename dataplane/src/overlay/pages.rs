@@ -12,9 +12,10 @@ use crate::store::{Area, Operation};
 use crate::vfs::{ReadError, View};
 use crate::{causes, durable, pause};
 use bytes::Bytes;
-use orion_api::Version;
+use orion_api::{DatabaseId, Version};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread::ThreadId;
 use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
@@ -234,7 +235,7 @@ impl Pages {
         no: PageNo,
     ) -> Result<Option<StoredPage>, ReadError> {
         if let Some(span) = self.read_ahead.missed(snapshot.database, snapshot.extent, no) {
-            let pages = match self.block_on(no, self.bases.pages(checkpoint, span)) {
+            let pages = match self.block_on(checkpoint, no, self.bases.pages(checkpoint, span)) {
                 // A damaged neighbour is not this reader's trouble.
                 Err(ReadError::Corrupt { .. }) => Vec::new(),
                 pages => pages?,
@@ -244,7 +245,7 @@ impl Pages {
                 return Ok(Some(page));
             }
         }
-        self.block_on(no, self.bases.page(checkpoint, no))
+        self.block_on(checkpoint, no, self.bases.page(checkpoint, no))
     }
 
     /// Caches pages of the snapshot's checkpoint.
@@ -274,7 +275,7 @@ impl Pages {
             return Ok((!record.value.is_empty()).then(|| record.value.clone()));
         }
         match &snapshot.checkpoint {
-            Some(checkpoint) => self.block_on(PageNo::FIRST, self.bases.record(checkpoint, key)),
+            Some(checkpoint) => self.block_on(checkpoint, PageNo::FIRST, self.bases.record(checkpoint, key)),
             None => Ok(None),
         }
     }
@@ -293,6 +294,7 @@ impl Pages {
 
     fn block_on<T>(
         &self,
+        at: &Checkpoint,
         page: PageNo,
         read: impl Future<Output = Result<T, base::Error>>,
     ) -> Result<T, ReadError> {
@@ -303,7 +305,10 @@ impl Pages {
                 .iter()
                 .sum()
         };
-        let read = of_base(page, self.waits.block_on(&self.runtime, read, received));
+        let read = of_base(
+            page,
+            self.waits.block_on(&self.runtime, at.database, read, received),
+        );
         let has_failed = matches!(read, Err(ReadError::Unavailable { .. }));
         self.has_failed.store(has_failed, Ordering::Relaxed);
         read
@@ -314,9 +319,9 @@ impl Pages {
         self.waits.threads()
     }
 
-    /// Whether threads wait for it, and the last one did in vain.
-    pub(crate) fn is_waited_for_in_vain(&self) -> bool {
-        self.has_failed.load(Ordering::Relaxed) && self.waiting() > 0
+    /// Whether this thread waits for it, and the last one did in vain. For work that has no thread yet: whether any of its database does.
+    pub(crate) fn waits_in_vain(&self, thread: Option<ThreadId>, database: DatabaseId) -> bool {
+        self.has_failed.load(Ordering::Relaxed) && self.waits.has(thread, database)
     }
 }
 

@@ -4,7 +4,10 @@
 //! INVARIANT: while nothing comes from the store at most [`LONG_MAX`] threads wait for longer than [`SHORT`]; while so many do, others hardly wait at all. One
 //! that is only busy fails nobody by that. Tested by `a_store_that_hangs_holds_few_threads` and `a_store_that_is_busy_is_waited_for`.
 
-use std::sync::atomic::{AtomicUsize, Ordering};
+use orion_api::DatabaseId;
+use parking_lot::Mutex;
+use std::collections::HashMap;
+use std::thread::{self, ThreadId};
 use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
@@ -24,15 +27,15 @@ const GLANCE: Duration = Duration::from_millis(250);
 pub(super) struct Waits {
     longest: Duration,
     long: Semaphore,
-    threads: AtomicUsize,
+    threads: Mutex<HashMap<ThreadId, DatabaseId>>,
 }
 
 /// Counted until it is dropped.
-struct Waiting<'a>(&'a AtomicUsize);
+struct Waiting<'a>(&'a Waits);
 
 impl Drop for Waiting<'_> {
     fn drop(&mut self) {
-        self.0.fetch_sub(1, Ordering::Relaxed);
+        self.0.threads.lock().remove(&thread::current().id());
     }
 }
 
@@ -42,24 +45,34 @@ impl Waits {
         Waits {
             longest,
             long: Semaphore::new(LONG_MAX),
-            threads: AtomicUsize::new(0),
+            threads: Mutex::default(),
         }
     }
 
     /// That wait now.
     pub(super) fn threads(&self) -> usize {
-        self.threads.load(Ordering::Relaxed)
+        self.threads.lock().len()
+    }
+
+    /// Whether this thread waits for a database; any, if none is named.
+    pub(super) fn has(&self, thread: Option<ThreadId>, database: DatabaseId) -> bool {
+        let is_meant = |other: &ThreadId| thread.is_none_or(|thread| thread == *other);
+        let threads = self.threads.lock();
+        threads
+            .iter()
+            .any(|(other, of)| *of == database && is_meant(other))
     }
 
     /// [`Waits::bounded`] on this thread.
     pub(super) fn block_on<T>(
         &self,
         runtime: &Handle,
+        database: DatabaseId,
         read: impl Future<Output = T>,
         received: impl Fn() -> u64,
     ) -> Result<T, Duration> {
-        self.threads.fetch_add(1, Ordering::Relaxed);
-        let _waits = Waiting(&self.threads);
+        self.threads.lock().insert(thread::current().id(), database);
+        let _waits = Waiting(self);
         runtime.block_on(self.bounded(read, received))
     }
 

@@ -345,10 +345,24 @@ async fn a_follower_that_alone_has_no_store_soon_passes_cold_reads_on_at_once() 
     let read = || follower.run("app", "SELECT length(hex(v)) FROM t");
     read().await.expect("after the time-out");
     read().await.expect("from the leader");
-    let metrics = follower.client.text("/metrics").await.expect("it answers");
-    assert!(
-        metrics.contains("orion_sql_threads_busy 1\n"),
+    let metric = async |name: &str| {
+        let all = follower.client.text("/metrics").await.expect("it answers");
+        let value = all
+            .lines()
+            .find_map(|line| line.strip_prefix(name)?.trim().parse::<u64>().ok());
+        value.expect(name)
+    };
+    assert_eq!(
+        metric("orion_sql_threads_busy").await,
+        1,
         "its own read still waits"
+    );
+    let long = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 2000000) SELECT count(*) FROM n";
+    let before = metric("orion_database_reads_total").await;
+    follower.run("app", long).await.expect("it needs no page");
+    assert!(
+        metric("orion_database_reads_total").await > before,
+        "and is answered here"
     );
     way.make(Trouble::default());
     for (node, _way) in nodes {

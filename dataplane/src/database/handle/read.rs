@@ -7,8 +7,9 @@ use crate::database::interrupt::interruptible;
 use crate::database::{Elsewhere, Error, Progress, Work};
 use crate::sql::Connection;
 use orion_api::{Code, Version};
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::sync::{Arc, OnceLock};
+use std::thread::ThreadId;
 use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
 
@@ -54,7 +55,10 @@ impl Database {
         let (reply, receiver) = oneshot::channel();
         let (_waiter, interruptible) = interruptible();
         let (tables, readers) = (self.tables.get().cloned(), Arc::clone(&self.readers));
+        let thread = Arc::new(OnceLock::new());
+        let runs_on = Arc::clone(&thread);
         let submitted = self.threads.submit_awaited(&self.read_lane, move || {
+            runs_on.get_or_init(|| std::thread::current().id());
             let result = readers.take_or_open(tables.as_ref()).map(|mut reader| {
                 let is_awaited = || !reply.is_closed();
                 let run =
@@ -74,7 +78,7 @@ impl Database {
         let _awaited = submitted.map_err(|full| Error::new(Code::Overloaded, full.to_string()))?;
         let read = match self.leader_elsewhere() {
             None => receiver.await,
-            Some(leader) => Box::pin(self.unless_in_vain(receiver))
+            Some(leader) => Box::pin(self.unless_in_vain(receiver, &thread))
                 .await
                 .ok_or_else(|| no_page(leader))?,
         };
@@ -95,14 +99,22 @@ impl Database {
     /// None: the leader is to answer.
     ///
     /// INVARIANT: of a member that alone has no object store only the first reads wait for their time-out. A thread goes on waiting, and finds out when it is back.
-    /// Tested by `a_follower_that_alone_has_no_store_soon_passes_cold_reads_on_at_once`.
-    async fn unless_in_vain<T>(&self, read: impl Future<Output = T>) -> Option<T> {
+    /// A read that has its pages stays: the leader may lack them. Tested by `a_follower_that_alone_has_no_store_soon_passes_cold_reads_on_at_once`.
+    async fn unless_in_vain<T>(
+        &self,
+        read: impl Future<Output = T>,
+        thread: &OnceLock<ThreadId>,
+    ) -> Option<T> {
         let mut read = std::pin::pin!(read);
         loop {
             if let Ok(read) = tokio::time::timeout(LOOK, &mut read).await {
                 return Some(read);
             }
-            if self.group.pages.is_waited_for_in_vain() && self.group.leader().is_some() {
+            let is_in_vain = self
+                .group
+                .pages
+                .waits_in_vain(thread.get().copied(), self.entry.id);
+            if is_in_vain && self.group.leader().is_some() {
                 return None;
             }
         }
