@@ -58,10 +58,9 @@ impl Group {
         if !self.serves() || self.has_disk_room() {
             return;
         }
-        let voters = voters(&self.metrics());
-        let is_able =
-            |node: &NodeId| *node != self.node && voters.contains(&node.0) && !self.is_peer_full(*node);
-        let able = self.reachable().into_iter().filter(is_able).count();
+        let (voters, reachable) = (voters(&self.metrics()), self.reachable());
+        let others = self.others_with_room().into_iter();
+        let able = others.filter(|node| reachable.contains(node)).count();
         if 2 * able > voters.len() && self.hand_over().await {
             tracing::warn!(group = %self.name, "the disk is full: another node leads now");
         }

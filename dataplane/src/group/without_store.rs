@@ -74,7 +74,7 @@ impl Group {
     }
 
     /// Of the voters.
-    fn others_with_room(&self) -> Vec<NodeId> {
+    pub(super) fn others_with_room(&self) -> Vec<NodeId> {
         let voters = voters(&self.metrics()).into_iter().map(NodeId);
         voters
             .filter(|node| *node != self.node && !self.is_peer_full(*node))

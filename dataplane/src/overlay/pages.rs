@@ -8,7 +8,6 @@ use super::waits::Waits;
 use super::walk::Walked;
 use crate::base::{self, Bases, Checkpoint, StoredPage};
 use crate::page::{self, Delta, Extent, Image, PageNo};
-use crate::store::{Area, Operation};
 use crate::vfs::{ReadError, View};
 use crate::{causes, durable, pause};
 use bytes::Bytes;
@@ -298,13 +297,7 @@ impl Pages {
         page: PageNo,
         read: impl Future<Output = Result<T, base::Error>>,
     ) -> Result<T, ReadError> {
-        let metrics = self.bases.store().metrics();
-        let received = || {
-            Area::ALL
-                .map(|area| metrics.count(Operation::Get, area).bytes)
-                .iter()
-                .sum()
-        };
+        let received = || self.bases.store().metrics().received();
         let read = of_base(
             page,
             self.waits.block_on(&self.runtime, at.database, read, received),

@@ -189,6 +189,12 @@ impl Metrics {
         cells.map(|cell| cell.requests.load(Relaxed)).sum()
     }
 
+    /// Bytes of all objects that were read so far.
+    pub(crate) fn received(&self) -> u64 {
+        let of_area = |area| self.count(Operation::Get, area).bytes;
+        Area::ALL.into_iter().map(of_area).sum()
+    }
+
     pub(super) fn begin(&self, operation: Operation, area: Area) {
         self.cell(operation, area).requests.fetch_add(1, Relaxed);
     }

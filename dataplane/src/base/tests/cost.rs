@@ -184,10 +184,7 @@ async fn expired_records_cost_no_more_after_many_days() {
     (options.block_cache_bytes, options.table_bytes) = (0, 16 << 20);
     let bases = Bases::new(store.clone(), options);
     let mut writer = bases.writer(DatabaseId::random(), EPOCH).await.expect("open");
-    let read = || {
-        let of_area = |area| store.metrics().count(Operation::Get, area).bytes;
-        Area::ALL.map(of_area).iter().sum::<u64>()
-    };
+    let read = || store.metrics().received();
     for day in 1..=4 {
         for key in std::iter::repeat_with(|| [rand::random::<[u8; 32]>(); 8].concat()).take(1200) {
             writer.put_record(&key, day, b"reply").await.expect("put");
