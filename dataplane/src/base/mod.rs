@@ -37,6 +37,7 @@ mod format;
 mod garbage;
 mod merge;
 mod no_wal;
+mod opening;
 mod purge;
 mod reader;
 mod sealed;

@@ -2,6 +2,7 @@
 
 use super::bases::{Bases, Inner, bounded};
 use super::format::{self, Damage, Header, StoredPage};
+use super::opening::Opening;
 use super::{Checkpoint, Error};
 use crate::page::PageNo;
 use bytes::Bytes;
@@ -26,13 +27,15 @@ impl Reader {
             ..DbReaderOptions::default()
         };
         let path = Bases::path(at.database, at.epoch);
-        let open = DbReader::builder(path, bases.objects.clone())
+        let objects = Arc::new(Opening::new(bases.objects.clone()));
+        let open = DbReader::builder(path, objects.clone())
             .with_reader_mode(DbReaderMode::Checkpoint(at.id))
             .with_options(options)
             .with_db_cache(bases.cache.clone(), Bases::cache_scope(at.database, at.epoch))
             .build();
         let timeout = bases.options.read_timeout;
         let slate = bounded((at.database, at.epoch), "opening a checkpoint", timeout, open).await?;
+        objects.end();
         Ok(Reader {
             slate: Arc::new(slate),
             at: *at,

@@ -100,7 +100,8 @@ async fn an_idle_base_costs_nothing_and_a_cold_read_few_requests() {
     assert_page(&bases, &at, 7, 1).await;
     let (cold, all) = spent(store.metrics(), &mut before);
     println!("first read of a cold checkpoint: {all:?}");
-    assert!(cold <= 10, "{all:?}");
+    // A list, the newest manifest, the boundary of garbage collection, the checkpoint's manifest; a table's filter, index and block.
+    assert!(cold <= 7, "{all:?}");
     assert_page(&bases, &at, 90, 1).await;
     let (warm, all) = spent(store.metrics(), &mut before);
     println!("a read from an open checkpoint: {all:?}");

@@ -1,0 +1,175 @@
+//! The object store as a checkpoint sees it while it is opened.
+//!
+//! SlateDB finds the newest manifest twice, and each time reads that of the checkpoint, which is mostly the same one: seven requests in a row
+//! before a cold database gives its first page. The second time can tell nothing new of a checkpoint, so it gets the answers of the first.
+//!
+//! INVARIANT: it hides no change from who waits for one: a list makes it forget, and it answers only so often. Tested by
+//! `what_has_changed_is_seen_after_a_list_and_by_who_goes_on_asking`.
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use futures::StreamExt;
+use futures::stream::{self, BoxStream};
+use object_store::path::Path;
+use object_store::{
+    CopyOptions, Error, GetOptions, GetResult, GetResultPayload, ListResult, MultipartUpload, ObjectMeta,
+    ObjectStore, PutMultipartOptions, PutOptions, PutPayload, PutResult, Result,
+};
+use parking_lot::Mutex;
+use std::collections::HashMap;
+use std::fmt;
+use std::ops::Range;
+use std::sync::Arc;
+
+/// The checkpoint's manifest twice, the one after the newest, and the boundary of garbage collection.
+const ANSWERS_MAX: usize = 4;
+
+/// None: there is no such object.
+type Answer = Option<(ObjectMeta, Bytes)>;
+
+#[derive(Debug)]
+pub(super) struct Opening {
+    objects: Arc<dyn ObjectStore>,
+    /// None once the checkpoint is open.
+    seen: Mutex<Option<Seen>>,
+}
+
+#[derive(Debug, Default)]
+struct Seen {
+    since_list: HashMap<Path, Answer>,
+    answered: usize,
+}
+
+impl Seen {
+    fn recall(&mut self, path: &Path) -> Option<Answer> {
+        // The first manifest that is read after a list is the newest. Their names sort as their numbers do.
+        let newest = self.since_list.keys().filter(|seen| is_manifest(seen)).max();
+        let is_beyond = is_manifest(path) && newest.is_some_and(|newest| path > newest);
+        let answer = self.since_list.get(path).cloned();
+        let answer = answer.or(is_beyond.then_some(None))?;
+        self.answered += 1;
+        (self.answered <= ANSWERS_MAX).then_some(answer)
+    }
+}
+
+fn is_manifest(path: &Path) -> bool {
+    path.extension() == Some("manifest")
+}
+
+impl Opening {
+    pub(super) fn new(objects: Arc<dyn ObjectStore>) -> Opening {
+        Opening {
+            objects,
+            seen: Mutex::new(Some(Seen::default())),
+        }
+    }
+
+    /// From now on all goes to the object store.
+    pub(super) fn end(&self) {
+        *self.seen.lock() = None;
+    }
+
+    async fn answer(&self, path: &Path) -> Result<Answer> {
+        if let Some(answer) = self.seen.lock().as_mut().and_then(|seen| seen.recall(path)) {
+            return Ok(answer);
+        }
+        let answer = match self.objects.get_opts(path, GetOptions::default()).await {
+            Ok(found) => Some((found.meta.clone(), found.bytes().await?)),
+            Err(Error::NotFound { .. }) => None,
+            Err(error) => return Err(error),
+        };
+        if let Some(seen) = self.seen.lock().as_mut() {
+            seen.since_list.insert(path.clone(), answer.clone());
+        }
+        Ok(answer)
+    }
+}
+
+impl fmt::Display for Opening {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.objects.fmt(f)
+    }
+}
+
+#[async_trait]
+impl ObjectStore for Opening {
+    async fn get_opts(&self, path: &Path, options: GetOptions) -> Result<GetResult> {
+        if options.head || options.range.is_some() || self.seen.lock().is_none() {
+            return self.objects.get_opts(path, options).await;
+        }
+        let (meta, content) = self.answer(path).await?.ok_or_else(|| Error::NotFound {
+            path: path.to_string(),
+            source: "there is no such object".into(),
+        })?;
+        options.check_preconditions(&meta)?;
+        Ok(GetResult {
+            range: 0..meta.size,
+            meta,
+            attributes: Default::default(),
+            extensions: Default::default(),
+            payload: GetResultPayload::Stream(stream::iter([Ok(content)]).boxed()),
+        })
+    }
+
+    fn list(&self, prefix: Option<&Path>) -> BoxStream<'static, Result<ObjectMeta>> {
+        if let Some(seen) = self.seen.lock().as_mut() {
+            seen.since_list.clear();
+        }
+        self.objects.list(prefix)
+    }
+
+    async fn list_with_delimiter(&self, prefix: Option<&Path>) -> Result<ListResult> {
+        self.objects.list_with_delimiter(prefix).await
+    }
+
+    async fn get_ranges(&self, path: &Path, ranges: &[Range<u64>]) -> Result<Vec<Bytes>> {
+        self.objects.get_ranges(path, ranges).await
+    }
+
+    async fn put_opts(&self, _: &Path, _: PutPayload, _: PutOptions) -> Result<PutResult> {
+        Err(read_only())
+    }
+
+    async fn put_multipart_opts(&self, _: &Path, _: PutMultipartOptions) -> Result<Box<dyn MultipartUpload>> {
+        Err(read_only())
+    }
+
+    async fn copy_opts(&self, _: &Path, _: &Path, _: CopyOptions) -> Result<()> {
+        Err(read_only())
+    }
+
+    fn delete_stream(&self, paths: BoxStream<'static, Result<Path>>) -> BoxStream<'static, Result<Path>> {
+        paths.map(|_| Err(read_only())).boxed()
+    }
+}
+
+fn read_only() -> Error {
+    Error::NotSupported {
+        source: "a checkpoint is only read".into(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use object_store::ObjectStoreExt;
+    use object_store::memory::InMemory;
+
+    #[tokio::test]
+    async fn what_has_changed_is_seen_after_a_list_and_by_who_goes_on_asking() {
+        let objects = Arc::new(InMemory::new());
+        let opening = Opening::new(objects.clone());
+        let path = |number: u32| Path::from(format!("manifest/{number:020}.manifest"));
+        let has = async |number| opening.get(&path(number)).await.is_ok();
+        for number in 1..=4 {
+            objects.put(&path(number), "".into()).await.expect("put");
+        }
+        assert!(has(2).await && has(1).await && !has(3).await);
+        drop(opening.list(None));
+        assert!(has(3).await);
+        for _ in 1..ANSWERS_MAX {
+            assert!(!has(4).await);
+        }
+        assert!(has(4).await);
+    }
+}
