@@ -17,7 +17,8 @@ const CHANGE: Duration = Duration::from_secs(5);
 const LAND: Duration = Duration::from_millis(500);
 
 impl Group {
-    /// Lets another voter lead, the furthest of those that are reachable, one with a full disk last; answers whether it does.
+    /// Lets another voter lead, the furthest of those that are reachable; one without the object store later, one with a full disk
+    /// last. Answers whether it does.
     pub(crate) async fn hand_over(self: &Arc<Group>) -> bool {
         self.hand_over_to(|_| true).await
     }
@@ -73,6 +74,7 @@ impl Group {
     /// INVARIANT: voters do not change meanwhile. Handed to one that has lost its vote, with no other left, nobody would ever write again. Tested by
     /// `a_hand_over_beside_a_change_to_one_voter_leaves_a_group_that_writes`.
     async fn hand_over_to_one(&self, may: impl Fn(NodeId) -> bool) -> bool {
+        let with_store = self.successors_with_store(&may).await;
         let Ok(_one) = tokio::time::timeout(CHANGE, self.changing_members.begin()).await else {
             return false;
         };
@@ -84,7 +86,14 @@ impl Group {
             .filter(|(id, _)| voters.contains(id) && *id != self.node.0)
             .filter(|(id, _)| reachable.contains(&NodeId(*id)) && may(NodeId(*id)))
             .max_by_key(|(id, matched)| {
-                matched.map(|matched| (!self.is_peer_full(NodeId(*id)), matched.index))
+                let node = NodeId(*id);
+                matched.map(|matched| {
+                    (
+                        !self.is_peer_full(node),
+                        with_store.contains(&node),
+                        matched.index,
+                    )
+                })
             });
         let Some((successor, Some(_))) = furthest else {
             return false;

@@ -25,8 +25,8 @@ const LOOKS: u32 = 3;
 /// How long a write may take that is to show that the store works.
 const WRITE: Duration = Duration::from_secs(2);
 
-/// The same for a node that stops, and serves on meanwhile.
-const WRITE_BEFORE_STOP: Duration = Duration::from_millis(500);
+/// The same before a hand-over, while the leader serves on.
+const WRITE_BEFORE_HAND_OVER: Duration = Duration::from_millis(500);
 
 impl Group {
     /// Runs for ever. It makes no request while the store answers.
@@ -62,15 +62,15 @@ impl Group {
         self.those_that_can_store(others, WRITE).await
     }
 
-    /// Hands over where there is a choice to one that has the object store: another one could serve no cold database, until it made way itself. Tested by
-    /// `a_leader_that_stops_hands_over_to_who_has_the_store`.
-    pub(crate) async fn hand_over_with_store(self: &Arc<Group>) -> bool {
-        let able = match self.others_with_room() {
-            others if others.len() > 1 => self.those_that_can_store(others, WRITE_BEFORE_STOP).await,
-            _ => Vec::new(),
-        };
-        self.hand_over_to(move |node| able.is_empty() || able.contains(&node))
-            .await
+    /// Of those that `may` lead next, where there is a choice. One without the store could serve no cold database, until it made way itself.
+    /// Tested by `a_leader_that_stops_or_leaves_hands_over_to_who_has_the_store`.
+    pub(super) async fn successors_with_store(&self, may: impl Fn(NodeId) -> bool) -> Vec<NodeId> {
+        let (mut others, reachable) = (self.others_with_room(), self.reachable());
+        others.retain(|node| may(*node) && reachable.contains(node));
+        match others.len() > 1 {
+            true => self.those_that_can_store(others, WRITE_BEFORE_HAND_OVER).await,
+            false => Vec::new(),
+        }
     }
 
     /// Of the voters.

@@ -239,7 +239,7 @@ impl Hosted {
     /// Lets another node lead, if this one does and there is another that can. It does not ask to lead any more.
     pub(super) async fn hand_over(&self) {
         self.group.stop_campaigning();
-        if self.group.serves() && self.group.hand_over_with_store().await {
+        if self.group.serves() && self.group.hand_over().await {
             tracing::info!(group = %self.group.name, "another node leads now");
         }
     }

@@ -311,23 +311,29 @@ fn hangs() -> Trouble {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_leader_that_stops_hands_over_to_who_has_the_store() {
-    // Of equals the one with the higher id would be chosen.
-    let dir = tempfile::tempdir().expect("a folder");
-    let mut nodes = voters(dir.path(), 3).await;
-    let (leader, _way) = nodes.remove(0);
-    let name = "default".parse().expect("a name");
-    let group_at = async |node: &Running| node.client.get_group(&name).await.expect("the group");
-    if group_at(&nodes[0].0).await.node > group_at(&nodes[1].0).await.node {
-        nodes.swap(0, 1);
-    }
-    nodes[1].1.make(hangs());
-    leader.stop().await;
-    let group = group_at(&nodes[0].0).await;
-    assert_eq!(group.leader, group.node);
-    for (node, way) in nodes {
-        way.make(Trouble::default());
-        node.stop().await;
+async fn a_leader_that_stops_or_leaves_hands_over_to_who_has_the_store() {
+    for leaves in [false, true] {
+        let dir = tempfile::tempdir().expect("a folder");
+        let mut nodes = voters(dir.path(), 3).await;
+        let (leader, _way) = nodes.remove(0);
+        let name = "default".parse().expect("a name");
+        let group_at = async |node: &Running| node.client.get_group(&name).await.expect("the group");
+        // Of equals the one with the higher id would be chosen.
+        if group_at(&nodes[0].0).await.node > group_at(&nodes[1].0).await.node {
+            nodes.swap(0, 1);
+        }
+        nodes[1].1.make(hangs());
+        if leaves {
+            let id = group_at(&leader).await.node.expect("its own");
+            leader.client.remove_member(&name, id).await.expect("removed");
+        }
+        leader.stop().await;
+        let group = group_at(&nodes[0].0).await;
+        assert_eq!(group.leader, group.node, "leaves: {leaves}");
+        for (node, way) in nodes {
+            way.make(Trouble::default());
+            node.stop().await;
+        }
     }
 }
 
