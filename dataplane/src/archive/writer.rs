@@ -283,11 +283,7 @@ impl Archiver {
             }
             Err(error) => {
                 self.counters.failures.fetch_add(1, Relaxed);
-                // Its causes say how long a request took.
-                let what = match &error {
-                    Error::Store(error) => error.to_string(),
-                    other => other.to_string(),
-                };
+                let what = crate::store::Error::lasting_text(&error);
                 if self.said.as_ref() != Some(&what) {
                     let text = causes::text(&error);
                     tracing::warn!(group = %self.group.name, "the log archive lags, and is tried again: {text}");

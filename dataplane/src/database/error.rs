@@ -36,6 +36,12 @@ impl Error {
         }
     }
 
+    /// The writer's turn did not come in time.
+    pub(super) fn busy() -> Error {
+        let message = "other writers of this database took too long, or the node is too busy; nothing was done, try again";
+        Error::new(Code::TransactionBusy, message)
+    }
+
     /// What the caller can do.
     pub fn kind(&self) -> Kind {
         self.code.kind()

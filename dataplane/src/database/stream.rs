@@ -300,10 +300,7 @@ impl Stream {
                 self.database.wait_for_room().await?;
                 turn
             }
-            None => {
-                let message = "other writers of this database took too long; nothing was done, try again";
-                Err(Error::new(Code::TransactionBusy, message))
-            }
+            None => Err(Error::busy()),
         }
     }
 

@@ -55,8 +55,9 @@ const NICER: i32 = 10;
 /// Threads that are set aside at a time.
 const ASIDE_MAX: usize = 64;
 
-/// Threads that are started in the place of those that wait for the object store. They stay, asleep.
-const WAITING_MAX: usize = 112;
+/// Threads that are started in the place of those that wait for the object store. They stay, asleep. More than can wait for long, so that
+/// some are left for databases in memory.
+const WAITING_MAX: usize = crate::overlay::LONG_WAITS_MAX + 16;
 
 /// How long the stop waits for what runs.
 const STOP: Duration = Duration::from_secs(5);

@@ -72,16 +72,13 @@ enum Error {
 }
 
 impl Error {
-    /// The same for as long as it lasts: the causes of a request to the object store say how long it took.
+    /// The same for as long as it lasts.
     fn trouble(&self) -> Trouble {
         let kind = match self {
             Error::Elsewhere(_) => TroubleKind::GroupElsewhere,
             _ => TroubleKind::NotInGroup,
         };
-        let message = match self {
-            Error::Owner(crate::owner::Error::Store(error)) => format!("{self}: {error}"),
-            _ => causes::text(self),
-        };
+        let message = crate::store::Error::lasting_text(self);
         Trouble { kind, message }
     }
 }

@@ -38,4 +38,5 @@ pub(crate) use pages::{Pages, Patience, SnapshotView};
 pub(crate) use slot::{Content, Prior, Slot};
 pub(crate) use snapshot::{CHAIN_MAX, Footprint, Snapshot, StoredRecord};
 pub(crate) use sum::sum;
+pub(crate) use waits::LONG_MAX as LONG_WAITS_MAX;
 pub(crate) use walk::{Walk, WalkError};

@@ -13,8 +13,8 @@ use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout, timeout_at};
 
-/// Three quarters of the SQL threads that a node has while they wait.
-const LONG_MAX: usize = 96;
+/// The pool of SQL threads grows by more than these.
+pub(crate) const LONG_MAX: usize = 96;
 
 /// Longer than a healthy store takes, and well within the deadline of a commit that waits for a thread.
 const SHORT: Duration = Duration::from_secs(2);

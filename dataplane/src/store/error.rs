@@ -80,6 +80,17 @@ impl Error {
     pub fn kind(&self) -> Kind {
         self.kind
     }
+
+    /// A text of `error` that stays the same while its trouble lasts: without the causes of a request to the store, which say how long it took.
+    pub(crate) fn lasting_text(error: &(dyn StdError + 'static)) -> String {
+        match causes::of(error)
+            .skip(1)
+            .find_map(|cause| cause.downcast_ref::<Error>())
+        {
+            Some(of_store) => format!("{error}: {of_store}"),
+            None => causes::text(error),
+        }
+    }
 }
 
 impl Kind {
@@ -135,5 +146,25 @@ fn describe(kind: &Kind) -> &'static str {
         Kind::Denied => "access denied",
         Kind::Corrupt => "damaged",
         Kind::Unsupported => "not supported by this object store",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[derive(Debug, thiserror::Error)]
+    #[error("outer")]
+    struct Outer(#[source] Error);
+
+    #[test]
+    fn a_failure_that_lasts_has_one_text() {
+        let failed = |path: &str, took: &str| {
+            let (store, source) = ("S3", took.into());
+            let error = Error::new(&path.into(), object_store::Error::Generic { store, source });
+            Error::lasting_text(&Outer(error))
+        };
+        assert_eq!(failed("a", "1.2 s"), failed("a", "1.3 s"));
+        assert_ne!(failed("a", "1.2 s"), failed("b", "1.2 s"));
     }
 }

@@ -111,7 +111,7 @@ impl Database {
                 // A statement has its own time, which ends it in time.
                 Phase::Running if Instant::now() < runs_until => {}
                 Phase::Queued | Phase::Running => match wait.give_up() {
-                    GivenUp::NotBegun => return Err(busy()),
+                    GivenUp::NotBegun => return Err(Error::busy()),
                     GivenUp::Undone => return Err(ran_too_long()),
                     GivenUp::TooLate => {}
                 },
@@ -140,12 +140,6 @@ fn stuck() -> Error {
 fn overloaded() -> Error {
     let message = "the object store does not keep up with the writes; try again later";
     Error::new(Code::Overloaded, message)
-}
-
-fn busy() -> Error {
-    let message =
-        "other writers of this database took too long, or the node is too busy; nothing was done, try again";
-    Error::new(Code::TransactionBusy, message)
 }
 
 fn ran_too_long() -> Error {
