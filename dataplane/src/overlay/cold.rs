@@ -39,7 +39,8 @@ impl Pages {
         images
     }
 
-    fn is_cold(&self, snapshot: &Snapshot, no: PageNo) -> bool {
+    /// Whether a changed page needs the object store.
+    pub(super) fn is_cold(&self, snapshot: &Snapshot, no: PageNo) -> bool {
         let lacks = |version| !self.cache.has((snapshot.database, snapshot.epoch), no, version);
         let slot = snapshot.slot(no);
         slot.is_some_and(|slot| slot.stored_version().is_some_and(lacks) && lacks(slot.version))

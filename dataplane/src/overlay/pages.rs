@@ -37,6 +37,7 @@ pub(crate) struct Pages {
     /// The last read that a thread waited for found no object store.
     has_failed: AtomicBool,
     pub(super) cold_reads: Semaphore,
+    spans: Semaphore,
 }
 
 impl std::fmt::Debug for Pages {
@@ -58,6 +59,7 @@ impl Pages {
             waits: Waits::new(base_timeout),
             has_failed: AtomicBool::new(false),
             cold_reads: Semaphore::new(super::cold::AT_ONCE),
+            spans: Semaphore::new(super::read_ahead::SPANS_AT_ONCE),
         }
     }
 
@@ -111,11 +113,17 @@ impl Pages {
 
     /// `after` has a newer checkpoint than `before`: keeps the images that left the overlay by that. And those of pages that went there and
     /// changed meanwhile, of which it has only the differences since: what they differ from left the cache when they changed, see `forget`.
+    ///
+    /// INVARIANT: a page that was in memory stays there, also on a member that had only its difference, and did not read it. Tested by
+    /// `a_member_that_reads_nothing_stays_warm_over_materializations`.
     pub(crate) fn keep_materialized(&self, before: &Snapshot, after: &Snapshot) {
         let of = (before.database, before.epoch);
         for (no, slot) in before.slots().filter(|(no, _)| after.slot(*no).is_none()) {
-            if let Content::Image(image) = &slot.content {
-                self.cache.put(of, no, slot.version, image.clone());
+            match &slot.content {
+                Content::Image(image) => self.cache.put(of, no, slot.version, image.clone()),
+                _ if self.cache.has(of, no, slot.version) || self.is_cold(before, no) => {}
+                // It is cached by that.
+                Content::Delta { .. } => drop(self.slot_image(before, no, slot, Patience::None)),
             }
         }
         for (no, slot) in after.slots() {
@@ -234,7 +242,11 @@ impl Pages {
         no: PageNo,
     ) -> Result<Option<StoredPage>, ReadError> {
         if let Some(span) = self.read_ahead.missed(snapshot.database, snapshot.extent, no) {
-            let pages = match self.block_on(checkpoint, no, self.bases.pages(checkpoint, span)) {
+            let read = async {
+                let _turn = self.spans.acquire().await;
+                self.bases.pages(checkpoint, span).await
+            };
+            let pages = match self.block_on(checkpoint, no, read) {
                 // A damaged neighbour is not this reader's trouble.
                 Err(ReadError::Corrupt { .. }) => Vec::new(),
                 pages => pages?,

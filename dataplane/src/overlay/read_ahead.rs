@@ -5,6 +5,8 @@
 //! to it was just read: that finds scans in both directions, also of tables whose pages lie between others'. Misses that are scattered over a
 //! database larger than the cache hardly ever meet, and cost a page each. Of one that fits into the cache all spans are read whole once half of the latest misses are its own.
 //!
+//! INVARIANT: the latest misses of the thread that asks count as the node's do: among those of many scans at once the node's show none. Tested by
+//! `many_scans_at_once_cost_what_each_does_alone`.
 //! LIMIT: a query that jumps about in a larger database takes a round trip for each page.
 //!
 //! Only decides; `pages.rs` and `cold.rs` read.
@@ -12,11 +14,18 @@
 use crate::page::{Extent, PageNo, PageSize};
 use orion_api::DatabaseId;
 use parking_lot::Mutex;
+use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::ops::RangeInclusive;
 
-/// Misses that are remembered.
+/// Misses of the node that are remembered.
 const RECENT: usize = 64;
+
+/// A database that has so many of them is busy. As many are remembered of a thread.
+const BUSY: usize = RECENT / 2;
+
+/// LIMIT: spans that threads read at a time, which are in no cache yet.
+pub(super) const SPANS_AT_ONCE: usize = 32;
 
 /// Misses in a span that are read one by one: a point query has about as many.
 const SINGLE_MAX: usize = 4;
@@ -34,14 +43,47 @@ const SPAN_PAGES_MAX: u64 = 256;
 pub(super) struct ReadAhead {
     span_bytes: u64,
     cache_bytes: u64,
-    recent: Mutex<VecDeque<Miss>>,
+    recent: Mutex<Misses>,
 }
 
-#[derive(Debug)]
+thread_local! {
+    static OWN: RefCell<Misses> = RefCell::default();
+}
+
+/// The newest first.
+#[derive(Debug, Default)]
+struct Misses(VecDeque<Miss>);
+
+#[derive(Clone, Copy, Debug)]
 struct Miss {
     database: DatabaseId,
     span: u32,
     was_read_whole: bool,
+}
+
+impl Misses {
+    fn of(&self, database: DatabaseId) -> impl Iterator<Item = &Miss> {
+        self.0.iter().filter(move |miss| miss.database == database)
+    }
+
+    /// Whether a span was read whole that is `distance` away from that of `miss`.
+    fn was_read(&self, miss: Miss, distance: u32) -> bool {
+        let mut all = self.of(miss.database);
+        all.any(|other| other.was_read_whole && other.span.abs_diff(miss.span) == distance)
+    }
+
+    /// Whether they speak for reading the span of `miss`, whose database `fits` into the cache, or does not.
+    fn call_for(&self, miss: Miss, fits: bool) -> bool {
+        let in_span = self.of(miss.database).filter(|other| other.span == miss.span);
+        self.was_read(miss, 1)
+            || in_span.count() >= SINGLE_MAX
+            || (fits && self.of(miss.database).count() >= BUSY)
+    }
+
+    fn note(&mut self, miss: Miss, most: usize) {
+        self.0.truncate(most - 1);
+        self.0.push_front(miss);
+    }
 }
 
 impl ReadAhead {
@@ -82,25 +124,23 @@ impl ReadAhead {
             return None;
         }
         let span = (no.get() - 1) / pages;
-        let recent = &mut *self.recent.lock();
-        let at = |distance| {
-            recent
-                .iter()
-                .filter(move |miss| miss.database == database && miss.span.abs_diff(span) == distance)
-        };
-        let was_read = |distance| at(distance).any(|miss| miss.was_read_whole);
         let fits = u64::from(extent.page_count) * u64::from(size.bytes()) <= self.cache_bytes / 2;
-        let is_busy = || recent.iter().filter(|miss| miss.database == database).count() >= RECENT / 2;
-        // Not twice: another reader is at it, or it cannot be read as a whole.
-        let is_due = !was_read(0) && (was_read(1) || at(0).count() >= SINGLE_MAX || (fits && is_busy()));
-        recent.truncate(RECENT - 1);
-        recent.push_front(Miss {
+        let mut miss = Miss {
             database,
             span,
-            was_read_whole: is_due,
+            was_read_whole: false,
+        };
+        OWN.with_borrow_mut(|own| {
+            let all = &mut *self.recent.lock();
+            // Not twice: another reader is at it, or it cannot be read as a whole.
+            let is_new = !all.was_read(miss, 0) && !own.was_read(miss, 0);
+            miss.was_read_whole = is_new && (all.call_for(miss, fits) || own.call_for(miss, fits));
+            all.note(miss, RECENT);
+            own.note(miss, BUSY);
         });
         let before = span * pages;
-        is_due.then_some(PageNo::new(before + 1)?..=PageNo::new(before.saturating_add(pages))?)
+        miss.was_read_whole
+            .then_some(PageNo::new(before + 1)?..=PageNo::new(before.saturating_add(pages))?)
     }
 }
 
@@ -140,6 +180,29 @@ mod tests {
     }
 
     #[test]
+    fn many_scans_at_once_cost_what_each_does_alone() {
+        let (ahead, size) = (ReadAhead::new(128 << 20), PageSize::new(4096));
+        let extent = Extent {
+            page_size: size,
+            page_count: 25_600,
+        };
+        // Between any two misses of the scan, other threads have more than the node remembers.
+        let others =
+            || (0..RECENT).for_each(|_| drop(ahead.missed(DatabaseId::random(), extent, PageNo::FIRST)));
+        let (database, mut next, mut requests) = (DatabaseId::random(), 1, 0);
+        while let Some(no) = PageNo::new(next).filter(|_| next <= 1024) {
+            next = ahead
+                .missed(database, extent, no)
+                .map_or(no, |span| *span.end())
+                .get()
+                + 1;
+            requests += 1;
+            std::thread::scope(|scope| drop(scope.spawn(others)));
+        }
+        assert_eq!(requests, 4 + SINGLE_MAX);
+    }
+
+    #[test]
     fn many_pages_of_a_span_are_asked_for_together() {
         let wanted = [1, 9, 256, 257, 258, 300, 400, 512, 513].map(|no| PageNo::new(no).expect("a page"));
         let requests = ReadAhead::new(128 << 20).together(&wanted, PageSize::new(4096).expect("a size"));
@@ -153,7 +216,7 @@ mod tests {
     fn a_database_that_fits_into_the_cache_is_soon_read_by_spans() {
         let (mut random, spans) = (StdRng::seed_from_u64(1), 60);
         let (requests, _) = cost((0..5000).map(|_| random.random_range(1..=spans * 256)));
-        assert!(requests <= RECENT / 2 + spans as usize, "{requests}");
+        assert!(requests <= BUSY + spans as usize, "{requests}");
     }
 
     #[test]

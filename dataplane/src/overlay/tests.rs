@@ -398,6 +398,30 @@ fn the_cache_has_two_images_of_a_page_that_is_materialized_again_and_again() {
     }
 }
 
+#[test]
+fn a_member_that_reads_nothing_stays_warm_over_materializations() {
+    let runtime = Runtime::new().expect("a runtime");
+    let mut run = with_cache(&runtime, 1);
+    for round in 1..=5 {
+        let mut image = vec![7; PAGE];
+        image[0] = round;
+        commit(
+            &mut run,
+            20,
+            &Vec::from_iter((1..=20).map(|no| (no, image.clone()))),
+        );
+        // The leader writes them, with a cache of its own.
+        let leaders = pages(&mut run.random, &run.bases, &runtime);
+        let own = std::mem::replace(&mut run.pages, leaders);
+        run.store();
+        run.pages = own;
+        run.materialized();
+    }
+    for no in (1..=20).filter_map(PageNo::new) {
+        assert!(run.pages.in_memory(&run.current, no).is_some(), "page {no}");
+    }
+}
+
 /// A page changes while what it was goes to the object store: the difference's other side must not be there alone.
 #[test]
 fn a_page_that_changed_while_it_was_materialized_is_in_memory_still() {
