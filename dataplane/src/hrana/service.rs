@@ -284,9 +284,10 @@ impl<T: Target> Service<T> {
                     None => error.kind() != Kind::CommitUnknown,
                     Some(_) => !had_connection && error.elsewhere.is_some(),
                 };
-                if let Some(lease) = lease.filter(|_| is_undone) {
-                    // The request may come again, also from another node that was to do it.
-                    lease.spare();
+                // The request may come again, also from another node that was to do it.
+                let may_come_again = lease.is_none_or(|lease| is_undone && lease.spare());
+                if !may_come_again && error.elsewhere.is_some() {
+                    error = ended_here(error);
                 }
                 return Err(error);
             }
@@ -435,6 +436,16 @@ pub fn idempotency_key(key: String, request: &PipelineRequest) -> Result<Idempot
         key,
         request_hash: request_hash(&request.requests),
     })
+}
+
+/// What another node could have answered, but for its stream, which only this one had.
+fn ended_here(error: Error) -> Error {
+    let code = match error.code {
+        Code::NotLeader => Code::StreamExpired,
+        code => code,
+    };
+    let advice = "the stream has ended: begin again without a baton";
+    Error::new(code, format!("{error}; {advice}"))
 }
 
 impl From<StreamError> for Error {

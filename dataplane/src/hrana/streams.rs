@@ -397,10 +397,13 @@ impl<S: Kept> Lease<S> {
     }
 
     /// Ends the stream. Nothing was done with it: of one that held nothing the same baton is still good, here and elsewhere.
-    pub fn spare(mut self) {
-        if let Some(baton) = self.spends.take() {
-            self.table.lock().spent.remove(&baton);
-        }
+    /// Answers whether it is.
+    pub fn spare(mut self) -> bool {
+        let Some(baton) = self.spends.take() else {
+            return false;
+        };
+        self.table.lock().spent.remove(&baton);
+        true
     }
 }
 

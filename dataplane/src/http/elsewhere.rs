@@ -92,6 +92,32 @@ enum Fate {
     Unknown,
 }
 
+/// Until when a request waits for somebody who leads.
+struct Patience {
+    until: Instant,
+    excused: Duration,
+}
+
+impl Patience {
+    fn new(now: Instant) -> Patience {
+        Patience {
+            until: now + PATIENCE,
+            excused: Duration::ZERO,
+        }
+    }
+
+    /// The request was elsewhere for so long: in line behind a transaction, say, until that node led no more.
+    ///
+    /// INVARIANT: it then waits for the next leader as long as one that was sent there itself; but not again and again. Tested by
+    /// `time_at_the_leader_is_no_wait_for_one_and_patience_ends_nevertheless`.
+    fn excuse(&mut self, time: Duration) {
+        if self.excused < PATIENCE {
+            self.excused += time;
+            self.until += time;
+        }
+    }
+}
+
 /// Answers a request, here or there.
 pub(super) async fn answer(here: &Here, leaders: &Arc<dyn Leaders>, request: Request<Body>) -> Response {
     let (parts, body) = request.into_parts();
@@ -126,13 +152,23 @@ impl Here {
     }
 
     /// What became of a request whose reply got lost.
+    ///
+    /// INVARIANT: one that may be repeated is not looked at first: that may take pages from the object store. Tested by
+    /// `a_write_under_a_key_is_run_again_without_a_look`.
     async fn after_loss(&self, parts: &Parts, replay: &Replay) -> Fate {
+        match !parts.method.is_safe() && may_be_repeated(parts) {
+            true => Fate::Repeatable,
+            false => self.look(parts, replay).await,
+        }
+    }
+
+    /// The same for one that is not to be done twice.
+    async fn look(&self, parts: &Parts, replay: &Replay) -> Fate {
         if parts.method.is_safe() {
             return Fate::NotDone;
         }
         match run(&self.looks, parts, replay).await {
             Some(looked_at) if looked_at.status() == StatusCode::OK => Fate::NotDone,
-            Some(_) if may_be_repeated(parts) => Fate::Repeatable,
             _ => Fate::Unknown,
         }
     }
@@ -166,7 +202,7 @@ pub(super) async fn go_on(
             StatusCode::REQUEST_TIMEOUT | StatusCode::TOO_MANY_REQUESTS
         );
     match fate {
-        Fate::Repeatable if is_refused => unknown(),
+        Fate::Repeatable if is_refused && here.look(parts, replay).await == Fate::Unknown => unknown(),
         _ => response,
     }
 }
@@ -179,7 +215,7 @@ async fn find(
     mut response: Response,
     fate: &mut Fate,
 ) -> Response {
-    let until = Instant::now() + PATIENCE;
+    let mut patience = Patience::new(Instant::now());
     let mut asked = Vec::new();
     while let Some(elsewhere) = wants(&response, &**leaders, &asked) {
         let link = match &elsewhere {
@@ -196,9 +232,9 @@ async fn find(
             let Some(body) = replay.while_kept() else {
                 return no_room();
             };
-            let passing = pass_on(&link, again(parts, body));
+            let (passing, sent) = (pass_on(&link, again(parts, body)), Instant::now());
             let passed = match is_strangers {
-                true => Box::pin(here.as_stranger(passing, until)).await,
+                true => Box::pin(here.as_stranger(passing, patience.until)).await,
                 false => Some(passing.await),
             };
             let Some(passed) = passed else {
@@ -243,11 +279,15 @@ async fn find(
                     }
                 }
             }
+            patience.excuse(sent.elapsed());
         }
         let Elsewhere::Leader(group) = elsewhere else {
             return response;
         };
-        if Instant::now() >= until {
+        if Instant::now() >= patience.until {
+            if *fate == Fate::Repeatable {
+                *fate = here.look(parts, replay).await;
+            }
             return match fate {
                 Fate::NotDone => response,
                 Fate::Repeatable | Fate::Unknown => unknown(),
@@ -335,6 +375,17 @@ fn again(parts: &Parts, body: Body) -> Request<Body> {
 mod tests {
     use super::*;
     use orion_api::DatabaseId;
+
+    #[test]
+    fn time_at_the_leader_is_no_wait_for_one_and_patience_ends_nevertheless() {
+        let now = Instant::now();
+        let mut patience = Patience::new(now);
+        patience.excuse(LOOK);
+        patience.excuse(10 * PATIENCE);
+        assert_eq!(patience.until, now + LOOK + 11 * PATIENCE);
+        patience.excuse(LOOK);
+        assert_eq!(patience.until, now + LOOK + 11 * PATIENCE);
+    }
 
     #[test]
     fn what_deletes_by_name_is_not_done_again() {

@@ -127,7 +127,8 @@ impl Database {
         tokio::time::timeout(options.read_timeout, wait)
             .await
             .map_err(|_| Error {
-                elsewhere: Some(Elsewhere::Leader(self.group.name.clone())),
+                // Nobody is further than a leader that is sure to be one. Tested by `the_leaders_wait_for_an_index_is_the_last`.
+                elsewhere: (!self.group.is_current()).then(|| Elsewhere::Leader(self.group.name.clone())),
                 ..Error::new(
                     Code::StaleRead,
                     "this copy did not become as fresh as asked within the read time-out",

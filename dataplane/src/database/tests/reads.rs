@@ -6,7 +6,9 @@ use crate::node::Node;
 use crate::node::tests::Script;
 use crate::overlay::Patience;
 use crate::sql::{Connection, Kind};
+use orion_api::Code;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::runtime::Handle;
 
 const COUNT: &str = "SELECT count(*) FROM t";
@@ -85,6 +87,21 @@ async fn a_cold_scan_asks_the_object_store_for_many_pages_at_once() {
     assert_eq!(setup.number("SELECT sum(length(v)) FROM t").await, 4_500_000);
     let asked = requests() - before;
     assert!((6..75).contains(&asked), "{asked} requests for 1,500 pages");
+    setup.node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_leaders_wait_for_an_index_is_the_last() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let setup = Setup::start(dir.path(), |_| {}).await;
+    let options = RequestOptions {
+        min_applied: Some(orion_api::LogIndex(u64::MAX)),
+        read_timeout: Duration::ZERO,
+        ..RequestOptions::default()
+    };
+    let read = setup.database.run(Script::new(&[COUNT]), &options).await;
+    let error = read.map(drop).expect_err("there is no such index");
+    assert_eq!((error.code, error.elsewhere), (Code::StaleRead, None));
     setup.node.stop().await;
 }
 

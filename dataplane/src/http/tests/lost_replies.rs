@@ -73,13 +73,17 @@ async fn setup_with(meanwhile: impl Fn(&Arc<Room>) + Clone + Send + Sync + 'stat
     }
 }
 
+fn not_leader(elsewhere: Elsewhere) -> Error {
+    Error {
+        elsewhere: Some(elsewhere),
+        ..Error::new(Code::NotLeader, "another node leads; nothing was done")
+    }
+}
+
 impl Setup {
     /// Sends what this node does not do at first, because it is another one's.
     async fn lose(&self, elsewhere: Elsewhere, path: &str, headers: &[(&str, &str)], body: &Value) -> Reply {
-        self.server.http.databases.app().fail_next(Error {
-            elsewhere: Some(elsewhere),
-            ..Error::new(Code::NotLeader, "another node leads; nothing was done")
-        });
+        self.server.http.databases.app().fail_next(not_leader(elsewhere));
         self.server.send("POST", path, headers, body.to_string()).await
     }
 
@@ -165,15 +169,46 @@ async fn a_write_under_a_key_is_run_again() {
 }
 
 #[tokio::test]
+async fn a_write_under_a_key_is_run_again_without_a_look() {
+    let setup = setup().await;
+    // A look would take the second of them, and the write would be done.
+    let app = setup.server.http.databases.app();
+    app.fail_next(not_leader(Elsewhere::Leader(group())));
+    app.fail_next(Error::new(Code::InvalidRequest, "the second attempt"));
+    let key = [("x-orion-idempotency-key", "one")];
+    let insert = closed(&["INSERT INTO t VALUES (1)"]).to_string();
+    let reply = setup.server.send("POST", "/app/v2/pipeline", &key, insert).await;
+    assert!(reply.body.contains("the second attempt"), "{}", reply.body);
+}
+
+#[tokio::test]
+async fn a_stream_with_texts_is_passed_on_to_nobody_and_says_that_it_has_ended() {
+    let setup = setup().await;
+    let store = json!({"requests": [{"type": "store_sql", "sql_id": 1, "sql": "SELECT 1"}]});
+    for (code, said) in [
+        (Code::NotLeader, "STREAM_EXPIRED"),
+        (Code::Unavailable, "ORION_UNAVAILABLE"),
+    ] {
+        let stored = baton(&setup.server.pipeline(&store).await);
+        let app = setup.server.http.databases.app();
+        app.fail_next(Error {
+            code,
+            ..not_leader(Elsewhere::Leader(group()))
+        });
+        let body = json!({"baton": stored, "requests": [{"type": "execute", "stmt": {"sql_id": 1}}]});
+        let reply = setup.server.pipeline(&body).await;
+        assert_eq!(reply.code(), said, "{}", reply.body);
+        assert!(reply.body.contains("the stream has ended"), "{}", reply.body);
+    }
+}
+
+#[tokio::test]
 async fn a_refusal_after_a_lost_reply_says_that_nothing_is_known() {
     let setup = setup().await;
     let app = setup.server.http.databases.app();
     let key = [("x-orion-idempotency-key", "one")];
-    app.fail_next(Error {
-        elsewhere: Some(Elsewhere::Leader(group())),
-        ..Error::new(Code::NotLeader, "another node leads; nothing was done")
-    });
-    // Looked at, and tried once more here.
+    app.fail_next(not_leader(Elsewhere::Leader(group())));
+    // Tried once more here, and looked at.
     for _ in 0..2 {
         let message = "too much is waiting; nothing was done";
         app.fail_next(Error::new(Code::Overloaded, message));
