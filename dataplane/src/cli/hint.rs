@@ -5,6 +5,13 @@ use orion_api::{Code, Kind};
 use rustls::CertificateError::{BadSignature, Other, UnknownIssuer};
 use rustls::Error::{InvalidCertificate, InvalidMessage};
 
+const NOTHING_DONE: &str = "Nothing was done; try again.";
+
+/// Whether the call that ended so is simply to be made again.
+pub(super) fn did_nothing(error: &anyhow::Error) -> bool {
+    error.downcast_ref().and_then(for_client) == Some(NOTHING_DONE)
+}
+
 /// The hint for an error that a client call ended with, on a line of its own; empty if there is none.
 pub(super) fn of(error: &anyhow::Error) -> String {
     error
@@ -37,9 +44,7 @@ pub(super) fn for_client(error: &Error) -> Option<&'static str> {
         Kind::CommitUnknown => {
             Some("It may or may not have been done: look before you do it again, or use an idempotency key.")
         }
-        Kind::Overloaded | Kind::Retry | Kind::NotLeader | Kind::Fenced => {
-            Some("Nothing was done; try again.")
-        }
+        Kind::Overloaded | Kind::Retry | Kind::NotLeader | Kind::Fenced => Some(NOTHING_DONE),
         Kind::Corrupt => Some("Data failed its checksum and was not served; look at the server's log."),
         _ => None,
     }

@@ -51,7 +51,11 @@ fn env(names: &[&str]) -> Option<String> {
         .find_map(|name| std::env::var(name).ok().filter(|value| !value.is_empty()))
 }
 
-/// A runtime for one command.
+/// A runtime for one command. Its thread sees a connection end while the command waits for input: else the next request would go into that,
+/// and its outcome would be unknown.
 pub(super) fn runtime() -> std::io::Result<tokio::runtime::Runtime> {
-    tokio::runtime::Builder::new_current_thread().enable_all().build()
+    tokio::runtime::Builder::new_multi_thread()
+        .worker_threads(1)
+        .enable_all()
+        .build()
 }

@@ -42,7 +42,15 @@ pub(super) async fn export(client: &Client, name: &DatabaseName, path: &Path) ->
         .prefix(".orion-export-")
         .tempfile_in(folder_of(path));
     let mut part = part.with_context(|| format!("{} cannot be written", path.display()))?;
-    let copy = async { Ok(client.copy_database(name, |piece| part.write_all(&piece)).await?) };
+    let copy = async {
+        match client.copy_database(name, |piece| part.write_all(&piece)).await {
+            // Of a read that says nothing.
+            Err(error) if error.kind() == Kind::CommitUnknown => {
+                anyhow::bail!("{}; no file was made, run it again", crate::causes::text(&error))
+            }
+            copied => Ok(copied?),
+        }
+    };
     Signals::catch_with_hangup()?.unless(copy).await?;
     part.as_file().sync_all()?;
     part.persist_noclobber(path)?;
@@ -66,10 +74,13 @@ pub(super) async fn import(
     let made = repeated(async || client.create_database(&wish).await).await?;
     let database = client.with_database(made.name.as_str());
     if let Err(error) = signals.unless(fill(&database, &made, path, operation)).await {
-        let dropped = client.drop_database_by_id(&made.name, made.id).await;
+        let dropped = repeated(async || client.drop_database_by_id(&made.name, made.id).await).await;
         return Err(match dropped {
             Ok(_) => error.context(format!("nothing of {} was kept", path.display())),
-            Err(why) => error.context(format!("{} is half-way, and was not dropped: {why}", made.name)),
+            Err(why) => error.context(format!(
+                "{0} is half-way: run `orion db drop {0}` before the next attempt ({why})",
+                made.name
+            )),
         });
     }
     still(client, &made).await

@@ -70,6 +70,10 @@ async fn script(session: &mut Session, input: impl BufRead, out: &mut impl Write
     ran.map_err(|error| match super::is_closed_pipe(&error) {
         // For a command that only prints it is no failure.
         true => anyhow::anyhow!("the output was closed; what follows in the script did not run"),
+        // The usual hint would have all of it run again.
+        false if session.has_run() && hint::did_nothing(&error) => anyhow::anyhow!(
+            "line {reached}: {error:#}\n  That statement did nothing, and what was committed before it stays: go on from there."
+        ),
         false if reached > 1 => error.context(format!("line {reached}")),
         false => error,
     })

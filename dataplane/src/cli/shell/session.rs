@@ -46,6 +46,7 @@ pub(super) struct Session {
     pending: Splitter,
     mode: Mode,
     timer: bool,
+    has_run: bool,
 }
 
 impl Session {
@@ -57,6 +58,7 @@ impl Session {
             pending: Splitter::default(),
             mode,
             timer: false,
+            has_run: false,
         }
     }
 
@@ -117,7 +119,7 @@ impl Session {
             self.statement(last, out).await?;
         }
         let was_open = self.transaction == Transaction::Open;
-        self.stream.close().await?;
+        self.leave().await;
         match was_open {
             true => Err(anyhow::Error::msg(
                 "a transaction was open at the end; it was rolled back",
@@ -126,10 +128,17 @@ impl Session {
         }
     }
 
-    /// After an error: a transaction that is left open would keep other writers waiting until it expires.
+    /// Closes the stream: a transaction that is left open would keep other writers waiting until it expires.
+    ///
+    /// INVARIANT: that it cannot be closed is no failure: what was committed would be sent again. Tested by
+    /// `a_script_whose_stream_cannot_be_closed_has_run`.
     pub(super) async fn leave(&mut self) {
-        // The error before says more than this one would.
         let _ = self.stream.close().await;
+    }
+
+    /// Whether a statement has run.
+    pub(super) fn has_run(&self) -> bool {
+        self.has_run
     }
 
     async fn statement(&mut self, sql: String, out: &mut impl Write) -> anyhow::Result<()> {
@@ -150,6 +159,7 @@ impl Session {
         let start = Instant::now();
         let result = self.execute(Statement::new(sql)).await?;
         let elapsed = start.elapsed();
+        self.has_run = true;
         render::write(&result, self.mode, out)?;
         if self.timer {
             let server = result.query_duration_ms;
@@ -261,7 +271,7 @@ impl Session {
         client
             .execute(Statement::new("SELECT 1"), &Default::default())
             .await?;
-        self.stream.close().await?;
+        self.leave().await;
         self.stream = client.stream();
         self.client = client;
         Ok(())

@@ -129,9 +129,21 @@ async fn serve(path: &std::path::Path) -> (String, Arc<Server>) {
             )),
         }
     };
+    // Answers the first request of a stream only.
+    let deposed = |State(server): State<Arc<Server>>, Json(request): Json<PipelineRequest>| async move {
+        let refusal = r#"{"error":"nobody leads","code":"ORION_NOT_LEADER"}"#;
+        match request.baton.clone() {
+            None => Ok(Json(server.pipeline(request))),
+            Some(baton) => {
+                server.streams.lock().remove(&baton);
+                Err((http::StatusCode::SERVICE_UNAVAILABLE, refusal))
+            }
+        }
+    };
     let app = Router::new()
         .route("/v2/pipeline", post(pipeline))
         .route("/{name}/v2/pipeline", post(other))
+        .route("/deposed/v2/pipeline", post(deposed))
         .route("/app/dump", get(|| async { "BEGIN;\nCOMMIT;\n" }))
         .with_state(server.clone());
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0")
@@ -292,4 +304,21 @@ async fn a_carriage_return_in_a_text_stays() {
     let (out, result) = shell(".timer off\r\nSELECT hex('a\r\nb');\r\n").await;
     result.expect("no error");
     assert_eq!(out, "610D0A62\n");
+}
+
+#[tokio::test]
+async fn a_script_whose_stream_cannot_be_closed_has_run() {
+    let (printed, ended) = shell(".use deposed\nSELECT 7;\n").await;
+    assert!(ended.is_ok() && printed.contains('7'), "{printed}: {ended:?}");
+}
+
+#[tokio::test]
+async fn a_script_that_fails_half_way_is_not_to_be_run_again() {
+    let (_, ended) = shell(".use deposed\nCREATE TABLE t(a);\nSELECT 7;\n").await;
+    let error = ended.expect_err("refused");
+    let said = format!("{error:#}{}", hint::of(&error));
+    assert!(
+        said.starts_with("line 3: ") && said.ends_with("go on from there."),
+        "{said}"
+    );
 }
