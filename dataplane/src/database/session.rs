@@ -8,7 +8,7 @@ use super::handle::{Database, connect};
 use super::pins::Pin;
 use super::queue::Turn;
 use crate::entry::Limits;
-use crate::sql::Connection;
+use crate::sql::{Connection, Loss};
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::Instant;
@@ -113,9 +113,9 @@ impl Session {
         self.pin = None;
     }
 
-    /// Rolls back a transaction that was open for too long. Only on an SQL thread.
-    pub(super) fn time_out(&mut self) {
-        self.connection.time_out();
+    /// Rolls back its transaction, unasked. Only on an SQL thread.
+    pub(super) fn lose_transaction(&mut self, why: Loss) {
+        self.connection.take_away(why);
         self.connection.release_cached_pages();
         self.end_transaction();
     }

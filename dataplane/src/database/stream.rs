@@ -19,7 +19,7 @@ use super::queue::{Holder, Turn};
 use super::session::Session;
 use super::threads::Lane;
 use super::{Access, Error, Finished, Position, Progress, RequestOptions, Work, WorkResult};
-use crate::sql::Connection;
+use crate::sql::{Connection, Loss};
 use orion_api::Code;
 use parking_lot::Mutex;
 use std::sync::Arc;
@@ -354,8 +354,7 @@ impl Stream {
         } else {
             session.keep_transaction(&self.database);
         }
-        let revoked = session.pin.as_ref().map(|pin| pin.revoked.clone());
-        let watched = session.began.map(|began| (began, revoked.unwrap_or_default()));
+        let watched = Watched::of(&session);
         self.put_back(Some(session));
         if had_turn && !is_autocommit {
             // It keeps the turn, and what it committed before goes all the same.
@@ -382,23 +381,23 @@ impl Stream {
         })
     }
 
-    /// Rolls back the transaction that began then, if there is one: if its next request does not come in time, or its pin is revoked.
+    /// Rolls back the transaction, if there is one: if its next request does not come in time, its pin is revoked, or it has the turn of a term that is over.
     ///
     /// INVARIANT: the connection stays, with its pragmas and temporary tables: with foreign keys switched on again, the usual rebuild of a
     /// table would delete what refers to it. And an error of the whole request makes clients go on without their stream, where the rest of the
     /// transaction commits by itself. Tested by `a_stream_keeps_its_pragmas_when_its_transaction_is_over`.
-    fn watch(&self, transaction: Option<(Instant, CancellationToken)>) {
-        let Some((began, revoked)) = transaction else {
+    /// INVARIANT: writes do not wait behind one that cannot commit: they are the next leader's. Tested by `a_transaction_gives_up_its_turn_with_the_leader`.
+    fn watch(&self, transaction: Option<Watched>) {
+        let Some(transaction) = transaction else {
             return;
         };
         let options = &self.database.options;
-        let deadline = (Instant::now() + options.transaction_idle).min(began + options.transaction_total);
+        let deadline =
+            (Instant::now() + options.transaction_idle).min(transaction.began + options.transaction_total);
         let (slot, units) = (Arc::clone(&self.slot), self.slot.lock().units);
         let (database, rolling_back) = (Arc::clone(&self.database), Arc::clone(&self.rolling_back));
         let watchdog = self.database.tasks.spawn(async move {
-            revoked
-                .run_until_cancelled(tokio::time::sleep_until(deadline.into()))
-                .await;
+            let why = transaction.end(&database, deadline).await;
             let rolling_back = rolling_back.lock_owned().await;
             let Some(mut session) = slot.lock().take_away(units) else {
                 return;
@@ -406,12 +405,43 @@ impl Stream {
             let lane = lane_of(&database, Some(&session));
             // If the lane is full, the task and with it the session are dropped here and now.
             let _ = database.threads.submit(lane, move || {
-                session.time_out();
+                session.lose_transaction(why);
                 let refused = slot.lock().bring_back(session);
                 drop((refused, rolling_back));
             });
         });
         *self.watchdog.lock() = Some(AbortOnDropHandle::new(watchdog));
+    }
+}
+
+/// A transaction between two of its requests.
+struct Watched {
+    began: Instant,
+    revoked: CancellationToken,
+    /// Of its turn.
+    term: Option<u64>,
+}
+
+impl Watched {
+    fn of(session: &Session) -> Option<Watched> {
+        Some(Watched {
+            began: session.began?,
+            revoked: session
+                .pin
+                .as_ref()
+                .map(|pin| pin.revoked.clone())
+                .unwrap_or_default(),
+            term: session.turn.as_ref().map(|turn| turn.term),
+        })
+    }
+
+    async fn end(&self, database: &Database, deadline: Instant) -> Loss {
+        let is_over = database.group.wait_until_term_is_over(self.term.unwrap_or(0));
+        tokio::select! {
+            () = is_over, if self.term.is_some() => Loss::LeadsNoMore,
+            () = self.revoked.cancelled() => Loss::TimedOut,
+            () = tokio::time::sleep_until(deadline.into()) => Loss::TimedOut,
+        }
     }
 }
 

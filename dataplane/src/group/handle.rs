@@ -338,6 +338,16 @@ impl Group {
         self.leadership.serves()
     }
 
+    /// The term in which it [serves](Group::serves).
+    pub(crate) fn serving_term(&self) -> Option<u64> {
+        self.leadership.serving()
+    }
+
+    /// Waits until this node does not serve in `term`.
+    pub(crate) async fn wait_until_term_is_over(&self, term: u64) {
+        self.leadership.wait_until_over(term).await;
+    }
+
     /// Waits until [`Group::serves`].
     pub(crate) async fn wait_until_serving(&self) -> Result<(), Error> {
         self.leadership.wait_until_serving().await.map_err(Error::Stopped)

@@ -249,6 +249,11 @@ impl Leadership {
         }
     }
 
+    /// Waits until this node does not serve in `term`.
+    pub(super) async fn wait_until_over(&self, term: u64) {
+        self.changes().until(|_| self.serving() != Some(term)).await;
+    }
+
     /// Waits until the group stops, and says why.
     pub(super) async fn wait_until_stopped(&self) -> String {
         self.changes().until(|_| self.stopped.get().is_some()).await;

@@ -9,7 +9,7 @@
 //! drops the future, which ends it too.
 
 use super::look::Look;
-use super::plan::Plan;
+use super::plan::{Plan, Task};
 use super::request_hash::request_hash;
 use super::seats::{Full, Seat, Seats};
 use super::streams::{Kept, Lease, Rest, StreamError, StreamLimits, Streams};
@@ -268,9 +268,9 @@ impl<T: Target> Service<T> {
         if options.idempotency.is_some() {
             plan.closes = true;
         }
-        let options = &*fresh_enough(options, &plan);
         let (closes, requests) = (plan.closes, plan.tasks.len());
         let had_connection = stream.connection.is_some();
+        let options = &*fresh_enough(options, &plan, had_connection);
         let unit = Box::new(Unit::new(plan, options.access, self.share(database)));
         let was_open = stream.rest() == Rest::Transaction;
         let placed = self.place(database, &mut stream, unit, options).await;
@@ -405,12 +405,21 @@ type Lent<T> = (
 
 /// INVARIANT: a read policy is for reads. On an old schema `CREATE TABLE IF NOT EXISTS` finds nothing to do, never asks for the writer's turn, and
 /// would be acknowledged. Tested by `a_copy_that_lags_acknowledges_no_write`.
-fn fresh_enough<'o>(options: &'o RequestOptions, plan: &Plan) -> Cow<'o, RequestOptions> {
-    if options.read_policy.is_linearizable() || options.access == Access::Read || !plan.means_to_write() {
-        return Cow::Borrowed(options);
-    }
+/// Who only closes a connection reads nothing, and needs no leader: its client would take the refusal for that of what it did before. Tested by
+/// `a_connection_is_closed_without_a_leader`.
+fn fresh_enough<'o>(
+    options: &'o RequestOptions,
+    plan: &Plan,
+    has_connection: bool,
+) -> Cow<'o, RequestOptions> {
+    let is_weak = !options.read_policy.is_linearizable();
+    let read_policy = match plan.tasks[..] {
+        [Task::Close] if has_connection => ReadPolicy::Local,
+        _ if is_weak && options.access == Access::Write && plan.means_to_write() => ReadPolicy::Strong,
+        _ => return Cow::Borrowed(options),
+    };
     Cow::Owned(RequestOptions {
-        read_policy: ReadPolicy::Strong,
+        read_policy,
         ..options.clone()
     })
 }
@@ -464,5 +473,29 @@ impl From<StreamError> for Error {
 impl From<Full> for Error {
     fn from(error: Full) -> Error {
         Error::new(error.code(), error.to_string())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_connection_is_closed_without_a_leader() {
+        let policy = |requests, has_connection| {
+            let plan = Plan::new(requests, &mut Texts::default());
+            fresh_enough(&RequestOptions::default(), &plan, has_connection).read_policy
+        };
+        let (close, read) = (|| hrana::Request::Close, hrana::Statement::new("SELECT 1"));
+        assert_eq!(policy(vec![close()], true), ReadPolicy::Local);
+        assert_eq!(
+            policy(vec![close()], false),
+            ReadPolicy::Strong,
+            "for its session token"
+        );
+        assert_eq!(
+            policy(vec![hrana::Request::Execute(read), close()], true),
+            ReadPolicy::Strong
+        );
     }
 }

@@ -12,7 +12,7 @@ use super::result::{Description, Parameter, StatementResult};
 use super::savepoints::Savepoints;
 use super::statement::{Wanted, columns, take_column, too_large};
 use super::turn::Opening;
-use super::{Code, Error, Kind, Limits, functions, schema};
+use super::{Code, Error, Kind, Limits, Loss, functions, schema};
 use crate::vfs::{self, Backend, Counters, Link, Settings};
 use foldhash::fast::RandomState;
 use rusqlite::config::DbConfig;
@@ -380,11 +380,13 @@ impl Connection {
         self.has_written.get()
     }
 
-    /// Rolls back a transaction that was open for too long. The client hears so until it ends that one, or begins another.
-    pub fn time_out(&mut self) {
+    /// Rolls back the transaction between two requests. The client hears why until it ends that one, or begins another.
+    pub fn take_away(&mut self, why: Loss) {
         self.rollback();
-        self.lost_transaction
-            .replace(Some(Error::transaction_timed_out()));
+        self.lost_transaction.replace(Some(match why {
+            Loss::TimedOut => Error::transaction_timed_out(),
+            Loss::LeadsNoMore => Error::overtaken(),
+        }));
     }
 
     /// Whether the client does not know yet that its transaction is over.

@@ -96,6 +96,15 @@ pub(super) struct Circumstances {
     pub(super) denied: Option<String>,
 }
 
+/// Why a transaction was taken from its client.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Loss {
+    /// It was idle or open for too long, or kept too much in memory.
+    TimedOut,
+    /// It had the writer's turn of a leader that is none any more.
+    LeadsNoMore,
+}
+
 impl Error {
     pub(super) fn new(code: Code, kind: Kind, message: impl Into<String>) -> Error {
         Error {
@@ -119,7 +128,7 @@ impl Error {
         }
     }
 
-    /// Another leader wrote while the transaction had the turn.
+    /// Another leader wrote while the transaction had the turn, or may have.
     pub(super) fn overtaken() -> Error {
         let message =
             "the group had another leader while the transaction was open; it was rolled back, begin it again";

@@ -40,7 +40,7 @@ pub(crate) use budget::reply_bytes;
 pub use connection::{Connection, InterruptHandle};
 pub(crate) use dump::terminator;
 pub use dump::{DumpError, dump};
-pub use error::{Code, Error, Kind};
+pub use error::{Code, Error, Kind, Loss};
 pub use facts::{Classification, TransactionStep};
 pub(crate) use file::dump_file;
 pub use options::{Access, Limits, Options, Role};

@@ -106,6 +106,7 @@ impl Queue {
                     // If the stream does not wait any more, the turn comes back and is dropped here.
                     drop(grant.send(Turn {
                         queue: Arc::clone(&self),
+                        term: self.group.serving_term().unwrap_or(0),
                     }));
                 }
                 Some(Begun::Request {

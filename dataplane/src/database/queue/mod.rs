@@ -124,6 +124,8 @@ enum Job {
 /// INVARIANT: while it is taken nothing is discarded.
 pub(super) struct Turn {
     queue: Arc<Queue>,
+    /// In which this node led when it gave the turn; 0 if it did not.
+    pub(super) term: u64,
 }
 
 impl Drop for Turn {

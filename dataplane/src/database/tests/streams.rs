@@ -305,6 +305,38 @@ async fn a_transaction_that_another_leader_has_overtaken_cannot_commit() {
     setup.node.stop().await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_transaction_gives_up_its_turn_with_the_leader() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let hour = Duration::from_secs(3600);
+    let setup = Setup::start(dir.path(), |options| options.database.transaction_idle = hour).await;
+    let stream = setup.stream();
+    on(&stream, &["BEGIN IMMEDIATE", INSERT]).await.expect("it runs");
+    let deposed = async {
+        setup.until_waiting(1).await;
+        setup.node.home.group.retire("another one leads".into());
+    };
+    let (behind, ()) = tokio::join!(setup.try_run(&[INSERT]), deposed);
+    let error = behind.expect_err("nobody leads");
+    assert!(
+        error.code == Code::NotLeader && error.elsewhere.is_some(),
+        "{error}"
+    );
+    let local = RequestOptions {
+        read_policy: orion_api::hrana::ReadPolicy::Local,
+        ..RequestOptions::default()
+    };
+    let finished = stream
+        .run(crate::node::tests::Script::new(&[COUNT]), &local)
+        .await
+        .expect("it runs");
+    let error = finished.work.results[0]
+        .as_ref()
+        .expect_err("its transaction is over");
+    assert_eq!(error.extended_name(), Some("SQLITE_ABORT_ROLLBACK"), "{error}");
+    setup.node.stop().await;
+}
+
 /// Writes a row, and waits before it does, where that is not brief.
 struct WritesLate {
     looked: mpsc::UnboundedSender<()>,

@@ -712,7 +712,7 @@ fn what_follows_a_lost_transaction_does_not_run_alone() {
     }
     // One that SAVEPOINT began.
     script(&mut connection, "SAVEPOINT s");
-    connection.time_out();
+    connection.take_away(crate::sql::Loss::TimedOut);
     assert_eq!(
         error(&mut connection, "INSERT INTO t VALUES (3)").code().name(),
         "TRANSACTION_TIMEOUT"
