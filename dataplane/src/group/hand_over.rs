@@ -16,9 +16,19 @@ const CHANGE: Duration = Duration::from_secs(5);
 /// How long what was proposed has to be applied.
 const LAND: Duration = Duration::from_millis(500);
 
+/// For leading next, what counts most first.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Fitness {
+    has_disk_room: bool,
+    /// It has what was applied when the hand-over was asked for. One that lags might not take over in time.
+    keeps_up: bool,
+    /// None without the object store. A member that has just started has nothing cached.
+    cached_bytes: Option<u64>,
+    matched: u64,
+}
+
 impl Group {
-    /// Lets another voter lead, the furthest of those that are reachable; one without the object store later, one with a full disk
-    /// last. Answers whether it does.
+    /// Lets the reachable voter lead that has the most [`Fitness`]; answers whether it does.
     pub(crate) async fn hand_over(self: &Arc<Group>) -> bool {
         self.hand_over_to(|_| true).await
     }
@@ -74,6 +84,7 @@ impl Group {
     /// INVARIANT: voters do not change meanwhile. Handed to one that has lost its vote, with no other left, nobody would ever write again. Tested by
     /// `a_hand_over_beside_a_change_to_one_voter_leaves_a_group_that_writes`.
     async fn hand_over_to_one(&self, may: impl Fn(NodeId) -> bool) -> bool {
+        let applied = self.applied_index();
         let with_store = self.successors_with_store(&may).await;
         let Ok(_one) = tokio::time::timeout(CHANGE, self.changing_members.begin()).await else {
             return false;
@@ -81,21 +92,20 @@ impl Group {
         let metrics = self.metrics();
         let (voters, reachable) = (voters(&metrics), self.reachable());
         let progress = metrics.replication.unwrap_or_default();
-        let furthest = progress
+        let fittest = progress
             .into_iter()
             .filter(|(id, _)| voters.contains(id) && *id != self.node.0)
             .filter(|(id, _)| reachable.contains(&NodeId(*id)) && may(NodeId(*id)))
             .max_by_key(|(id, matched)| {
                 let node = NodeId(*id);
-                matched.map(|matched| {
-                    (
-                        !self.is_peer_full(node),
-                        with_store.contains(&node),
-                        matched.index,
-                    )
+                matched.map(|matched| Fitness {
+                    has_disk_room: !self.is_peer_full(node),
+                    keeps_up: matched.index >= applied.0,
+                    cached_bytes: with_store.get(&node).copied(),
+                    matched: matched.index,
                 })
             });
-        let Some((successor, Some(_))) = furthest else {
+        let Some((successor, Some(_))) = fittest else {
             return false;
         };
         // Nothing new is proposed; what was proposed gets its outcome here, so that nobody hears of an unknown one.

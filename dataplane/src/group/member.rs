@@ -7,7 +7,7 @@ use crate::durable;
 use crate::entry::Kind;
 use crate::owner::Incarnation;
 use crate::pause;
-use crate::peer::wire::{Join, Joined, KnownGroup, KnownMember, ReadAt, ReadIndex};
+use crate::peer::wire::{Join, Joined, KnownGroup, KnownMember, ReadAt, ReadIndex, Stored};
 use crate::peer::{Gone, Member};
 use crate::raft::{Entry, SnapshotFile, Types, Vote};
 use async_trait::async_trait;
@@ -149,8 +149,11 @@ impl Member for Group {
         self.read_at(question).await.map_err(|error: Error| gone(&error))
     }
 
-    async fn try_store(&self) -> bool {
-        self.can_store().await
+    async fn try_store(&self) -> Stored {
+        Stored {
+            works: self.can_store().await,
+            cached_bytes: self.pages.cache.bytes(),
+        }
     }
 
     async fn join(&self, join: Join) -> Result<Joined, Gone> {

@@ -13,6 +13,7 @@ use futures::future::join_all;
 use object_store::path::Path;
 use object_store::{ObjectStoreExt, PutPayload};
 use orion_api::NodeId;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{MissedTickBehavior, interval, timeout};
@@ -27,6 +28,9 @@ const WRITE: Duration = Duration::from_secs(2);
 
 /// The same before a hand-over, while the leader serves on.
 const WRITE_BEFORE_HAND_OVER: Duration = Duration::from_millis(500);
+
+/// Nodes that have the store, with what they have in their page caches.
+type CachedBytes = BTreeMap<NodeId, u64>;
 
 impl Group {
     /// Runs for ever. It makes no request while the store answers.
@@ -59,17 +63,20 @@ impl Group {
         if others.is_empty() || self.can_store().await {
             return Vec::new();
         }
-        self.those_that_can_store(others, WRITE).await
+        self.those_that_can_store(others, WRITE)
+            .await
+            .into_keys()
+            .collect()
     }
 
     /// Of those that `may` lead next, where there is a choice. One without the store could serve no cold database, until it made way itself.
     /// Tested by `a_leader_that_stops_or_leaves_hands_over_to_who_has_the_store`.
-    pub(super) async fn successors_with_store(&self, may: impl Fn(NodeId) -> bool) -> Vec<NodeId> {
+    pub(super) async fn successors_with_store(&self, may: impl Fn(NodeId) -> bool) -> CachedBytes {
         let (mut others, reachable) = (self.others_with_room(), self.reachable());
         others.retain(|node| may(*node) && reachable.contains(node));
         match others.len() > 1 {
             true => self.those_that_can_store(others, WRITE_BEFORE_HAND_OVER).await,
-            false => Vec::new(),
+            false => CachedBytes::new(),
         }
     }
 
@@ -81,16 +88,17 @@ impl Group {
             .collect()
     }
 
-    async fn those_that_can_store(&self, nodes: Vec<NodeId>, within: Duration) -> Vec<NodeId> {
+    async fn those_that_can_store(&self, nodes: Vec<NodeId>, within: Duration) -> CachedBytes {
         let asked = nodes.into_iter().map(|node| self.if_it_can_store(node, within));
         join_all(asked).await.into_iter().flatten().collect()
     }
 
-    async fn if_it_can_store(&self, node: NodeId, within: Duration) -> Option<NodeId> {
+    async fn if_it_can_store(&self, node: NodeId, within: Duration) -> Option<(NodeId, u64)> {
         let link = self.peers.as_ref()?.links.to(node)?;
         let request = link.request(Some((&self.name, self.incarnation)), TryStore {});
         let answer = timeout(within, link.control.clone().try_store(request)).await;
-        answer.ok()?.ok()?.into_inner().works.then_some(node)
+        let answer = answer.ok()?.ok()?.into_inner();
+        answer.works.then_some((node, answer.cached_bytes))
     }
 
     /// Whether a write and a read work, and soon.

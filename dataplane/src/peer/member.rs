@@ -1,6 +1,6 @@
 //! What a group on this node answers its other members.
 
-use super::wire::{Join, Joined, KnownGroup, ReadAt, ReadIndex};
+use super::wire::{Join, Joined, KnownGroup, ReadAt, ReadIndex, Stored};
 use crate::owner::Incarnation;
 use crate::raft::{SnapshotFile, Types, Vote};
 use async_trait::async_trait;
@@ -58,7 +58,7 @@ pub(crate) trait Member: Send + Sync {
     async fn read_index(&self, question: ReadIndex) -> Result<ReadAt, Gone>;
 
     /// Whether the object store takes a write from here now.
-    async fn try_store(&self) -> bool;
+    async fn try_store(&self) -> Stored;
 
     /// As the leader: takes a node in. May be repeated until it answers that it is done.
     async fn join(&self, join: Join) -> Result<Joined, Gone>;

@@ -264,8 +264,7 @@ impl Peer for Service {
     }
 
     async fn try_store(&self, request: Request<TryStore>) -> Result<Response<Stored>, Status> {
-        let works = self.member(request.metadata())?.try_store().await;
-        Ok(Response::new(Stored { works }))
+        Ok(Response::new(self.member(request.metadata())?.try_store().await))
     }
 
     async fn join(&self, request: Request<Join>) -> Result<Response<Joined>, Status> {

@@ -1,6 +1,6 @@
 //! Greetings, who is meant, and certificates.
 
-use super::wire::{FROM, Join, Joined, KnownGroup, OLDEST_PROTOCOL, PROTOCOL, ReadAt, ReadIndex, TO};
+use super::wire::{FROM, Join, Joined, KnownGroup, OLDEST_PROTOCOL, PROTOCOL, ReadAt, ReadIndex, Stored, TO};
 use super::{Error, Gone, Link, Member, Network, Peers, Threads, Tls, own};
 use crate::authority::{Authority, write};
 use crate::clock::Clock;
@@ -516,8 +516,8 @@ impl Member for InIncarnation {
         nothing()
     }
 
-    async fn try_store(&self) -> bool {
-        false
+    async fn try_store(&self) -> Stored {
+        Stored::default()
     }
 
     async fn join(&self, _: Join) -> Result<Joined, Gone> {

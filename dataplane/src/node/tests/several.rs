@@ -982,7 +982,7 @@ async fn nobody_is_better_off_where_the_store_is_the_same_for_all() {
     let probe = dir.path().join("objects/groups/default/probe");
     std::fs::remove_file(&probe).expect("it was written");
     std::fs::create_dir(&probe).expect("nobody can write it any more");
-    assert!(!group.try_store().await);
+    assert!(!group.try_store().await.works);
     assert_eq!(group.better_off().await, []);
     stop(nodes).await;
 }

@@ -145,4 +145,7 @@ pub(crate) struct Stored {
     /// It has just written an object.
     #[prost(bool, tag = "1")]
     pub(crate) works: bool,
+    /// Of the node's page cache.
+    #[prost(uint64, tag = "2")]
+    pub(crate) cached_bytes: u64,
 }
