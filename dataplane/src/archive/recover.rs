@@ -104,7 +104,8 @@ impl Recovery {
     }
 
     async fn replay(&self, incarnation: Incarnation, upto: u64) -> Result<Replayed, Error> {
-        let pages = Arc::clone(&self.pages);
+        // What it cached would hide from `read_what_is_needed` that a base has lost a page, until it is pushed out.
+        let pages = Arc::new(self.pages.without_cache());
         replayed::replay(&self.chain(incarnation), pages, &self.dir, upto).await
     }
 

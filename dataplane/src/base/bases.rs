@@ -157,6 +157,17 @@ impl Bases {
         self.or_gone(at, reader.record(key).await).await
     }
 
+    /// Keys of the first `max` records that expire after `now_ms`, with that time, as of `at`. Some may be of records that are gone.
+    pub async fn record_keys(
+        &self,
+        at: &Checkpoint,
+        now_ms: u64,
+        max: usize,
+    ) -> Result<Vec<(Bytes, u64)>, Error> {
+        let reader = self.reader(at).await?;
+        self.or_gone(at, reader.record_keys(now_ms, max).await).await
+    }
+
     /// Opens the base of a database and epoch for writing, and makes it if there is none: which fences every other
     /// writer. The first step of a materialization; what follows it is the design's barrier.
     pub async fn writer(&self, database: DatabaseId, epoch: Epoch) -> Result<Writer, Error> {

@@ -15,6 +15,7 @@ use crate::page::{Chain, Extent, Image, PageNo, PageSize, checksum};
 use bytes::{BufMut, Bytes, BytesMut};
 use orion_api::{DatabaseId, Epoch, Version};
 use prost::Message;
+use std::ops::Range;
 use xxhash_rust::xxh3::xxh3_64;
 
 const FORMAT: u8 = 1;
@@ -114,6 +115,16 @@ pub(super) fn expiry_key(expires_at_ms: u64, key: &[u8]) -> Bytes {
 /// The record's own key.
 pub(super) fn expired_key(expiry: &[u8]) -> Option<&[u8]> {
     expiry.strip_prefix(&[EXPIRY])?.get(EXPIRY_PREFIX - 1..)
+}
+
+/// The record's own key, and when it expires.
+pub(super) fn expiry(key: &[u8]) -> Option<(&[u8], u64)> {
+    Some((expired_key(key)?, read_u64(&key[1..EXPIRY_PREFIX])?))
+}
+
+/// Those of the records that expire after `now_ms`.
+pub(super) fn expiries_after(now_ms: u64) -> Range<Bytes> {
+    expiry_key(now_ms.saturating_add(1), &[])..Bytes::from_static(&[EXPIRY + 1])
 }
 
 pub(super) const EXPIRY_VALUE: &[u8] = &[FORMAT];

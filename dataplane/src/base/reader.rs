@@ -8,7 +8,7 @@ use crate::page::PageNo;
 use bytes::Bytes;
 use slatedb::config::{DbReaderOptions, ScanOptions};
 use slatedb::{DbReader, DbReaderMode};
-use std::ops::RangeInclusive;
+use std::ops::{RangeBounds, RangeInclusive};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -56,6 +56,25 @@ impl Reader {
         max: usize,
     ) -> Result<Vec<(PageNo, StoredPage)>, Error> {
         let keys = format::page_key(range.start().get())..=format::page_key(range.end().get());
+        let values = self.scan(keys, max).await?;
+        values
+            .into_iter()
+            .map(|(key, value)| self.decode_keyed(&key, &value))
+            .collect()
+    }
+
+    pub(super) async fn record_keys(&self, now_ms: u64, max: usize) -> Result<Vec<(Bytes, u64)>, Error> {
+        let found = self.scan(format::expiries_after(now_ms), max).await?;
+        let decode = |(key, _): &(Bytes, Bytes)| {
+            let (own, expires_at_ms) =
+                format::expiry(key).ok_or_else(|| self.corrupt("an expiry's key is malformed"))?;
+            Ok((key.slice_ref(own), expires_at_ms))
+        };
+        found.iter().map(decode).collect()
+    }
+
+    async fn scan(&self, keys: impl RangeBounds<Bytes>, max: usize) -> Result<Vec<(Bytes, Bytes)>, Error> {
+        let keys = (keys.start_bound().cloned(), keys.end_bound().cloned());
         let scan = async {
             let options = ScanOptions::default().with_read_ahead_bytes(1 << 20);
             let mut found = self.slate.scan_with_options(keys, &options).await?;
@@ -67,11 +86,7 @@ impl Reader {
             }
             Ok(values)
         };
-        let values = bounded(self.base(), "reading pages", self.timeout, scan).await?;
-        values
-            .into_iter()
-            .map(|(key, value)| self.decode_keyed(&key, &value))
-            .collect()
+        bounded(self.base(), "reading a range", self.timeout, scan).await
     }
 
     pub(super) async fn header(&self) -> Result<Header, Error> {

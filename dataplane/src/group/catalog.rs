@@ -213,12 +213,19 @@ impl Database {
     }
 
     /// Becomes what the same database is in a snapshot.
+    ///
+    /// INVARIANT: one that has not changed keeps its version, by whose notes its cached pages are found. Tested by
+    /// `a_database_that_a_snapshot_does_not_change_keeps_its_cached_pages`.
     fn take_over(&self, other: &Database) {
         *self.state.write() = *other.state.read();
         self.limits.store(other.limits.load_full());
         self.token_keys.store(other.token_keys.load_full());
         self.policy.store(other.policy.load_full());
-        self.published.store(other.published.load_full());
+        let state = |of: &Snapshot| (of.epoch, of.version, of.chain, of.checkpoint.clone());
+        let arrived = other.published.load_full();
+        if state(&self.published.load()) != state(&arrived) {
+            self.published.store(arrived);
+        }
         *self.parts.lock() = std::mem::take(&mut *other.parts.lock());
     }
 

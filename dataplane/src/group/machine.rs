@@ -231,9 +231,13 @@ impl Machine {
                 self.catalog.mark(database.id, true);
             }
             self.catalog.publish(&database, next);
+            let after = database.published.load();
+            let has_image = |no| after.slot(no).is_some_and(|slot| slot.prior().is_none());
             // Where the new ones are not at hand, they are made from these.
-            for (no, _) in images {
-                self.pages.forget(&before, *no);
+            for change in parts.iter().chain(&body.pages) {
+                if let Some(no) = change.number().filter(|no| !images.is_empty() || has_image(*no)) {
+                    self.pages.forget(&before, no);
+                }
             }
             Ok(version)
         };
@@ -331,6 +335,8 @@ impl Machine {
             );
             self.catalog.mark(database.id, next.changed_since.is_some());
             self.pages.keep_materialized(&before, &next);
+            let keys = &self.pages.stored_keys;
+            keys.carry_over(&before, checkpoint, materialized.records_expired_ms);
             self.catalog.publish(&database, next);
             self.pages.forget_replaced(&before);
             self.pages.discard(before);

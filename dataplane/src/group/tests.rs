@@ -502,6 +502,30 @@ async fn bytes_of_all_overlays_follow_commits_materializations_drops_and_snapsho
     assert_eq!(member.catalog.overlay_bytes(), 0);
 }
 
+#[tokio::test]
+async fn a_database_that_a_snapshot_does_not_change_keeps_its_cached_pages() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let mut member = Member::with_database(dir.path());
+    member.commit(&member.body(1));
+    member.apply(Kind::Materialized(member.materialized(1)));
+    let arrives = |member: &Member, snapshot: &Snapshot| {
+        let create = create(member.id, "app", 4);
+        let arrived = Database::new(&create, member.id, "app".parse().expect("a name"));
+        arrived.published.store(Arc::new(round_trip(snapshot)));
+        member.catalog.replace(vec![Arc::new(arrived)]);
+        member.snapshot()
+    };
+    let first = member.snapshot();
+    assert!(first.notes() > 0);
+    assert_eq!(arrives(&member, &first).notes(), first.notes());
+    member.commit(&member.body(2));
+    assert_eq!(
+        arrives(&member, &first).version,
+        first.version,
+        "another state is taken"
+    );
+}
+
 fn token_keys(id: DatabaseId, own: &[u8]) -> entry::SetTokenKeys {
     entry::SetTokenKeys {
         database: Bytes::copy_from_slice(id.as_bytes()),

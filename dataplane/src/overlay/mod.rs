@@ -26,6 +26,7 @@ mod pages;
 mod read_ahead;
 mod slot;
 mod snapshot;
+mod stored_keys;
 mod sum;
 #[cfg(test)]
 mod tests;

@@ -1,9 +1,11 @@
 //! Getting the image of a page of a snapshot: cache, overlay, base.
 
+use super::Expiries;
 use super::cache::PageCache;
 use super::read_ahead::ReadAhead;
 use super::slot::{Content, Prior, Slot};
 use super::snapshot::Snapshot;
+use super::stored_keys::StoredKeys;
 use super::waits::Waits;
 use super::walk::Walked;
 use crate::base::{self, Bases, Checkpoint, StoredPage};
@@ -31,6 +33,7 @@ pub(crate) struct Pages {
     pub(crate) cache: PageCache,
     pub(crate) bases: Arc<Bases>,
     pub(crate) walked: Walked,
+    pub(crate) stored_keys: StoredKeys,
     pub(super) read_ahead: ReadAhead,
     runtime: Handle,
     pub(super) waits: Waits,
@@ -55,12 +58,19 @@ impl Pages {
             cache,
             bases,
             walked: Walked::default(),
+            stored_keys: StoredKeys::new(),
             runtime,
             waits: Waits::new(base_timeout),
             has_failed: AtomicBool::new(false),
             cold_reads: Semaphore::new(super::cold::AT_ONCE),
             spans: Semaphore::new(super::read_ahead::SPANS_AT_ONCE),
         }
+    }
+
+    /// Others of the same bases, which keep nothing.
+    pub(crate) fn without_cache(&self) -> Pages {
+        let (bases, runtime) = (Arc::clone(&self.bases), self.runtime.clone());
+        Pages::new(PageCache::new(0), bases, runtime, self.waits.longest)
     }
 
     /// The image of a page of `snapshot`. On SQL threads only.
@@ -116,6 +126,7 @@ impl Pages {
     ///
     /// INVARIANT: a page that was in memory stays there, also on a member that had only its difference, and did not read it. Tested by
     /// `a_member_that_reads_nothing_stays_warm_over_materializations`.
+    /// LIMIT: as far as the cache has room for its old image too, until the next checkpoint.
     pub(crate) fn keep_materialized(&self, before: &Snapshot, after: &Snapshot) {
         let of = (before.database, before.epoch);
         for (no, slot) in before.slots().filter(|(no, _)| after.slot(*no).is_none()) {
@@ -145,6 +156,9 @@ impl Pages {
         for (no, version) in before.replaced.iter() {
             self.cache.remove((before.database, before.epoch), *no, *version);
         }
+        if let Some(at) = &before.checkpoint {
+            self.stored_keys.forget(at);
+        }
     }
 
     /// Frees an overlay that is in the object store now, aside: 8 MiB of small changes take 5 ms, which whoever is the last to have it would
@@ -166,6 +180,9 @@ impl Pages {
     }
 
     /// Goes down the differences to an image that is at hand, and up again in one copy of it.
+    ///
+    /// INVARIANT: the new image takes the place of an earlier difference's: a follower that reads what changes would fill its cache with those. Tested by
+    /// `a_follower_that_reads_each_change_keeps_one_image_of_it`.
     fn slot_image(
         &self,
         snapshot: &Snapshot,
@@ -174,13 +191,14 @@ impl Pages {
         patience: Patience,
     ) -> Result<Image, ReadError> {
         let of = (snapshot.database, snapshot.epoch);
-        let (mut at, mut deltas) = (slot, Vec::new());
+        let (mut at, mut deltas, mut outdated) = (slot, Vec::new(), None);
         let before = loop {
             let (delta, prior) = match &at.content {
                 Content::Image(image) => break image.clone(),
                 Content::Delta { delta, prior } => (delta, prior),
             };
             if let Some(image) = self.cache.get(of, no, at.version) {
+                outdated = Some(at.version);
                 break image;
             }
             deltas.push(Delta(delta));
@@ -199,6 +217,9 @@ impl Pages {
             return Err(corrupt(no, detail));
         };
         self.cache.put(of, no, slot.version, image.clone());
+        if let Some(version) = outdated {
+            self.cache.remove(of, no, version);
+        }
         Ok(image)
     }
 
@@ -291,13 +312,21 @@ impl Pages {
         }
     }
 
-    /// The value of a record at a checkpoint, for who holds no thread while it waits.
+    /// The value of a record with an end at a checkpoint, for who holds no thread while it waits. One whose time is over may be missing.
     pub(crate) async fn stored_record(
         &self,
         at: &Checkpoint,
         key: &[u8],
+        counted: &Expiries,
+        now_ms: u64,
     ) -> Result<Option<Bytes>, ReadError> {
-        let read = self.waits.bounded_without_thread(self.bases.record(at, key));
+        let read = self.waits.bounded_without_thread(async {
+            self.stored_keys.learn(&self.bases, at, counted, now_ms).await?;
+            match self.stored_keys.lacks(at, key) {
+                true => Ok(None),
+                false => self.bases.record(at, key).await,
+            }
+        });
         // Connections to the object store belong to the runtime that opens them, which is not to be a client's loop.
         let read = TokioContext::new(read, self.runtime.clone());
         of_base(PageNo::FIRST, read.await)

@@ -5,7 +5,7 @@
 //! to it was just read: that finds scans in both directions, also of tables whose pages lie between others'. Misses that are scattered over a
 //! database larger than the cache hardly ever meet, and cost a page each. Of one that fits into the cache all spans are read whole once half of the latest misses are its own.
 //!
-//! INVARIANT: the latest misses of the thread that asks count as the node's do: among those of many scans at once the node's show none. Tested by
+//! INVARIANT: the latest misses of the thread that asks can show a scan too: among those of many scans at once the node's show none. Tested by
 //! `many_scans_at_once_cost_what_each_does_alone`.
 //! LIMIT: a query that jumps about in a larger database takes a round trip for each page.
 //!
@@ -21,8 +21,8 @@ use std::ops::RangeInclusive;
 /// Misses of the node that are remembered.
 const RECENT: usize = 64;
 
-/// A database that has so many of them is busy. As many are remembered of a thread.
-const BUSY: usize = RECENT / 2;
+/// Of a thread: enough for a join of a few scans.
+const RECENT_OWN: usize = 16;
 
 /// LIMIT: spans that threads read at a time, which are in no cache yet.
 pub(super) const SPANS_AT_ONCE: usize = 32;
@@ -72,12 +72,10 @@ impl Misses {
         all.any(|other| other.was_read_whole && other.span.abs_diff(miss.span) == distance)
     }
 
-    /// Whether they speak for reading the span of `miss`, whose database `fits` into the cache, or does not.
-    fn call_for(&self, miss: Miss, fits: bool) -> bool {
+    /// Whether `miss` looks like a scan's after these.
+    fn show_scan(&self, miss: Miss) -> bool {
         let in_span = self.of(miss.database).filter(|other| other.span == miss.span);
-        self.was_read(miss, 1)
-            || in_span.count() >= SINGLE_MAX
-            || (fits && self.of(miss.database).count() >= BUSY)
+        self.was_read(miss, 1) || in_span.count() >= SINGLE_MAX
     }
 
     fn note(&mut self, miss: Miss, most: usize) {
@@ -134,9 +132,11 @@ impl ReadAhead {
             let all = &mut *self.recent.lock();
             // Not twice: another reader is at it, or it cannot be read as a whole.
             let is_new = !all.was_read(miss, 0) && !own.was_read(miss, 0);
-            miss.was_read_whole = is_new && (all.call_for(miss, fits) || own.call_for(miss, fits));
+            // Of the node's: each of many databases may fit, and have all misses of its thread.
+            let is_busy = fits && all.of(database).count() >= RECENT / 2;
+            miss.was_read_whole = is_new && (is_busy || all.show_scan(miss) || own.show_scan(miss));
             all.note(miss, RECENT);
-            own.note(miss, BUSY);
+            own.note(miss, RECENT_OWN);
         });
         let before = span * pages;
         miss.was_read_whole
@@ -188,7 +188,7 @@ mod tests {
         };
         // Between any two misses of the scan, other threads have more than the node remembers.
         let others =
-            || (0..RECENT).for_each(|_| drop(ahead.missed(DatabaseId::random(), extent, PageNo::FIRST)));
+            || (0..RECENT).for_each(|_| _ = ahead.missed(DatabaseId::random(), extent, PageNo::FIRST));
         let (database, mut next, mut requests) = (DatabaseId::random(), 1, 0);
         while let Some(no) = PageNo::new(next).filter(|_| next <= 1024) {
             next = ahead
@@ -216,7 +216,7 @@ mod tests {
     fn a_database_that_fits_into_the_cache_is_soon_read_by_spans() {
         let (mut random, spans) = (StdRng::seed_from_u64(1), 60);
         let (requests, _) = cost((0..5000).map(|_| random.random_range(1..=spans * 256)));
-        assert!(requests <= BUSY + spans as usize, "{requests}");
+        assert!(requests <= RECENT / 2 + spans as usize, "{requests}");
     }
 
     #[test]

@@ -231,6 +231,7 @@ impl<'a> Run<'a> {
         if let Some((checkpoint, page_count, now)) = self.stored.take() {
             let next = self.current.materialized(Arc::new(checkpoint), page_count, now);
             self.pages.keep_materialized(&self.current, &next);
+            self.pages.stored_keys.carry_over(&self.current, checkpoint, now);
             self.pages.forget_replaced(&self.current);
             self.current = Arc::new(next);
         }
@@ -280,6 +281,7 @@ impl<'a> Run<'a> {
             assert_eq!(value.as_deref(), expected.map(|(value, _)| &value[..]));
         }
         self.check_expiring(model, snapshot);
+        self.check_stored_keys(model, snapshot);
         let slots: u64 = snapshot.slots().map(|(_, slot)| slot.chain_bytes()).sum();
         let records = snapshot
             .records()
@@ -326,6 +328,19 @@ impl<'a> Run<'a> {
             }
         }
         assert_eq!(snapshot.expiries.live(self.now), live);
+    }
+
+    fn check_stored_keys(&self, model: &Version, snapshot: &Snapshot) {
+        let Some(at) = snapshot.checkpoint.as_deref() else {
+            return;
+        };
+        let live = model.records.iter().filter(|(_, (_, over))| *over > self.now);
+        for (key, (value, _)) in live.filter(|(key, _)| snapshot.record(key).is_none()) {
+            let stored =
+                self.runtime
+                    .block_on(self.pages.stored_record(at, key, &snapshot.expiries, self.now));
+            assert_eq!(stored.expect("it reads").as_deref(), Some(&value[..]));
+        }
     }
 
     fn materialize_everything(&mut self) {
@@ -420,6 +435,30 @@ fn a_member_that_reads_nothing_stays_warm_over_materializations() {
     for no in (1..=20).filter_map(PageNo::new) {
         assert!(run.pages.in_memory(&run.current, no).is_some(), "page {no}");
     }
+}
+
+#[test]
+fn a_follower_that_reads_each_change_keeps_one_image_of_it() {
+    let runtime = Runtime::new().expect("a runtime");
+    let mut run = with_cache(&runtime, 1);
+    let mut image = vec![7; PAGE];
+    commit(&mut run, 1, &[(1, image.clone())]);
+    run.store();
+    run.materialized();
+    for change in 1..=20 {
+        let before = image.clone();
+        image[0] = change;
+        let next = run.current.apply(
+            &differs(run.database, &before, &image),
+            &[],
+            run.current.chain,
+            &[],
+        );
+        run.current = Arc::new(next.expect("it applies"));
+        let read = run.pages.in_memory(&run.current, PageNo::FIRST);
+        assert_eq!(read.as_deref(), Some(&image[..]));
+    }
+    assert_eq!(run.pages.cache.bytes() / (PAGE as u64 + 128), 2, "and the base's");
 }
 
 /// A page changes while what it was goes to the object store: the difference's other side must not be there alone.

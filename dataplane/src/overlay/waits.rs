@@ -25,7 +25,7 @@ const GLANCE: Duration = Duration::from_millis(250);
 /// The waits of one node.
 #[derive(Debug)]
 pub(super) struct Waits {
-    longest: Duration,
+    pub(super) longest: Duration,
     long: Semaphore,
     threads: Mutex<HashMap<ThreadId, DatabaseId>>,
 }

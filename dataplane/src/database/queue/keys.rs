@@ -32,11 +32,16 @@ impl Queue {
         let (record, asked) = (idempotency::record_key(key), key.clone());
         let (in_memory, snapshot) = self.in_memory(&record);
         let checkpoint = snapshot.checkpoint.as_deref().copied();
+        let counted = snapshot.expiries.clone();
         // It is not held while the object store is asked.
         drop(snapshot);
         let mut stored = None;
         if let (None, Some(checkpoint)) = (in_memory, checkpoint) {
-            let value = self.group.pages.stored_record(&checkpoint, &record).await;
+            let value = self
+                .group
+                .pages
+                .stored_record(&checkpoint, &record, &counted, now_ms())
+                .await;
             stored = Some((checkpoint, value.map_err(|error| Error::read(&error))?));
         }
         Ok(Box::new(Key {
@@ -75,9 +80,11 @@ impl Queue {
     /// next. Tested by `a_key_that_reaches_the_base_while_its_twin_waits_is_found`.
     fn recorded(&self, key: &Key) -> Result<Option<Recorded>, Error> {
         let (in_memory, snapshot) = self.in_memory(&key.record);
+        let lacks = |at: &Arc<Checkpoint>| self.group.pages.stored_keys.lacks(at, &key.record);
         let stored = match (in_memory, &key.stored) {
             (Some(value), _) => Some(value).filter(|value| !value.is_empty()),
             (None, Some((at, value))) if snapshot.checkpoint.as_deref() == Some(at) => value.clone(),
+            (None, _) if snapshot.checkpoint.as_ref().is_some_and(lacks) => None,
             (None, _) => {
                 let read = self.group.pages.record(&snapshot, &key.record);
                 read.map_err(|error| Error::read(&error))?

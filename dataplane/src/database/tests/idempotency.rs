@@ -222,6 +222,31 @@ async fn a_key_whose_time_is_over_is_free_and_its_record_goes_from_the_base() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_new_key_opens_no_checkpoint_but_the_first_after_a_start() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let mut setup = Setup::start(dir.path(), |_| {}).await;
+    for round in 0..6 {
+        if round == 3 {
+            setup = setup.restart(dir.path()).await;
+        }
+        let bases = &setup.node.home.group.pages.bases;
+        bases.close_idle(std::time::Duration::ZERO);
+        let new = keyed(&setup.database, &round.to_string(), 1, INSERT).await;
+        assert_eq!(new.expect("it runs").idempotency, Some(Recorded::Stored));
+        assert_eq!(bases.open_readers(), usize::from(round == 3), "round {round}");
+        setup.materialize().await;
+    }
+    for round in 0..6 {
+        let twin = keyed(&setup.database, &round.to_string(), 1, INSERT).await;
+        assert!(matches!(
+            twin.expect("it runs").idempotency,
+            Some(Recorded::Replayed(_))
+        ));
+    }
+    setup.node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_write_that_changes_no_page_is_not_done_again() {
     let dir = tempfile::tempdir().expect("a folder");
     let setup = Setup::start(dir.path(), |_| {}).await;
@@ -302,6 +327,9 @@ async fn no_key_asks_the_object_store_while_it_has_the_turn() {
     let dir = tempfile::tempdir().expect("a folder");
     let setup = Setup::start(dir.path(), |_| {}).await;
     setup.materialize().await;
+    // Then it knows nothing of the base's keys, and has its pages.
+    let setup = setup.restart(dir.path()).await;
+    assert_eq!(setup.number("SELECT count(*) FROM t").await, 0);
     let (bases, stream) = (&setup.node.home.group.pages.bases, setup.stream());
     super::on(&stream, &["BEGIN IMMEDIATE"]).await.expect("it runs");
     bases.close_idle(Duration::ZERO);
