@@ -71,9 +71,9 @@ impl ConnectionBackend {
         self.is_brief.store(is_brief, Ordering::Relaxed);
     }
 
-    /// With a reason, the open transaction goes on and no other one begins.
-    pub(super) fn set_unconfirmed(&self, why: Option<String>) {
-        *self.unconfirmed.lock() = why;
+    /// With a reason, the open transaction goes on and no other one begins. Answers the reason before.
+    pub(super) fn set_unconfirmed(&self, why: Option<String>) -> Option<String> {
+        std::mem::replace(&mut self.unconfirmed.lock(), why)
     }
 
     /// A unit begins outside of a transaction: what was read before is not what it sees. Some statements read nothing.

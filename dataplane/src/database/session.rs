@@ -98,9 +98,11 @@ impl Session {
     /// inside a transaction that saw pending pages the generation does not change.
     pub(super) fn prepare(&mut self, generation: u64) -> Result<(), Error> {
         if generation != self.generation && self.connection.is_autocommit() {
-            self.connection
-                .forget_cached_pages()
-                .map_err(|error| Error::sql(&error))?;
+            // What that reads is shown to nobody.
+            let unconfirmed = self.backend.set_unconfirmed(None);
+            let forgotten = self.connection.forget_cached_pages();
+            self.backend.set_unconfirmed(unconfirmed);
+            forgotten.map_err(|error| Error::sql(&error))?;
             self.generation = generation;
         }
         Ok(())

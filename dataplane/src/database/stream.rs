@@ -158,10 +158,14 @@ impl Stream {
             .map_err(|error| self.bound(error))?;
         let was_open = !self.is_autocommit();
         let session = self.take()?;
-        let has_read = session
+        // INVARIANT: nor does one need it that is to hear of its rollback: an error of the whole request would end the stream, see `watch`. Tested by
+        // `a_transaction_gives_up_its_turn_with_the_leader`.
+        let goes_on =
+            |connection: &Connection| connection.has_begun_to_read() || connection.has_lost_transaction();
+        let goes_on = session
             .as_ref()
-            .is_some_and(|session| session.connection.has_begun_to_read());
-        if let Some(error) = unconfirmed.as_ref().filter(|_| !has_read) {
+            .is_some_and(|session| goes_on(&session.connection));
+        if let Some(error) = unconfirmed.as_ref().filter(|_| !goes_on) {
             self.put_back(session);
             return Err(self.bound(error.clone()));
         }

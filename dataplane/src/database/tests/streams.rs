@@ -322,18 +322,16 @@ async fn a_transaction_gives_up_its_turn_with_the_leader() {
         error.code == Code::NotLeader && error.elsewhere.is_some(),
         "{error}"
     );
-    let local = RequestOptions {
-        read_policy: orion_api::hrana::ReadPolicy::Local,
-        ..RequestOptions::default()
-    };
-    let finished = stream
-        .run(crate::node::tests::Script::new(&[COUNT]), &local)
+    let results = on(&stream, &[INSERT, "ROLLBACK", COUNT])
         .await
-        .expect("it runs");
-    let error = finished.work.results[0]
-        .as_ref()
-        .expect_err("its transaction is over");
+        .expect("the stream goes on");
+    let error = results[0].as_ref().expect_err("its transaction is over");
     assert_eq!(error.extended_name(), Some("SQLITE_ABORT_ROLLBACK"), "{error}");
+    assert!(results[1].is_ok(), "{results:?}");
+    assert!(
+        results[2].is_err(),
+        "nobody confirms that this copy is the newest"
+    );
     setup.node.stop().await;
 }
 
