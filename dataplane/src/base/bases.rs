@@ -17,7 +17,7 @@ use std::collections::HashMap;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use tokio::sync::OnceCell;
+use tokio::sync::{OnceCell, Semaphore};
 
 /// Limits and sizes, with their reasons.
 #[derive(Clone, Debug)]
@@ -36,6 +36,8 @@ pub struct Options {
     pub tables_max: usize,
     /// Pages that [`Bases::pages`] returns at most.
     pub read_ahead_max: usize,
+    /// Bytes of whole tables that are held for databases that wake. For an object store that is far away; else 0.
+    pub waking_bytes: u32,
     /// Bound on opening and on one read.
     pub read_timeout: Duration,
     /// Bound on one flush with its checkpoint, and on changing a manifest; at least twice the store's on one operation.
@@ -66,6 +68,7 @@ impl Default for Options {
             unflushed_bytes_max: 48 << 20,
             tables_max: 8,
             read_ahead_max: 256,
+            waking_bytes: 0,
             read_timeout: Duration::from_secs(30),
             write_timeout: Duration::from_secs(60),
             compaction_timeout: Duration::from_secs(600),
@@ -88,6 +91,8 @@ pub(super) struct Inner {
     pub(super) cache: Arc<dyn DbCache>,
     readers: Mutex<HashMap<Checkpoint, Slot>>,
     pub(super) merging: Merging,
+    /// A permit for each of [`Options::waking_bytes`].
+    pub(super) waking: Semaphore,
     /// Milliseconds since 1970.
     pub(super) wall: fn() -> u64,
 }
@@ -113,6 +118,7 @@ impl Bases {
         });
         Bases(Arc::new(Inner {
             objects: Arc::new(super::sealed::Sealed(store.objects())),
+            waking: Semaphore::new(options.waking_bytes as usize),
             store,
             options,
             cache: Arc::new(cache),
@@ -264,7 +270,7 @@ impl Bases {
         xxhash_rust::xxh3::xxh3_64_with_seed(database.as_bytes(), epoch.0)
     }
 
-    async fn reader(&self, at: &Checkpoint) -> Result<Reader, Error> {
+    pub(super) async fn reader(&self, at: &Checkpoint) -> Result<Reader, Error> {
         let cell = self.slot(at);
         match cell.get_or_try_init(|| Reader::open(&self.0, at)).await {
             Ok(reader) => Ok(reader.clone()),

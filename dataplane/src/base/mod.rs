@@ -41,6 +41,7 @@ mod opening;
 mod purge;
 mod reader;
 mod sealed;
+mod waking;
 mod writer;
 
 pub use bases::{Bases, Options};

@@ -2,6 +2,7 @@
 //!
 //! SlateDB finds the newest manifest twice, and each time reads that of the checkpoint, which is mostly the same one: seven requests in a row
 //! before a cold database gives its first page. The second time can tell nothing new of a checkpoint, so it gets the answers of the first.
+//! And where its database wakes (`waking.rs`), ranges of tables come from memory.
 //!
 //! INVARIANT: it hides no change from who waits for one: a list makes it forget, and it answers only so often. Tested by
 //! `what_has_changed_is_seen_after_a_list_and_by_who_goes_on_asking`.
@@ -12,14 +13,15 @@ use futures::StreamExt;
 use futures::stream::{self, BoxStream};
 use object_store::path::Path;
 use object_store::{
-    CopyOptions, Error, GetOptions, GetResult, GetResultPayload, ListResult, MultipartUpload, ObjectMeta,
-    ObjectStore, PutMultipartOptions, PutOptions, PutPayload, PutResult, Result,
+    CopyOptions, Error, GetOptions, GetRange, GetResult, GetResultPayload, ListResult, MultipartUpload,
+    ObjectMeta, ObjectStore, PutMultipartOptions, PutOptions, PutPayload, PutResult, Result,
 };
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::fmt;
 use std::ops::Range;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 /// The checkpoint's manifest twice, the one after the newest, and the boundary of garbage collection.
 const ANSWERS_MAX: usize = 4;
@@ -32,6 +34,26 @@ pub(super) struct Opening {
     objects: Arc<dyn ObjectStore>,
     /// None once the checkpoint is open.
     seen: Mutex<Option<Seen>>,
+    has_woken: AtomicBool,
+    tables: Mutex<HashMap<Path, (ObjectMeta, Bytes)>>,
+}
+
+/// Holds whole tables until it is dropped.
+pub(super) struct Awake<'a>(&'a Opening);
+
+impl Awake<'_> {
+    /// One that cannot be had is read by ranges.
+    pub(super) async fn hold(&self, table: Path) {
+        if let Ok(Some(whole)) = self.0.whole(&table).await {
+            self.0.tables.lock().insert(table, whole);
+        }
+    }
+}
+
+impl Drop for Awake<'_> {
+    fn drop(&mut self) {
+        self.0.forget_tables();
+    }
 }
 
 #[derive(Debug, Default)]
@@ -61,6 +83,8 @@ impl Opening {
         Opening {
             objects,
             seen: Mutex::new(Some(Seen::default())),
+            has_woken: AtomicBool::new(false),
+            tables: Mutex::default(),
         }
     }
 
@@ -69,15 +93,37 @@ impl Opening {
         *self.seen.lock() = None;
     }
 
+    /// Only the first time.
+    pub(super) fn wake(&self) -> Option<Awake<'_>> {
+        (!self.has_woken.swap(true, Ordering::Relaxed)).then(|| Awake(self))
+    }
+
+    /// Also where a read has failed: a table may have been garbled on its way.
+    pub(super) fn forget_tables(&self) {
+        *self.tables.lock() = HashMap::new();
+    }
+
+    fn held(&self, path: &Path, wanted: &GetRange) -> Option<GetResult> {
+        let (meta, whole) = self.tables.lock().get(path)?.clone();
+        let range = wanted.as_range(whole.len() as u64).ok()?;
+        // What SlateDB caches of it must not keep all of it.
+        let part = Bytes::copy_from_slice(&whole[range.start as usize..range.end as usize]);
+        Some(found(meta, range, part))
+    }
+
+    async fn whole(&self, path: &Path) -> Result<Answer> {
+        match self.objects.get_opts(path, GetOptions::default()).await {
+            Ok(found) => Ok(Some((found.meta.clone(), found.bytes().await?))),
+            Err(Error::NotFound { .. }) => Ok(None),
+            Err(error) => Err(error),
+        }
+    }
+
     async fn answer(&self, path: &Path) -> Result<Answer> {
         if let Some(answer) = self.seen.lock().as_mut().and_then(|seen| seen.recall(path)) {
             return Ok(answer);
         }
-        let answer = match self.objects.get_opts(path, GetOptions::default()).await {
-            Ok(found) => Some((found.meta.clone(), found.bytes().await?)),
-            Err(Error::NotFound { .. }) => None,
-            Err(error) => return Err(error),
-        };
+        let answer = self.whole(path).await?;
         if let Some(seen) = self.seen.lock().as_mut() {
             seen.since_list.insert(path.clone(), answer.clone());
         }
@@ -94,6 +140,9 @@ impl fmt::Display for Opening {
 #[async_trait]
 impl ObjectStore for Opening {
     async fn get_opts(&self, path: &Path, options: GetOptions) -> Result<GetResult> {
+        if let Some(held) = options.range.as_ref().and_then(|range| self.held(path, range)) {
+            return Ok(held);
+        }
         if options.head || options.range.is_some() || self.seen.lock().is_none() {
             return self.objects.get_opts(path, options).await;
         }
@@ -102,13 +151,7 @@ impl ObjectStore for Opening {
             source: "there is no such object".into(),
         })?;
         options.check_preconditions(&meta)?;
-        Ok(GetResult {
-            range: 0..meta.size,
-            meta,
-            attributes: Default::default(),
-            extensions: Default::default(),
-            payload: GetResultPayload::Stream(stream::iter([Ok(content)]).boxed()),
-        })
+        Ok(found(meta, 0..content.len() as u64, content))
     }
 
     fn list(&self, prefix: Option<&Path>) -> BoxStream<'static, Result<ObjectMeta>> {
@@ -120,10 +163,6 @@ impl ObjectStore for Opening {
 
     async fn list_with_delimiter(&self, prefix: Option<&Path>) -> Result<ListResult> {
         self.objects.list_with_delimiter(prefix).await
-    }
-
-    async fn get_ranges(&self, path: &Path, ranges: &[Range<u64>]) -> Result<Vec<Bytes>> {
-        self.objects.get_ranges(path, ranges).await
     }
 
     async fn put_opts(&self, _: &Path, _: PutPayload, _: PutOptions) -> Result<PutResult> {
@@ -140,6 +179,16 @@ impl ObjectStore for Opening {
 
     fn delete_stream(&self, paths: BoxStream<'static, Result<Path>>) -> BoxStream<'static, Result<Path>> {
         paths.map(|_| Err(read_only())).boxed()
+    }
+}
+
+fn found(meta: ObjectMeta, range: Range<u64>, content: Bytes) -> GetResult {
+    GetResult {
+        meta,
+        range,
+        attributes: Default::default(),
+        extensions: Default::default(),
+        payload: GetResultPayload::Stream(stream::iter([Ok(content)]).boxed()),
     }
 }
 

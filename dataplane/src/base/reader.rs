@@ -6,8 +6,9 @@ use super::opening::Opening;
 use super::{Checkpoint, Error};
 use crate::page::PageNo;
 use bytes::Bytes;
+use object_store::path::Path;
 use slatedb::config::{DbReaderOptions, ScanOptions};
-use slatedb::{DbReader, DbReaderMode};
+use slatedb::{DbReader, DbReaderMode, PathResolver};
 use std::ops::{RangeBounds, RangeInclusive};
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,6 +16,7 @@ use std::time::Duration;
 #[derive(Clone)]
 pub(super) struct Reader {
     slate: Arc<DbReader>,
+    objects: Arc<Opening>,
     at: Checkpoint,
     timeout: Duration,
 }
@@ -38,9 +40,24 @@ impl Reader {
         objects.end();
         Ok(Reader {
             slate: Arc::new(slate),
+            objects,
             at: *at,
             timeout,
         })
+    }
+
+    pub(super) fn objects(&self) -> &Opening {
+        &self.objects
+    }
+
+    /// Where its tables are, and about how many bytes they have.
+    pub(super) fn tables(&self) -> (Vec<Path>, u64) {
+        let manifest = self.slate.manifest();
+        let paths = PathResolver::new(Bases::path(self.at.database, self.at.epoch), &manifest);
+        let merged = manifest.compacted().iter().flat_map(|run| run.sst_views());
+        let all = Vec::from_iter(manifest.l0().iter().chain(merged).map(|view| &view.sst));
+        let bytes = all.iter().map(|table| table.estimate_size()).sum();
+        (all.iter().map(|table| paths.sst_path(&table.id)).collect(), bytes)
     }
 
     pub(super) async fn page(&self, no: PageNo) -> Result<Option<StoredPage>, Error> {
@@ -86,7 +103,7 @@ impl Reader {
             }
             Ok(values)
         };
-        bounded(self.base(), "reading a range", self.timeout, scan).await
+        self.read("reading a range", scan).await
     }
 
     pub(super) async fn header(&self) -> Result<Header, Error> {
@@ -111,7 +128,16 @@ impl Reader {
     }
 
     async fn get(&self, key: Bytes) -> Result<Option<Bytes>, Error> {
-        bounded(self.base(), "reading", self.timeout, self.slate.get(key)).await
+        self.read("reading", self.slate.get(key)).await
+    }
+
+    async fn read<T>(
+        &self,
+        what: &'static str,
+        read: impl Future<Output = Result<T, slatedb::Error>>,
+    ) -> Result<T, Error> {
+        let read = bounded((self.at.database, self.at.epoch), what, self.timeout, read).await;
+        read.inspect_err(|_| self.objects.forget_tables())
     }
 
     fn decode_keyed(&self, key: &[u8], value: &[u8]) -> Result<(PageNo, StoredPage), Error> {
@@ -144,9 +170,5 @@ impl Reader {
             what: what.to_owned(),
             source: None,
         }
-    }
-
-    fn base(&self) -> (orion_api::DatabaseId, orion_api::Epoch) {
-        (self.at.database, self.at.epoch)
     }
 }

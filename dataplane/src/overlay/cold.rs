@@ -43,7 +43,9 @@ impl Pages {
     pub(super) fn is_cold(&self, snapshot: &Snapshot, no: PageNo) -> bool {
         let lacks = |version| !self.cache.has((snapshot.database, snapshot.epoch), no, version);
         let slot = snapshot.slot(no);
-        slot.is_some_and(|slot| slot.stored_version().is_some_and(lacks) && lacks(slot.version))
+        slot.is_some_and(|slot| {
+            slot.stored_version().is_some_and(lacks) && slot.chain().all(|change| lacks(change.version))
+        })
     }
 
     /// By one request.

@@ -217,7 +217,9 @@ impl Pages {
             return Err(corrupt(no, detail));
         };
         self.cache.put(of, no, slot.version, image.clone());
-        if let Some(version) = outdated {
+        // Unless who still wants that could make it only by the object store.
+        let is_at_hand = |stored| self.cache.has(of, no, stored);
+        if let Some(version) = outdated.filter(|_| slot.stored_version().is_none_or(is_at_hand)) {
             self.cache.remove(of, no, version);
         }
         Ok(image)
@@ -262,6 +264,10 @@ impl Pages {
         checkpoint: &Checkpoint,
         no: PageNo,
     ) -> Result<Option<StoredPage>, ReadError> {
+        if self.bases.wakes() && ReadAhead::is_waking(snapshot.database, no) {
+            let (bases, at) = (Arc::clone(&self.bases), *checkpoint);
+            self.runtime.spawn(async move { bases.wake(&at).await });
+        }
         if let Some(span) = self.read_ahead.missed(snapshot.database, snapshot.extent, no) {
             let read = async {
                 let _turn = self.spans.acquire().await;

@@ -109,6 +109,12 @@ impl ReadAhead {
         spans.flat_map(requests).collect()
     }
 
+    /// Whether a miss that is not noted yet shows a database to be cold as a whole: it is of the page that every connection reads first, or follows
+    /// more of its thread than a point query has.
+    pub(super) fn is_waking(database: DatabaseId, no: PageNo) -> bool {
+        no == PageNo::FIRST || OWN.with_borrow(|own| own.of(database).count() == SINGLE_MAX)
+    }
+
     /// Notes a miss. Answers the pages to read for it, if those are more than the one.
     pub(super) fn missed(
         &self,

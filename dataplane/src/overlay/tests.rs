@@ -445,7 +445,7 @@ fn a_follower_that_reads_each_change_keeps_one_image_of_it() {
     commit(&mut run, 1, &[(1, image.clone())]);
     run.store();
     run.materialized();
-    for change in 1..=20 {
+    let mut read_next = |run: &mut Run<'_>, change| {
         let before = image.clone();
         image[0] = change;
         let next = run.current.apply(
@@ -457,8 +457,19 @@ fn a_follower_that_reads_each_change_keeps_one_image_of_it() {
         run.current = Arc::new(next.expect("it applies"));
         let read = run.pages.in_memory(&run.current, PageNo::FIRST);
         assert_eq!(read.as_deref(), Some(&image[..]));
-    }
+    };
+    (1..=20).for_each(|change| read_next(&mut run, change));
     assert_eq!(run.pages.cache.bytes() / (PAGE as u64 + 128), 2, "and the base's");
+    // Without that one an older version could not be made again.
+    let older = Arc::clone(&run.current);
+    let stored = older.slot(PageNo::FIRST).and_then(|slot| slot.stored_version());
+    run.pages.cache.remove(
+        (run.database, EPOCH),
+        PageNo::FIRST,
+        stored.expect("a difference"),
+    );
+    read_next(&mut run, 21);
+    assert!(run.pages.in_memory(&older, PageNo::FIRST).is_some());
 }
 
 /// A page changes while what it was goes to the object store: the difference's other side must not be there alone.

@@ -9,12 +9,18 @@ use crate::base::{self, Checkpoint};
 use crate::page::{Image, PageNo};
 use crate::vfs::ReadError;
 use parking_lot::Mutex;
-use std::collections::HashMap;
+use std::collections::{HashMap, VecDeque};
 use std::ops::RangeInclusive;
 use std::sync::{Arc, Weak};
+use tokio_util::task::AbortOnDropHandle;
 
-/// Pages that are in memory at a time. As many as the base gives at once.
+/// Pages that are given at a time. As many as the base gives at once.
 const AT_ONCE: u32 = 256;
+
+/// Such ranges that are asked for at a time. One after the other a store 60 ms away gives 8 MB a second.
+const RANGES: usize = 4;
+
+type Images = HashMap<PageNo, Image>;
 
 /// Why not all pages were read.
 #[derive(Debug, thiserror::Error)]
@@ -69,6 +75,8 @@ pub(crate) struct Walk {
     snapshot: Arc<Snapshot>,
     /// The first page that was not given; none behind the last.
     next: Option<u32>,
+    /// What the base has of the ranges from there on.
+    ahead: VecDeque<AbortOnDropHandle<Result<Images, base::Error>>>,
     _held: Option<Arc<Checkpoint>>,
 }
 
@@ -78,6 +86,7 @@ impl Walk {
             pages: Arc::clone(pages),
             snapshot: Arc::clone(snapshot),
             next: Some(1),
+            ahead: VecDeque::new(),
             _held: snapshot.checkpoint.as_deref().map(|at| pages.walked.hold(*at)),
         }
     }
@@ -91,8 +100,24 @@ impl Walk {
         let Some(first) = self.next.filter(|first| *first <= count) else {
             return Ok(Vec::new());
         };
-        let last = count.min(first.saturating_add(AT_ONCE - 1));
-        let stored = stored(&self.pages, &self.snapshot, first..=last).await?;
+        let last_of = |first: u32| count.min(first.saturating_add(AT_ONCE - 1));
+        let last = last_of(first);
+        // Who fails or leaves half-way asks for all of them again.
+        let mut ahead = std::mem::take(&mut self.ahead);
+        for first in (first..=count)
+            .step_by(AT_ONCE as usize)
+            .take(RANGES)
+            .skip(ahead.len())
+        {
+            let read = stored(
+                Arc::clone(&self.pages),
+                Arc::clone(&self.snapshot),
+                first..=last_of(first),
+            );
+            ahead.push_back(AbortOnDropHandle::new(tokio::spawn(read)));
+        }
+        let stored = ahead.pop_front().ok_or(WalkError::Stopped)?.await;
+        let stored = stored.map_err(|_| WalkError::Stopped)??;
         let (pages, snapshot) = (Arc::clone(&self.pages), Arc::clone(&self.snapshot));
         // Resolving differences may read the base: on a thread where waiting is allowed.
         let given = tokio::task::spawn_blocking(move || {
@@ -101,17 +126,17 @@ impl Walk {
             numbers.map(one).collect::<Result<Vec<_>, ReadError>>()
         });
         let given = given.await.map_err(|_| WalkError::Stopped)??;
-        self.next = last.checked_add(1);
+        (self.next, self.ahead) = (last.checked_add(1), ahead);
         Ok(given)
     }
 }
 
 /// What the checkpoint has of these pages.
 async fn stored(
-    pages: &Pages,
-    snapshot: &Snapshot,
+    pages: Arc<Pages>,
+    snapshot: Arc<Snapshot>,
     numbers: RangeInclusive<u32>,
-) -> Result<HashMap<PageNo, Image>, base::Error> {
+) -> Result<Images, base::Error> {
     let mut found = HashMap::new();
     let (Some(checkpoint), Some(mut first), Some(last)) = (
         &snapshot.checkpoint,
@@ -135,12 +160,7 @@ async fn stored(
     }
 }
 
-fn image(
-    pages: &Pages,
-    snapshot: &Snapshot,
-    stored: &HashMap<PageNo, Image>,
-    no: PageNo,
-) -> Result<Image, ReadError> {
+fn image(pages: &Pages, snapshot: &Snapshot, stored: &Images, no: PageNo) -> Result<Image, ReadError> {
     let is_in_base = snapshot.slot(no).is_none() && snapshot.stored_version(no).is_some();
     match stored.get(&no) {
         Some(image) if is_in_base => Ok(image.clone()),

@@ -114,6 +114,38 @@ async fn an_idle_base_costs_nothing_and_a_cold_read_few_requests() {
     assert_eq!(spent(store.metrics(), &mut before).0, 0);
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_base_that_wakes_is_read_without_requests_for_a_while() {
+    let store = Store::memory();
+    let options = Options {
+        waking_bytes: 2 << 20,
+        block_cache_bytes: 0,
+        ..options()
+    };
+    let bases = Bases::new(store.clone(), options);
+    let mut writer = bases.writer(DatabaseId::random(), EPOCH).await.expect("open");
+    materialize(&mut writer, 1, 1..=100).await;
+    let small = materialize(&mut writer, 2, 51..=150).await;
+    let large = materialize(&mut writer, 3, 151..=300).await;
+    writer.close().await.expect("close");
+    let cost = async |at: &Checkpoint, no: u32, version: u64| {
+        let before = store.metrics().requests();
+        assert_page(&bases, at, no, version).await;
+        store.metrics().requests() - before
+    };
+    // The clock is paused, and goes on when the tables are here.
+    let awake = async |at: &Checkpoint, no: u32, version: u64| {
+        let mut wakes = std::pin::pin!(bases.wake(at));
+        let _ = tokio::time::timeout(Duration::from_secs(1), &mut wakes).await;
+        cost(at, 1, 1).await + cost(at, no, version).await
+    };
+    assert_eq!(awake(&small, 140, 2).await, 0);
+    assert!(cost(&small, 30, 1).await > 0, "they are let go");
+    assert!(awake(&small, 120, 2).await > 0, "once");
+    assert!(awake(&large, 290, 3).await > 0, "more than half of the room");
+    assert_eq!(bases.0.waking.available_permits(), 2 << 20);
+}
+
 #[tokio::test]
 async fn a_dropped_writer_leaves_no_task() {
     let bases = Bases::new(Store::memory(), options());
