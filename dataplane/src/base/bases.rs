@@ -117,7 +117,7 @@ impl Bases {
             ..MokaCacheOptions::default()
         });
         Bases(Arc::new(Inner {
-            objects: Arc::new(super::sealed::Sealed(store.objects())),
+            objects: super::sealed::Sealed::new(store.objects()),
             waking: Semaphore::new(options.waking_bytes as usize),
             store,
             options,

@@ -22,13 +22,32 @@ use object_store::{
 use std::fmt;
 use std::ops::Range;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use xxhash_rust::xxh3::Xxh3;
 
 const MARK: &[u8; 8] = b"orion-1\n";
 const TRAILER: usize = 8 + MARK.len();
 
 #[derive(Debug)]
-pub(super) struct Sealed(pub(super) Arc<dyn ObjectStore>);
+pub(super) struct Sealed {
+    objects: Arc<dyn ObjectStore>,
+    is_closed: AtomicBool,
+}
+
+impl Sealed {
+    pub(super) fn new(objects: Arc<dyn ObjectStore>) -> Arc<Sealed> {
+        let is_closed = AtomicBool::new(false);
+        Arc::new(Sealed { objects, is_closed })
+    }
+
+    /// From now on manifests go nowhere, as if the process had died. For a writer that is closed: SlateDB would write one more, which has no
+    /// checkpoint that anybody heard of, and logs an error if it cannot.
+    ///
+    /// INVARIANT: a writer's end leaves no object: its database may have been purged meanwhile. Tested by `a_writer_that_is_closed_writes_nothing`.
+    pub(super) fn close(&self) {
+        self.is_closed.store(true, Ordering::Relaxed);
+    }
+}
 
 fn is_sealed(path: &Path) -> bool {
     matches!(path.extension(), Some("manifest" | "compactions"))
@@ -71,7 +90,7 @@ fn sum(path: &Path, content: &[u8]) -> u64 {
 
 impl fmt::Display for Sealed {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(f)
+        self.objects.fmt(f)
     }
 }
 
@@ -79,10 +98,17 @@ impl fmt::Display for Sealed {
 impl ObjectStore for Sealed {
     async fn put_opts(&self, path: &Path, payload: PutPayload, options: PutOptions) -> Result<PutResult> {
         let payload = match is_sealed(path) {
+            true if self.is_closed.load(Ordering::Relaxed) => {
+                return Ok(PutResult {
+                    e_tag: None,
+                    version: None,
+                    extensions: Default::default(),
+                });
+            }
             true => seal(path, payload),
             false => payload,
         };
-        self.0.put_opts(path, payload, options).await
+        self.objects.put_opts(path, payload, options).await
     }
 
     async fn put_multipart_opts(
@@ -90,11 +116,11 @@ impl ObjectStore for Sealed {
         path: &Path,
         options: PutMultipartOptions,
     ) -> Result<Box<dyn MultipartUpload>> {
-        self.0.put_multipart_opts(path, options).await
+        self.objects.put_multipart_opts(path, options).await
     }
 
     async fn get_opts(&self, path: &Path, options: GetOptions) -> Result<GetResult> {
-        let found = self.0.get_opts(path, options.clone()).await?;
+        let found = self.objects.get_opts(path, options.clone()).await?;
         if !is_sealed(path) || options.head {
             return Ok(found);
         }
@@ -119,15 +145,15 @@ impl ObjectStore for Sealed {
     }
 
     async fn get_ranges(&self, path: &Path, ranges: &[Range<u64>]) -> Result<Vec<Bytes>> {
-        self.0.get_ranges(path, ranges).await
+        self.objects.get_ranges(path, ranges).await
     }
 
     fn delete_stream(&self, paths: BoxStream<'static, Result<Path>>) -> BoxStream<'static, Result<Path>> {
-        self.0.delete_stream(paths)
+        self.objects.delete_stream(paths)
     }
 
     fn list(&self, prefix: Option<&Path>) -> BoxStream<'static, Result<ObjectMeta>> {
-        self.0.list(prefix)
+        self.objects.list(prefix)
     }
 
     fn list_with_offset(
@@ -135,19 +161,19 @@ impl ObjectStore for Sealed {
         prefix: Option<&Path>,
         offset: &Path,
     ) -> BoxStream<'static, Result<ObjectMeta>> {
-        self.0.list_with_offset(prefix, offset)
+        self.objects.list_with_offset(prefix, offset)
     }
 
     async fn list_with_delimiter(&self, prefix: Option<&Path>) -> Result<ListResult> {
-        self.0.list_with_delimiter(prefix).await
+        self.objects.list_with_delimiter(prefix).await
     }
 
     async fn copy_opts(&self, from: &Path, to: &Path, options: CopyOptions) -> Result<()> {
-        self.0.copy_opts(from, to, options).await
+        self.objects.copy_opts(from, to, options).await
     }
 
     async fn rename_opts(&self, from: &Path, to: &Path, options: RenameOptions) -> Result<()> {
-        self.0.rename_opts(from, to, options).await
+        self.objects.rename_opts(from, to, options).await
     }
 }
 

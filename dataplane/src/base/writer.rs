@@ -13,6 +13,7 @@ use super::checkpoint::{self, Checkpoint, Kept};
 use super::clock::Clock;
 use super::format::{self, Header};
 use super::no_wal::NoWal;
+use super::sealed::Sealed;
 use super::{Error, Tables, compaction};
 use crate::clock::now_ms;
 use crate::page::{Image, PageNo};
@@ -56,6 +57,7 @@ pub(super) const BLOCK_SIZE: SstBlockSize = SstBlockSize::Block16Kib;
 /// The one writer of a base, until another is opened.
 pub struct Writer {
     slate: Db,
+    objects: Arc<Sealed>,
     bases: Bases,
     database: DatabaseId,
     epoch: Epoch,
@@ -71,7 +73,8 @@ impl Writer {
     pub(super) async fn open(bases: Bases, database: DatabaseId, epoch: Epoch) -> Result<Writer, Error> {
         let inner = &bases.0;
         let clock = Clock::new(inner.wall);
-        let open = Db::builder(Bases::path(database, epoch), inner.objects.clone())
+        let objects = Sealed::new(inner.store.objects());
+        let open = Db::builder(Bases::path(database, epoch), objects.clone())
             .with_settings(settings(&inner.options))
             .with_sst_block_size(BLOCK_SIZE)
             .with_block_transformer(Arc::new(GivesWay))
@@ -92,6 +95,7 @@ impl Writer {
         Ok(Writer {
             anchor: anchor.map(|found| found.manifest_id),
             slate,
+            objects,
             checkpoints,
             bases,
             database,
@@ -384,6 +388,7 @@ impl Writer {
     /// Ends the writer. What no checkpoint holds is dropped.
     pub async fn close(mut self) -> Result<(), Error> {
         self.closed = true;
+        self.objects.close();
         let options = CloseOptions::default().with_flush_type(None);
         let close = self.slate.close_with_options(options);
         match bounded(self.base(), "closing a writer", self.write_timeout(), close).await {
@@ -450,6 +455,7 @@ impl Drop for Writer {
         if self.closed {
             return;
         }
+        self.objects.close();
         let (slate, timeout) = (self.slate.clone(), self.write_timeout());
         if let Ok(runtime) = tokio::runtime::Handle::try_current() {
             runtime.spawn(async move {

@@ -147,6 +147,17 @@ async fn a_base_that_wakes_is_read_without_requests_for_a_while() {
 }
 
 #[tokio::test]
+async fn a_writer_that_is_closed_writes_nothing() {
+    let (store, database) = (Store::memory(), DatabaseId::random());
+    let bases = Bases::new(store.clone(), options());
+    let mut writer = bases.writer(database, EPOCH).await.expect("open");
+    materialize(&mut writer, 1, 1..=3).await;
+    bases.purge(database).await.expect("purged");
+    writer.close().await.expect("close");
+    assert_eq!(store.list(&"db".into()).await.expect("listed"), []);
+}
+
+#[tokio::test]
 async fn a_dropped_writer_leaves_no_task() {
     let bases = Bases::new(Store::memory(), options());
     let database = DatabaseId::random();
