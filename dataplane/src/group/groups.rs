@@ -6,7 +6,7 @@
 use super::{Database, Group};
 use arc_swap::ArcSwap;
 use futures::future;
-use orion_api::GroupName;
+use orion_api::{DatabaseId, GroupName};
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -39,6 +39,14 @@ impl Groups {
             let database = group.catalog.find(name)?;
             Some((Arc::clone(group), database))
         })
+    }
+
+    /// Whether one of them has the tombstone of this database.
+    pub(crate) fn has_dropped(&self, id: DatabaseId) -> bool {
+        let all = self.all.load();
+        all.iter()
+            .filter_map(|group| group.catalog.get(id))
+            .any(|database| !database.is_active())
     }
 
     /// See [`Group::is_current`].

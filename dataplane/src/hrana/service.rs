@@ -132,8 +132,8 @@ impl<T: Target> Service<T> {
     }
 
     /// Ends streams that were idle for too long; answers how many. To be called every few seconds.
-    pub fn expire(&self, now: Instant) -> usize {
-        self.streams.expire(now)
+    pub fn expire(&self, now: Instant, is_dropped: impl Fn(DatabaseId) -> bool) -> usize {
+        self.streams.expire(now, is_dropped)
     }
 
     /// Runs the requests of a pipeline.

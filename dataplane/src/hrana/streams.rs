@@ -227,11 +227,11 @@ impl<S: Kept> Streams<S> {
         Ok(idle.state)
     }
 
-    /// Ends the streams that were idle for too long; answers how many.
-    pub fn expire(&self, now: Instant) -> usize {
+    /// Ends the streams that were idle for too long, and those of databases that are dropped; answers how many.
+    pub fn expire(&self, now: Instant, is_dropped: impl Fn(DatabaseId) -> bool) -> usize {
         let over = |entry: &Entry<S>| {
             let idle = entry.idle.as_ref();
-            idle.is_some_and(|idle| self.limits.is_over(idle, now))
+            idle.is_some_and(|idle| self.limits.is_over(idle, now) || is_dropped(idle.place.0))
         };
         let mut table = self.table.lock();
         let expired: Vec<u64> = table
@@ -264,9 +264,15 @@ impl<S: Kept> Streams<S> {
     /// The same where the node is full: for a stream of the database that has the most of them at rest.
     pub fn make_room_on_node(&self) -> bool {
         let mut at_rest: HashMap<DatabaseId, usize> = HashMap::new();
-        for (database, _) in self.table.lock().connected.keys() {
+        let table = self.table.lock();
+        let rolled_back = table
+            .transactions
+            .iter()
+            .filter(|(_, stream)| table.is_rolled_back(**stream));
+        for ((database, _), _) in table.connected.iter().chain(rolled_back) {
             *at_rest.entry(*database).or_default() += 1;
         }
+        drop(table);
         let most = at_rest.into_iter().max_by_key(|(_, count)| *count);
         most.is_some_and(|(database, _)| self.make_room(database))
     }
@@ -512,8 +518,8 @@ mod tests {
             streams.take(&one, database, &secret(), late).err(),
             Some(StreamError::Expired)
         );
-        assert_eq!(streams.expire(now + IDLE), 0);
-        assert_eq!(streams.expire(late), 1);
+        assert_eq!(streams.expire(now + IDLE, |_| false), 0);
+        assert_eq!(streams.expire(late, |_| false), 1);
         assert!(streams.count() == 0);
         assert_eq!(
             streams.take(&two, database, &secret(), now).err(),
@@ -641,9 +647,9 @@ mod tests {
             .open(database, &secret())
             .give_back(State(Rest::Transaction), now);
         let limits = StreamLimits::default();
-        assert_eq!(streams.expire(now + limits.idle_transaction), 0);
+        assert_eq!(streams.expire(now + limits.idle_transaction, |_| false), 0);
         let late = now + limits.idle_transaction + Duration::from_millis(1);
-        assert_eq!(streams.expire(late), 1);
+        assert_eq!(streams.expire(late, |_| false), 1);
     }
 
     #[test]
@@ -696,6 +702,24 @@ mod tests {
         assert!(!streams.make_room(database));
         let alive = batons.map(|baton| streams.take(&baton, database, &secret(), now).is_ok());
         assert_eq!(alive, [true, false, true]);
+        let rest = Arc::new(Mutex::new(Rest::Transaction));
+        streams
+            .open(database, &secret())
+            .give_back(Shared(Arc::clone(&rest)), now);
+        assert!(!streams.make_room_on_node());
+        *rest.lock() = Rest::Connected;
+        assert!(streams.make_room_on_node(), "also for another database");
+    }
+
+    #[test]
+    fn streams_of_a_dropped_database_end_at_once() {
+        let (streams, dropped, now) = (streams(9), DatabaseId::random(), Instant::now());
+        for database in [dropped, DatabaseId::random()] {
+            streams
+                .open(database, &secret())
+                .give_back(State(Rest::Connected), now);
+        }
+        assert_eq!(streams.expire(now, |database| database == dropped), 1);
     }
 
     #[test]

@@ -390,11 +390,13 @@ fn front(
                 .map(|host| host.trim_matches(['[', ']']).to_owned()),
         },
     });
-    let (expiring, stopped) = (Arc::clone(&shared), stop.clone());
+    let (expiring, groups, stopped) = (Arc::clone(&shared), Arc::clone(&node.groups), stop.clone());
     tokio::spawn(async move {
         let mut ticks = tokio::time::interval(Duration::from_secs(5));
         while stopped.run_until_cancelled(ticks.tick()).await.is_some() {
-            expiring.service.expire(Instant::now());
+            expiring
+                .service
+                .expire(Instant::now(), |id| groups.has_dropped(id));
         }
     });
     let admin = http::admin::router(admin);

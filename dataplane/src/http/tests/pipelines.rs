@@ -175,14 +175,14 @@ async fn a_stream_that_held_nothing_goes_on_after_it_has_expired() {
     let server = plain().await;
     let much_later = Instant::now() + Duration::from_secs(24 * 3600);
     let asked = server.pipeline(&open(None, &["SELECT 1"])).await;
-    assert_eq!(server.http.service.expire(much_later), 1);
+    assert_eq!(server.http.service.expire(much_later, |_| false), 1);
     let write = open(Some(&baton(&asked)), &["CREATE TABLE t(a)"]);
     let written = server.pipeline(&write).await;
     assert_eq!(written.json()["results"][0]["type"], "ok", "{}", written.body);
     let again = server.pipeline(&write).await;
     assert_eq!((again.status, again.code().as_str()), (400, "STREAM_EXPIRED"));
     // What this one held is gone with it.
-    assert_eq!(server.http.service.expire(much_later), 1);
+    assert_eq!(server.http.service.expire(much_later, |_| false), 1);
     let next = server
         .pipeline(&open(Some(&baton(&written)), &["SELECT changes()"]))
         .await;
