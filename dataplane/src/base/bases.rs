@@ -3,6 +3,7 @@
 
 use super::merge::Merging;
 use super::reader::Reader;
+use super::waking::Waking;
 use super::{Checkpoint, Error, Header, StoredPage, Writer};
 use crate::page::PageNo;
 use crate::store::Store;
@@ -17,7 +18,7 @@ use std::collections::HashMap;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use tokio::sync::{OnceCell, Semaphore};
+use tokio::sync::OnceCell;
 
 /// Limits and sizes, with their reasons.
 #[derive(Clone, Debug)]
@@ -36,7 +37,7 @@ pub struct Options {
     pub tables_max: usize,
     /// Pages that [`Bases::pages`] returns at most.
     pub read_ahead_max: usize,
-    /// Bytes of whole tables that are held for databases that wake. For an object store that is far away; else 0.
+    /// Bytes of whole tables that are held for databases that wake. Not where the object store is a folder of this machine.
     pub waking_bytes: u32,
     /// Bound on opening and on one read.
     pub read_timeout: Duration,
@@ -91,8 +92,7 @@ pub(super) struct Inner {
     pub(super) cache: Arc<dyn DbCache>,
     readers: Mutex<HashMap<Checkpoint, Slot>>,
     pub(super) merging: Merging,
-    /// A permit for each of [`Options::waking_bytes`].
-    pub(super) waking: Semaphore,
+    pub(super) waking: Waking,
     /// Milliseconds since 1970.
     pub(super) wall: fn() -> u64,
 }
@@ -118,7 +118,7 @@ impl Bases {
         });
         Bases(Arc::new(Inner {
             objects: super::sealed::Sealed::new(store.objects()),
-            waking: Semaphore::new(options.waking_bytes as usize),
+            waking: Waking::new(options.waking_bytes),
             store,
             options,
             cache: Arc::new(cache),

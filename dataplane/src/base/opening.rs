@@ -17,11 +17,11 @@ use object_store::{
     ObjectMeta, ObjectStore, PutMultipartOptions, PutOptions, PutPayload, PutResult, Result,
 };
 use parking_lot::Mutex;
+use slatedb::object_store_tag::ObjectStoreCallTag;
 use std::collections::HashMap;
 use std::fmt;
 use std::ops::Range;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 /// The checkpoint's manifest twice, the one after the newest, and the boundary of garbage collection.
 const ANSWERS_MAX: usize = 4;
@@ -34,7 +34,6 @@ pub(super) struct Opening {
     objects: Arc<dyn ObjectStore>,
     /// None once the checkpoint is open.
     seen: Mutex<Option<Seen>>,
-    has_woken: AtomicBool,
     tables: Mutex<HashMap<Path, (ObjectMeta, Bytes)>>,
 }
 
@@ -52,7 +51,7 @@ impl Awake<'_> {
 
 impl Drop for Awake<'_> {
     fn drop(&mut self) {
-        self.0.forget_tables();
+        *self.0.tables.lock() = HashMap::new();
     }
 }
 
@@ -83,7 +82,6 @@ impl Opening {
         Opening {
             objects,
             seen: Mutex::new(Some(Seen::default())),
-            has_woken: AtomicBool::new(false),
             tables: Mutex::default(),
         }
     }
@@ -93,14 +91,8 @@ impl Opening {
         *self.seen.lock() = None;
     }
 
-    /// Only the first time.
-    pub(super) fn wake(&self) -> Option<Awake<'_>> {
-        (!self.has_woken.swap(true, Ordering::Relaxed)).then(|| Awake(self))
-    }
-
-    /// Also where a read has failed: a table may have been garbled on its way.
-    pub(super) fn forget_tables(&self) {
-        *self.tables.lock() = HashMap::new();
+    pub(super) fn wake(&self) -> Awake<'_> {
+        Awake(self)
     }
 
     fn held(&self, path: &Path, wanted: &GetRange) -> Option<GetResult> {
@@ -140,6 +132,11 @@ impl fmt::Display for Opening {
 #[async_trait]
 impl ObjectStore for Opening {
     async fn get_opts(&self, path: &Path, options: GetOptions) -> Result<GetResult> {
+        // INVARIANT: what fails its checksum is asked of the store: it may have been garbled on its way. Tested by
+        // `a_table_that_was_garbled_when_its_base_woke_is_read_again`.
+        if ObjectStoreCallTag::from_extensions(&options.extensions).is_some_and(|tag| tag.retry.is_some()) {
+            self.tables.lock().remove(path);
+        }
         if let Some(held) = options.range.as_ref().and_then(|range| self.held(path, range)) {
             return Ok(held);
         }

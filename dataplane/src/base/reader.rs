@@ -136,8 +136,7 @@ impl Reader {
         what: &'static str,
         read: impl Future<Output = Result<T, slatedb::Error>>,
     ) -> Result<T, Error> {
-        let read = bounded((self.at.database, self.at.epoch), what, self.timeout, read).await;
-        read.inspect_err(|_| self.objects.forget_tables())
+        bounded((self.at.database, self.at.epoch), what, self.timeout, read).await
     }
 
     fn decode_keyed(&self, key: &[u8], value: &[u8]) -> Result<(PageNo, StoredPage), Error> {

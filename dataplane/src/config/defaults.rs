@@ -18,6 +18,9 @@ pub(super) const GROUP: &str = "default";
 /// A log that shows starts, stops and what a person must look at.
 pub(super) const LOG_FILTER: &str = "info,openraft=error,slatedb=warn,object_store=warn";
 
+/// A tenth of a link of 1 Gbit/s.
+pub(super) const WAKING_BYTES: u32 = 64 << 20;
+
 fn database() -> database::Options {
     database::Options::new(PathBuf::new())
 }

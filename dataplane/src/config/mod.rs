@@ -57,6 +57,8 @@ pub struct Config {
     pub object_store: store::Config,
     /// Pages kept in memory, of all databases.
     pub page_cache_bytes: u64,
+    /// What is read whole of cold databases from a remote object store, in five seconds.
+    pub waking_bytes: u32,
     /// Limits of a database that has none of its own.
     pub limits: Limits,
     /// What connects.
@@ -208,6 +210,9 @@ impl Config {
         let mut options = crate::node::Options::new(data_dir, self.group.clone(), store);
         options.more_groups = self.more_groups.clone();
         options.page_cache_bytes = self.page_cache_bytes;
+        if self.object_store.is_remote() {
+            options.base.waking_bytes = self.waking_bytes;
+        }
         options.drop_retention = self.materialize.dropped_retention;
         options.default_database = self.default_database.clone();
         options.databases_max = self.limits.databases;

@@ -53,6 +53,9 @@ object_store:
 # Pages kept in memory, of all databases.
 page_cache_bytes: {page_cache}
 
+# A cold database of up to half of this is read whole from a remote object store; so much in five seconds. 0 for a slow link.
+waking_bytes: {waking}
+
 # Of a database that was created without limits of its own.
 limits:
   size_bytes: {size}
@@ -140,6 +143,7 @@ log:
         attempt_ms = retry.attempt.as_millis(),
         total_ms = retry.total.as_millis(),
         page_cache = defaults::node().page_cache_bytes,
+        waking = defaults::WAKING_BYTES,
         size = limits.size_bytes,
         transaction = limits.transaction_bytes,
         statement_ms = limits.statement_time.as_millis(),

@@ -106,10 +106,6 @@ impl Options {
     /// Defaults for a data directory, a group and an object store.
     pub fn new(data_dir: PathBuf, group: GroupName, store: store::Config) -> Options {
         let materialize = materialize::Options::new(&store);
-        let base = base::Options {
-            waking_bytes: if store.is_remote() { 64 << 20 } else { 0 },
-            ..base::Options::default()
-        };
         Options {
             database: database::Options::new(data_dir.join("tmp")),
             data_dir,
@@ -117,7 +113,7 @@ impl Options {
             more_groups: Vec::new(),
             store,
             log: log::Options::default(),
-            base,
+            base: base::Options::default(),
             page_cache_bytes: 128 << 20,
             base_timeout: Duration::from_secs(10),
             // More than cores, because a thread that waits for the object store runs nothing.

@@ -6,7 +6,7 @@
 use super::pages::zeros;
 use super::{Pages, Snapshot};
 use crate::base::{self, Checkpoint};
-use crate::page::{Image, PageNo};
+use crate::page::{Image, PageNo, PageSize};
 use crate::vfs::ReadError;
 use parking_lot::Mutex;
 use std::collections::{HashMap, VecDeque};
@@ -17,8 +17,8 @@ use tokio_util::task::AbortOnDropHandle;
 /// Pages that are given at a time. As many as the base gives at once.
 const AT_ONCE: u32 = 256;
 
-/// Such ranges that are asked for at a time. One after the other a store 60 ms away gives 8 MB a second.
-const RANGES: usize = 4;
+/// Such ranges are asked for together up to this. One after the other a store 60 ms away gives 8 MB a second; with more, a slow link lets all of them run out of their time.
+const AHEAD_BYTES: usize = 4 << 20;
 
 type Images = HashMap<PageNo, Image>;
 
@@ -104,9 +104,11 @@ impl Walk {
         let last = last_of(first);
         // Who fails or leaves half-way asks for all of them again.
         let mut ahead = std::mem::take(&mut self.ahead);
+        let page_bytes = self.snapshot.extent.page_size.unwrap_or(PageSize::DEFAULT).len();
+        let ranges = (AHEAD_BYTES / (AT_ONCE as usize * page_bytes)).max(1);
         for first in (first..=count)
             .step_by(AT_ONCE as usize)
-            .take(RANGES)
+            .take(ranges)
             .skip(ahead.len())
         {
             let read = stored(

@@ -135,15 +135,43 @@ async fn a_base_that_wakes_is_read_without_requests_for_a_while() {
     };
     // The clock is paused, and goes on when the tables are here.
     let awake = async |at: &Checkpoint, no: u32, version: u64| {
-        let mut wakes = std::pin::pin!(bases.wake(at));
+        let mut wakes = std::pin::pin!(bases.wake(at, u64::MAX));
         let _ = tokio::time::timeout(Duration::from_secs(1), &mut wakes).await;
         cost(at, 1, 1).await + cost(at, no, version).await
     };
     assert_eq!(awake(&small, 140, 2).await, 0);
     assert!(cost(&small, 30, 1).await > 0, "they are let go");
-    assert!(awake(&small, 120, 2).await > 0, "once");
+    assert!(awake(&small, 120, 2).await > 0, "not again so soon");
+    tokio::time::advance(Duration::from_secs(600)).await;
     assert!(awake(&large, 290, 3).await > 0, "more than half of the room");
-    assert_eq!(bases.0.waking.available_permits(), 2 << 20);
+    assert_eq!(awake(&small, 110, 2).await, 0, "the room was given back");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_table_that_was_garbled_when_its_base_woke_is_read_again() {
+    let garbled = Arc::new(crate::store::Garbled {
+        inner: Arc::new(InMemory::new()),
+        next: Default::default(),
+        overwrites: false,
+    });
+    let store = Store::wrap(garbled.clone());
+    let options = Options {
+        waking_bytes: 2 << 20,
+        block_cache_bytes: 0,
+        ..options()
+    };
+    let bases = Bases::new(store.clone(), options);
+    let mut writer = bases.writer(DatabaseId::random(), EPOCH).await.expect("open");
+    let at = materialize(&mut writer, 1, 1..=100).await;
+    let mut tables = store.list(&"db".into()).await.expect("listed");
+    tables.retain(|path| path.extension() == Some("sst"));
+    *garbled.next.lock() = tables;
+    let mut wakes = std::pin::pin!(bases.wake(&at, u64::MAX));
+    let _ = tokio::time::timeout(Duration::from_secs(1), &mut wakes).await;
+    assert!(garbled.next.lock().is_empty());
+    for no in 1..=100 {
+        assert_page(&bases, &at, no, 1).await;
+    }
 }
 
 #[tokio::test]
