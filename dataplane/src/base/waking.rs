@@ -62,17 +62,14 @@ impl Bases {
         self.0.waking.bytes > 0
     }
 
-    /// Holds the tables of `at` in memory until it ends, if they have at most `bytes_max` and there is room. Who reads hears of failures.
+    /// Holds the tables of `at` in memory until it ends, if there is room. Who reads hears of failures.
     ///
     /// INVARIANT: meanwhile no page costs a request. Tested by `a_base_that_wakes_is_read_without_requests_for_a_while`.
-    pub(crate) async fn wake(&self, at: &Checkpoint, bytes_max: u64) {
+    pub(crate) async fn wake(&self, at: &Checkpoint) {
         let Ok(reader) = self.reader(at).await else {
             return;
         };
         let (tables, bytes) = reader.tables();
-        if bytes > bytes_max {
-            return;
-        }
         let Some(_room) = self.0.waking.admit(at.database, bytes) else {
             return;
         };

@@ -264,12 +264,9 @@ impl Pages {
         checkpoint: &Checkpoint,
         no: PageNo,
     ) -> Result<Option<StoredPage>, ReadError> {
-        if self.bases.wakes()
-            && let Some(bytes_max) = ReadAhead::worth_waking(snapshot.database, no)
-        {
+        if self.bases.wakes() && ReadAhead::is_waking(snapshot.database, no) {
             let (bases, at) = (Arc::clone(&self.bases), *checkpoint);
-            self.runtime
-                .spawn(async move { bases.wake(&at, bytes_max).await });
+            self.runtime.spawn(async move { bases.wake(&at).await });
         }
         if let Some(span) = self.read_ahead.missed(snapshot.database, snapshot.extent, no) {
             let read = async {

@@ -33,9 +33,6 @@ const SINGLE_MAX: usize = 4;
 /// Misses of a thread in one database that a point query does not have, also where nothing is cached.
 const WAKING_MISSES: usize = 6;
 
-/// A base of this size comes in about the time of a request.
-const WAKES_AT_ONCE_BYTES: u64 = 4 << 20;
-
 /// The page cache has room for so many spans at least: twice as many as the latest misses can be in.
 const SPANS_MIN: u64 = 2 * RECENT as u64;
 
@@ -115,12 +112,9 @@ impl ReadAhead {
         spans.flat_map(requests).collect()
     }
 
-    /// Up to how many bytes the base of a database is worth reading whole, at a miss that is not noted yet. Every connection reads the first page first.
-    pub(super) fn worth_waking(database: DatabaseId, no: PageNo) -> Option<u64> {
-        match OWN.with_borrow(|own| own.of(database).count()) {
-            WAKING_MISSES.. => Some(u64::MAX),
-            _ => (no == PageNo::FIRST).then_some(WAKES_AT_ONCE_BYTES),
-        }
+    /// Whether a miss that is not noted yet shows a database to be cold as a whole: it is of the page that every connection reads first, or follows many.
+    pub(super) fn is_waking(database: DatabaseId, no: PageNo) -> bool {
+        no == PageNo::FIRST || OWN.with_borrow(|own| own.of(database).count() >= WAKING_MISSES)
     }
 
     /// Notes a miss. Answers the pages to read for it, if those are more than the one.

@@ -135,7 +135,7 @@ async fn a_base_that_wakes_is_read_without_requests_for_a_while() {
     };
     // The clock is paused, and goes on when the tables are here.
     let awake = async |at: &Checkpoint, no: u32, version: u64| {
-        let mut wakes = std::pin::pin!(bases.wake(at, u64::MAX));
+        let mut wakes = std::pin::pin!(bases.wake(at));
         let _ = tokio::time::timeout(Duration::from_secs(1), &mut wakes).await;
         cost(at, 1, 1).await + cost(at, no, version).await
     };
@@ -166,7 +166,7 @@ async fn a_table_that_was_garbled_when_its_base_woke_is_read_again() {
     let mut tables = store.list(&"db".into()).await.expect("listed");
     tables.retain(|path| path.extension() == Some("sst"));
     *garbled.next.lock() = tables;
-    let mut wakes = std::pin::pin!(bases.wake(&at, u64::MAX));
+    let mut wakes = std::pin::pin!(bases.wake(&at));
     let _ = tokio::time::timeout(Duration::from_secs(1), &mut wakes).await;
     assert!(garbled.next.lock().is_empty());
     for no in 1..=100 {
