@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::time::Duration;
 use tokio::sync::{Semaphore, SemaphorePermit};
-use tokio::time::{Instant, sleep_until, timeout_at};
+use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 
 /// Long enough for an application's first requests.
 const HELD: Duration = Duration::from_secs(5);
@@ -66,7 +66,9 @@ impl Bases {
     ///
     /// INVARIANT: meanwhile no page costs a request. Tested by `a_base_that_wakes_is_read_without_requests_for_a_while`.
     pub(crate) async fn wake(&self, at: &Checkpoint) {
-        let Ok(reader) = self.reader(at).await else {
+        // INVARIANT: also the wait for others' attempts ends: each miss makes such a task, as long as the store hangs. Tested by
+        // `waking_ends_in_time_where_the_store_hangs`.
+        let Ok(Ok(reader)) = timeout(self.0.options.read_timeout, self.reader(at)).await else {
             return;
         };
         let (tables, bytes) = reader.tables();

@@ -174,6 +174,23 @@ async fn a_table_that_was_garbled_when_its_base_woke_is_read_again() {
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn waking_ends_in_time_where_the_store_hangs() {
+    let objects = Arc::new(ThrottledStore::new(InMemory::new(), ThrottleConfig::default()));
+    let bases = Bases::new(Store::wrap(objects.clone()), options());
+    let mut writer = bases.writer(DatabaseId::random(), EPOCH).await.expect("open");
+    let at = materialize(&mut writer, 1, 1..=3).await;
+    writer.close().await.expect("close");
+    objects.config_mut(|hangs| hangs.wait_list_per_call = Duration::from_secs(3600));
+    let began = tokio::time::Instant::now();
+    futures::future::join_all((0..10).map(|_| bases.wake(&at))).await;
+    assert!(
+        began.elapsed() < 2 * options().read_timeout,
+        "{:?}",
+        began.elapsed()
+    );
+}
+
 #[tokio::test]
 async fn a_writer_that_is_closed_writes_nothing() {
     let (store, database) = (Store::memory(), DatabaseId::random());
