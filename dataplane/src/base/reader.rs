@@ -103,7 +103,7 @@ impl Reader {
             }
             Ok(values)
         };
-        self.read("reading a range", scan).await
+        bounded(self.base(), "reading a range", self.timeout, scan).await
     }
 
     pub(super) async fn header(&self) -> Result<Header, Error> {
@@ -128,15 +128,7 @@ impl Reader {
     }
 
     async fn get(&self, key: Bytes) -> Result<Option<Bytes>, Error> {
-        self.read("reading", self.slate.get(key)).await
-    }
-
-    async fn read<T>(
-        &self,
-        what: &'static str,
-        read: impl Future<Output = Result<T, slatedb::Error>>,
-    ) -> Result<T, Error> {
-        bounded((self.at.database, self.at.epoch), what, self.timeout, read).await
+        bounded(self.base(), "reading", self.timeout, self.slate.get(key)).await
     }
 
     fn decode_keyed(&self, key: &[u8], value: &[u8]) -> Result<(PageNo, StoredPage), Error> {
@@ -169,5 +161,9 @@ impl Reader {
             what: what.to_owned(),
             source: None,
         }
+    }
+
+    fn base(&self) -> (orion_api::DatabaseId, orion_api::Epoch) {
+        (self.at.database, self.at.epoch)
     }
 }

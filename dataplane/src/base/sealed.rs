@@ -47,6 +47,10 @@ impl Sealed {
     pub(super) fn close(&self) {
         self.is_closed.store(true, Ordering::Relaxed);
     }
+
+    pub(super) fn is_closed(&self) -> bool {
+        self.is_closed.load(Ordering::Relaxed)
+    }
 }
 
 fn is_sealed(path: &Path) -> bool {
@@ -98,7 +102,7 @@ impl fmt::Display for Sealed {
 impl ObjectStore for Sealed {
     async fn put_opts(&self, path: &Path, payload: PutPayload, options: PutOptions) -> Result<PutResult> {
         let payload = match is_sealed(path) {
-            true if self.is_closed.load(Ordering::Relaxed) => {
+            true if self.is_closed() => {
                 return Ok(PutResult {
                     e_tag: None,
                     version: None,

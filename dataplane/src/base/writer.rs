@@ -66,7 +66,6 @@ pub struct Writer {
     /// Number of the manifest that the newest checkpoint holds: it must be in the object store as long as that.
     anchor: Option<u64>,
     spent: bool,
-    closed: bool,
 }
 
 impl Writer {
@@ -101,7 +100,6 @@ impl Writer {
             database,
             epoch,
             spent: false,
-            closed: false,
         })
     }
 
@@ -386,8 +384,7 @@ impl Writer {
     }
 
     /// Ends the writer. What no checkpoint holds is dropped.
-    pub async fn close(mut self) -> Result<(), Error> {
-        self.closed = true;
+    pub async fn close(self) -> Result<(), Error> {
         self.objects.close();
         let options = CloseOptions::default().with_flush_type(None);
         let close = self.slate.close_with_options(options);
@@ -452,7 +449,7 @@ impl Writer {
 /// materialization was cancelled, is just dropped. Spawned without a supervisor: it ends by itself within the time-out.
 impl Drop for Writer {
     fn drop(&mut self) {
-        if self.closed {
+        if self.objects.is_closed() {
             return;
         }
         self.objects.close();

@@ -69,9 +69,7 @@ impl Group {
         if !self.serves() || self.has_disk_room() {
             return;
         }
-        let (voters, reachable) = (voters(&self.metrics()), self.reachable());
-        let others = self.others_with_room().into_iter();
-        let able = others.filter(|node| reachable.contains(node)).count();
+        let (voters, able) = (voters(&self.metrics()), self.reachable_with_room().len());
         if 2 * able > voters.len() && self.hand_over().await {
             tracing::warn!(group = %self.name, "the disk is full: another node leads now");
         }

@@ -72,16 +72,23 @@ impl Group {
     /// Of those that `may` lead next, where there is a choice. One without the store could serve no cold database, until it made way itself.
     /// Tested by `a_leader_that_stops_or_leaves_hands_over_to_who_has_the_store`.
     pub(super) async fn successors_with_store(&self, may: impl Fn(NodeId) -> bool) -> CachedBytes {
-        let (mut others, reachable) = (self.others_with_room(), self.reachable());
-        others.retain(|node| may(*node) && reachable.contains(node));
+        let mut others = self.reachable_with_room();
+        others.retain(|node| may(*node));
         match others.len() > 1 {
             true => self.those_that_can_store(others, WRITE_BEFORE_HAND_OVER).await,
             false => CachedBytes::new(),
         }
     }
 
+    /// Of the other voters.
+    pub(super) fn reachable_with_room(&self) -> Vec<NodeId> {
+        let (mut others, reachable) = (self.others_with_room(), self.reachable());
+        others.retain(|node| reachable.contains(node));
+        others
+    }
+
     /// Of the voters.
-    pub(super) fn others_with_room(&self) -> Vec<NodeId> {
+    fn others_with_room(&self) -> Vec<NodeId> {
         let voters = voters(&self.metrics()).into_iter().map(NodeId);
         voters
             .filter(|node| *node != self.node && !self.is_peer_full(*node))

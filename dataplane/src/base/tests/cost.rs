@@ -114,15 +114,20 @@ async fn an_idle_base_costs_nothing_and_a_cold_read_few_requests() {
     assert_eq!(spent(store.metrics(), &mut before).0, 0);
 }
 
-#[tokio::test(start_paused = true)]
-async fn a_base_that_wakes_is_read_without_requests_for_a_while() {
-    let store = Store::memory();
+/// Bases that wake up to 1 MiB each, and cache no block: what is not held costs a request.
+fn waking(store: &Store) -> Bases {
     let options = Options {
         waking_bytes: 2 << 20,
         block_cache_bytes: 0,
         ..options()
     };
-    let bases = Bases::new(store.clone(), options);
+    Bases::new(store.clone(), options)
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_base_that_wakes_is_read_without_requests_for_a_while() {
+    let store = Store::memory();
+    let bases = waking(&store);
     let mut writer = bases.writer(DatabaseId::random(), EPOCH).await.expect("open");
     materialize(&mut writer, 1, 1..=100).await;
     let small = materialize(&mut writer, 2, 51..=150).await;
@@ -155,12 +160,7 @@ async fn a_table_that_was_garbled_when_its_base_woke_is_read_again() {
         overwrites: false,
     });
     let store = Store::wrap(garbled.clone());
-    let options = Options {
-        waking_bytes: 2 << 20,
-        block_cache_bytes: 0,
-        ..options()
-    };
-    let bases = Bases::new(store.clone(), options);
+    let bases = waking(&store);
     let mut writer = bases.writer(DatabaseId::random(), EPOCH).await.expect("open");
     let at = materialize(&mut writer, 1, 1..=100).await;
     let mut tables = store.list(&"db".into()).await.expect("listed");
