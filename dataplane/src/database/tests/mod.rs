@@ -39,6 +39,7 @@ impl Setup {
         let mut options = options(dir);
         change(&mut options);
         let node = Node::start(options).await.expect("starts");
+        node::tests::until_first_entries_are_written(&node).await;
         node.create(None, "app", Limits::default(), None)
             .await
             .expect("created");

@@ -128,6 +128,18 @@ pub(crate) async fn until(what: &str, condition: impl Fn() -> bool) {
     }
 }
 
+/// A new leader writes entries of its own, which a test that counts proposals or flushes would take for its client's.
+pub(crate) async fn until_first_entries_are_written(node: &Node) {
+    let (group, options) = (&node.home.group, node.options());
+    until("the first entries are written", || {
+        group.catalog.secret().is_known()
+            && group.readable_format() == options.format_level
+            && (!options.raise_format || group.catalog.format_level() == options.format_level)
+            && group.on_their_way() == 0
+    })
+    .await;
+}
+
 /// Drops a database of the home group, and deletes its objects at once.
 pub(super) async fn drop_and_purge(node: &Node, name: &str) {
     let (_, database) = node.groups.find(name).expect("there");

@@ -1,6 +1,6 @@
 //! Several nodes in one process: what members answer each other.
 
-use super::{Script, options, until, writes};
+use super::{Script, options, until, until_first_entries_are_written, writes};
 use crate::archive;
 use crate::database::{Access, Elsewhere, RequestOptions};
 use crate::group::Group;
@@ -300,11 +300,7 @@ async fn the_level_stays_until_an_operator_raises_it() {
     let mut options = options(dir.path());
     (options.format_level, options.raise_format) = (6, false);
     let node = Node::start(options).await.expect("starts");
-    wait(&node, "what it reads is noted", || {
-        node.home.group.readable_format() == 6
-    })
-    .await;
-    node.wait_for_secrets().await;
+    until_first_entries_are_written(&node).await;
     assert_eq!(node.home.group.catalog.format_level(), 0);
     node.home.group.raise_format(6).await.expect("raised");
     node.home
@@ -323,8 +319,7 @@ async fn nobody_too_old_joins_while_the_level_is_raised_for_a_client_that_left()
     (options.format_level, options.raise_format) = (6, false);
     let node = Node::start(options).await.expect("starts");
     let group = &node.home.group;
-    wait(&node, "what it reads is noted", || group.readable_format() == 6).await;
-    node.wait_for_secrets().await;
+    until_first_entries_are_written(&node).await;
     let mut newcomer = Join {
         founder: None,
         node: 1,

@@ -1,6 +1,6 @@
 //! Keys of single databases on a whole node: they outlast restarts, and nobody gets them while a member may not know them.
 
-use super::{options, started, until};
+use super::{options, started, until, until_first_entries_are_written};
 use crate::entry::{FORMAT_LEVEL, Limits, TokenKeys};
 use crate::node::Node;
 use crate::node::lifecycle::LifecycleError;
@@ -78,6 +78,7 @@ async fn a_change_that_is_taken_back_waits_for_the_one_whose_client_left() {
     let node = start(dir.path(), FORMAT_LEVEL).await;
     let created = node.create(None, "app", Limits::default(), None).await;
     created.expect("created");
+    until_first_entries_are_written(&node).await;
     let stalls = crate::failpoints::Fault::inject("log::sync_error", "pause", dir.path());
     assert!(node.set_token_keys("app", keys()).now_or_never().is_none());
     until("it is on its way", || node.home.group.on_their_way() > 0).await;

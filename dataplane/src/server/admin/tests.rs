@@ -4,7 +4,7 @@ use super::*;
 use crate::auth::Auth;
 use crate::database::{IdempotencyKey, RequestOptions};
 use crate::node::Options;
-use crate::node::tests::{Script, options, until};
+use crate::node::tests::{Script, options, until, until_first_entries_are_written};
 use std::path::Path;
 
 /// A node, and the API on it.
@@ -55,7 +55,7 @@ async fn of_creates_of_one_name_at_once_one_is_new() {
 async fn a_create_or_drop_waits_for_the_one_whose_client_left() {
     let dir = tempfile::tempdir().expect("a folder");
     let (node, admin) = start(dir.path()).await;
-    node.wait_for_secrets().await;
+    until_first_entries_are_written(&node).await;
     let create = || admin.create_database(wish("app"));
     let drop_it = || admin.drop_database("app".parse().expect("a name"), None);
     let stall = || crate::failpoints::Fault::inject("log::sync_error", "pause", dir.path());
