@@ -146,6 +146,31 @@ spec:
                 x-kubernetes-validations:
                 - message: "bootstrap: dropLost needs policy Recover"
                   rule: "!has(self.dropLost) || self.dropLost.size() == 0 || self.policy == 'Recover'"
+              cache:
+                description: What each node keeps in memory of the object store.
+                properties:
+                  pageBytes:
+                    description: Pages of all databases; 128Mi where it is left out. Best twice what is in use. The pods' memory needs room for it.
+                    maxLength: 32
+                    x-kubernetes-int-or-string: true
+                    x-kubernetes-validations:
+                    - message: write an amount as 10Gi, 500Mi, 500m or 1024
+                      rule: "string(self).matches('^[+]?([0-9]+([.][0-9]*)?|[.][0-9]+)(([KMGTPE]i)|[numkMGTPE]|([eE][-+]?[0-9]+))?$')"
+                  wakingBytes:
+                    description: |-
+                      A cold database of up to half of this is read whole, and so much in five seconds; 64Mi where it is left out. 0 where the
+                      link to the object store has 100 Mbit/s or less.
+                    maxLength: 32
+                    x-kubernetes-int-or-string: true
+                    x-kubernetes-validations:
+                    - message: write an amount as 10Gi, 500Mi, 500m or 1024
+                      rule: "string(self).matches('^[+]?([0-9]+([.][0-9]*)?|[.][0-9]+)(([KMGTPE]i)|[numkMGTPE]|([eE][-+]?[0-9]+))?$')"
+                type: object
+                x-kubernetes-validations:
+                - message: "cache.pageBytes: at least 1Mi (500m is half a byte; write 500M or 500Mi)"
+                  rule: "!has(self.pageBytes) || !isQuantity(string(self.pageBytes)) || quantity(string(self.pageBytes)).compareTo(quantity('1Mi')) >= 0"
+                - message: "cache.wakingBytes: at most 2Gi"
+                  rule: "!has(self.wakingBytes) || !isQuantity(string(self.wakingBytes)) || quantity(string(self.wakingBytes)).compareTo(quantity('2Gi')) <= 0"
               deletionPolicy:
                 default: Retain
                 description: |-
@@ -596,6 +621,20 @@ spec:
                   rule: "!has(self.databaseBytes) || !isQuantity(string(self.databaseBytes)) || quantity(string(self.databaseBytes)).compareTo(quantity('8Mi')) >= 0"
                 - message: "overlay.nodeBytes: at least overlay.databaseBytes; it is 512Mi where it is left out"
                   rule: "!has(self.databaseBytes) || !has(self.nodeBytes) || !isQuantity(string(self.databaseBytes)) || !isQuantity(string(self.nodeBytes)) || quantity(string(self.nodeBytes)).compareTo(quantity(string(self.databaseBytes))) >= 0"
+              peers:
+                description: Connections between the members.
+                properties:
+                  timeout:
+                    description: A connection is given up when a probe takes longer; 500ms where it is left out. 3s where members are 100 ms and more apart.
+                    maxLength: 32
+                    type: string
+                    x-kubernetes-validations:
+                    - message: write a time as 500ms, 30s, 5m or 1h30m; a day is 24h
+                      rule: "self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$')"
+                type: object
+                x-kubernetes-validations:
+                - message: "peers.timeout: from 100ms to 5s"
+                  rule: "!has(self.timeout) || (duration(self.timeout) >= duration('100ms') && duration(self.timeout) <= duration('5s'))"
               podDisruptionBudget:
                 default: true
                 description: Whether evictions are held to the quorum.

@@ -7,8 +7,9 @@ mod store;
 
 pub use members::{AntiAffinity, Location, MemberSet, OnScaleDown, Pod, Resources, Role, Storage};
 pub use settings::{
-    AllowedNamespaces, Auth, AuthMode, Automation, Bootstrap, BootstrapPolicy, Failover, From, GroupLimits,
-    Issuer, IssuerKind, IssuerRef, Log, Overlay, ServiceType, Services, StandbyGroup, Tls, TlsPolicy, Update,
+    AllowedNamespaces, Auth, AuthMode, Automation, Bootstrap, BootstrapPolicy, Cache, Failover, From,
+    GroupLimits, Issuer, IssuerKind, IssuerRef, Log, Overlay, Peers, ServiceType, Services, StandbyGroup,
+    Tls, TlsPolicy, Update,
 };
 pub use status::{
     Databases, Lag, Leader, Member, MemberState, Phase, ReplicationGroupStatus, reason, type_ as condition,
@@ -140,6 +141,12 @@ pub struct ReplicationGroupSpec {
     /// Pages that are committed and not yet in the object store.
     #[serde(default)]
     pub overlay: Overlay,
+    /// What each node keeps in memory of the object store.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cache: Option<Cache>,
+    /// Connections between the members.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub peers: Option<Peers>,
     /// How new versions come.
     #[serde(default)]
     pub update: Update,

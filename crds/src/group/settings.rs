@@ -264,8 +264,8 @@ fn staleness() -> Duration {
 /// A group that may take over.
 pub type StandbyGroup = crate::reference::GroupRef;
 
-/// INVARIANT: here and in [`OVERLAY_RULES`] nothing is taken that a node would not start with: each member gets the new configuration at once, and
-/// reads it at its next restart. Tested by `the_least_that_a_group_may_ask_for_is_the_least_that_a_node_takes`.
+/// INVARIANT: here and in [`OVERLAY_RULES`], [`CACHE_RULES`] and [`PEERS_RULES`] nothing is taken that a node would not start with: each member gets
+/// the new configuration at once, and reads it at its next restart. Tested by `the_least_that_a_group_may_ask_for_is_the_least_that_a_node_takes`.
 const LIMITS_RULES: [Rule; 1] = [rule(
     "!has(self.databaseSize) || !isQuantity(string(self.databaseSize)) || quantity(string(self.databaseSize)).compareTo(quantity('64Ki')) >= 0",
     "limits.databaseSize: at least 64Ki (500m is half a byte; write 500M or 500Mi)",
@@ -281,6 +281,22 @@ const OVERLAY_RULES: [Rule; 2] = [
         "overlay.nodeBytes: at least overlay.databaseBytes; it is 512Mi where it is left out",
     ),
 ];
+
+const CACHE_RULES: [Rule; 2] = [
+    rule(
+        "!has(self.pageBytes) || !isQuantity(string(self.pageBytes)) || quantity(string(self.pageBytes)).compareTo(quantity('1Mi')) >= 0",
+        "cache.pageBytes: at least 1Mi (500m is half a byte; write 500M or 500Mi)",
+    ),
+    rule(
+        "!has(self.wakingBytes) || !isQuantity(string(self.wakingBytes)) || quantity(string(self.wakingBytes)).compareTo(quantity('2Gi')) <= 0",
+        "cache.wakingBytes: at most 2Gi",
+    ),
+];
+
+const PEERS_RULES: [Rule; 1] = [rule(
+    "!has(self.timeout) || (duration(self.timeout) >= duration('100ms') && duration(self.timeout) <= duration('5s'))",
+    "peers.timeout: from 100ms to 5s",
+)];
 
 /// What a group takes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -375,6 +391,29 @@ fn of_a_database() -> Quantity {
 
 fn of_a_node() -> Quantity {
     "512Mi".into()
+}
+
+/// What each node keeps in memory of the object store. A change restarts the members, one by one.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+#[schemars(extend("x-kubernetes-validations" = CACHE_RULES))]
+pub struct Cache {
+    /// Pages of all databases; 128Mi where it is left out. Best twice what is in use. The pods' memory needs room for it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub page_bytes: Option<Quantity>,
+    /// A cold database of up to half of this is read whole, and so much in five seconds; 64Mi where it is left out. 0 where the
+    /// link to the object store has 100 Mbit/s or less.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub waking_bytes: Option<Quantity>,
+}
+
+/// Connections between the members. A change restarts them, one by one.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(extend("x-kubernetes-validations" = PEERS_RULES))]
+pub struct Peers {
+    /// A connection is given up when a probe takes longer; 500ms where it is left out. 3s where members are 100 ms and more apart.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub timeout: Option<Duration>,
 }
 
 /// How new versions come.

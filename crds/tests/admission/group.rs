@@ -43,6 +43,8 @@ async fn groups_are_taken_or_refused_with_a_sentence() {
     let store = |store: Value| spec(json!({ "objectStore": store }));
     let of_mode =
         |mode: &str, sets: Value| spec(json!({"mode": mode, "home": {"region": "eu"}, "memberSets": sets}));
+    let cache = |cache: Value| spec(json!({ "cache": cache }));
+    let peers = |timeout: &str| spec(json!({"peers": {"timeout": timeout}}));
     let reader = json!({"name": "r", "role": "ReadReplica", "replicas": 2, "storage": {"size": 1073741824}});
     let cases: Vec<Case> = vec![
         (json!({}), None),
@@ -211,6 +213,15 @@ async fn groups_are_taken_or_refused_with_a_sentence() {
             spec(json!({"overlay": {"nodeBytes": "lots"}})),
             Some("overlay.nodeBytes"),
         ),
+        (cache(json!({"pageBytes": 1048576, "wakingBytes": 0})), None),
+        (cache(json!({"pageBytes": "64Gi", "wakingBytes": "2Gi"})), None),
+        (cache(json!({"pageBytes": "500m"})), Some("at least 1Mi")),
+        (cache(json!({"wakingBytes": "4Gi"})), Some("at most 2Gi")),
+        (peers("100ms"), None),
+        (peers("5s"), None),
+        (peers("99ms"), Some("from 100ms to 5s")),
+        (peers("5.1s"), Some("from 100ms to 5s")),
+        (peers("soon"), Some("peers.timeout")),
     ];
     kind().await.check_creation(&cases).await;
 }

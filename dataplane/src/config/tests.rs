@@ -58,6 +58,13 @@ fn the_least_that_a_group_may_ask_for_is_the_least_that_a_node_takes() {
     assert!(!takes(overlay - 1, overlay, size));
     assert!(!takes(overlay, overlay - 1, size));
     assert!(!takes(overlay, overlay, size - 1));
+    let caches = |pages: u64| format!("page_cache_bytes: {pages}\nwaking_bytes: {}", 2u64 << 30);
+    assert!(Config::parse(&caches(1 << 20)).is_ok());
+    assert!(Config::parse(&caches((1 << 20) - 1)).is_err());
+    for millis in [100, 5000] {
+        let peers = format!("cluster: {{listen: '127.0.0.1:1', peer_timeout_ms: {millis}}}");
+        Config::parse(&peers).expect("taken");
+    }
 }
 
 #[test]

@@ -3,9 +3,9 @@
 use super::Context;
 use crate::names::{HTTP_PORT, MemberName, PEER_PORT};
 use orion_api::admin::POLICY_FORMAT;
-use orion_crds::Duration;
 use orion_crds::group::{AuthMode, Automation, GroupLimits, Log, TlsPolicy};
 use orion_crds::schema::yaml;
+use orion_crds::{Duration, Quantity};
 use serde_json::{Map, Value, json};
 
 /// Where a node keeps its disk.
@@ -86,8 +86,24 @@ fn lasting(context: &Context<'_>, node: NodeConfig<'_>) -> Value {
         },
         "log": { "format": "json" }
     });
-    if let Some(bytes) = spec.limits.database_size.as_ref().and_then(|size| size.units()) {
+    if let Some(bytes) = spec.limits.database_size.as_ref().and_then(Quantity::units) {
         config["limits"] = json!({ "size_bytes": bytes });
+    }
+    if let Some(cache) = &spec.cache {
+        if let Some(bytes) = cache.page_bytes.as_ref().and_then(Quantity::units) {
+            config["page_cache_bytes"] = json!(bytes);
+        }
+        if let Some(bytes) = cache.waking_bytes.as_ref().and_then(Quantity::units) {
+            config["waking_bytes"] = json!(bytes);
+        }
+    }
+    if let Some(timeout) = spec
+        .peers
+        .as_ref()
+        .and_then(|peers| peers.timeout.as_ref()?.std())
+    {
+        // Parts of a millisecond may add up to just under what the API server found.
+        config["cluster"]["peer_timeout_ms"] = json!(timeout.as_millis().clamp(100, 5000));
     }
     let archive = archive(&spec.log);
     if !archive.is_empty() {
