@@ -3,8 +3,10 @@
 //! INVARIANT: what this process wrote is seen by its next look: the server's answer to a write goes into the store, and an
 //! older version that the watch brings later does not replace it. So a number that was written into a status is never
 //! read back as free. Tested by `an_own_write_is_not_undone_by_an_older_event`.
+//! LIMIT: what it makes while a list is under way can be missing from the end of the list to the watch's first events. The answer to a write
+//! that takes longer than the object's deletion and a whole list after it brings the object back, until the next list.
 
-use crate::names::DATABASE;
+use crate::names::{DATABASE, GROUP};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::runtime::watcher::Event;
 use std::collections::{HashMap, HashSet};
@@ -55,6 +57,8 @@ pub struct Entry<T> {
     pub version: u64,
     /// Identity of its controller.
     pub owner: Option<String>,
+    /// The group that it belongs to, by its label.
+    pub group: Option<String>,
     /// The Database object that it belongs to, by its label.
     pub database: Option<String>,
     /// Whether it is being deleted.
@@ -63,6 +67,8 @@ pub struct Entry<T> {
     pub value: Arc<T>,
     /// What this very version was found to hold.
     holds: Mutex<Option<Content>>,
+    /// How many entries its store had taken before.
+    number: u64,
 }
 
 impl<T> Entry<T> {
@@ -70,17 +76,17 @@ impl<T> Entry<T> {
     pub fn new(metadata: &ObjectMeta, value: T) -> Entry<T> {
         let owners = metadata.owner_references.iter().flatten();
         let mut owners = owners.filter(|owner| owner.controller == Some(true));
+        let label = |name: &str| metadata.labels.as_ref()?.get(name).cloned();
         Entry {
             uid: metadata.uid.clone().unwrap_or_default(),
             version: version(metadata),
             owner: owners.next().map(|owner| owner.uid.clone()),
-            database: metadata
-                .labels
-                .as_ref()
-                .and_then(|labels| labels.get(DATABASE).cloned()),
+            group: label(GROUP),
+            database: label(DATABASE),
             is_terminating: metadata.deletion_timestamp.is_some(),
             value: Arc::new(value),
             holds: Mutex::new(None),
+            number: 0,
         }
     }
 
@@ -90,7 +96,7 @@ impl<T> Entry<T> {
     }
 
     fn is_replaced_by(&self, other: &Entry<T>) -> bool {
-        self.uid != other.uid || self.version < other.version || self.version == 0
+        self.version < other.version || self.version == 0
     }
 }
 
@@ -111,26 +117,50 @@ struct Entries<T> {
     by_name: HashMap<ObjectKey, Arc<Entry<T>>>,
     /// Names by the identity of their controller: each look at one of thousands of Databases asks for its own.
     by_owner: HashMap<String, Vec<ObjectKey>>,
+    /// How many were inserted.
+    taken: u64,
+    /// The version up to which the watch of a namespace has told all changes; that of all namespaces has no name.
+    watched: HashMap<String, u64>,
 }
 
 impl<T> Entries<T> {
-    fn insert(&mut self, key: ObjectKey, entry: Entry<T>) {
+    fn insert(&mut self, key: ObjectKey, mut entry: Entry<T>) {
         self.remove(&key);
         if let Some(owner) = entry.owner.clone() {
             self.by_owner.entry(owner).or_default().push(key.clone());
         }
+        entry.number = self.taken;
+        self.taken += 1;
         self.by_name.insert(key, Arc::new(entry));
     }
 
-    fn remove(&mut self, key: &ObjectKey) {
-        if let Some(entry) = self.by_name.remove(key)
-            && let Some(owner) = &entry.owner
+    fn insert_if_newer(&mut self, key: ObjectKey, entry: Entry<T>) {
+        if self
+            .by_name
+            .get(&key)
+            .is_none_or(|there| there.is_replaced_by(&entry))
+        {
+            self.insert(key, entry);
+        }
+    }
+
+    fn remove(&mut self, key: &ObjectKey) -> Option<Arc<Entry<T>>> {
+        let entry = self.by_name.remove(key)?;
+        if let Some(owner) = &entry.owner
             && let Some(owned) = self.by_owner.get_mut(owner)
         {
             owned.retain(|other| other != key);
             if owned.is_empty() {
                 self.by_owner.remove(owner);
             }
+        }
+        Some(entry)
+    }
+
+    /// Another one of its name stays.
+    fn remove_this(&mut self, key: &ObjectKey, uid: &str) {
+        if self.by_name.get(key).is_some_and(|there| there.uid == uid) {
+            self.remove(key);
         }
     }
 }
@@ -140,6 +170,8 @@ impl<T> Default for Store<T> {
         let entries = Entries {
             by_name: HashMap::new(),
             by_owner: HashMap::new(),
+            taken: 0,
+            watched: HashMap::new(),
         };
         Store {
             entries: RwLock::new(entries),
@@ -208,24 +240,21 @@ impl<T> Store<T> {
         }
     }
 
-    /// An object as the watch has it, or as the server answered to a write.
+    /// An object as the server answered to a write.
+    ///
+    /// INVARIANT: not where the watch is further: the object may be deleted by now, and no event would say so again. Tested by
+    /// `a_late_answer_brings_no_deleted_object_back`.
     pub fn put(&self, key: ObjectKey, entry: Entry<T>) {
         let mut entries = self.write();
-        if entries
-            .by_name
-            .get(&key)
-            .is_none_or(|there| there.is_replaced_by(&entry))
-        {
-            entries.insert(key, entry);
+        let watched = entries.watched.get(&key.namespace).or(entries.watched.get(""));
+        if watched.is_none_or(|watched| entry.version > *watched) {
+            entries.insert_if_newer(key, entry);
         }
     }
 
     /// An object that is gone. Another one of its name stays.
     pub fn gone(&self, key: &ObjectKey, uid: &str) {
-        let mut entries = self.write();
-        if entries.by_name.get(key).is_some_and(|there| there.uid == uid) {
-            entries.remove(key);
-        }
+        self.write().remove_this(key, uid);
     }
 
     /// Notes that this version of an object holds that content.
@@ -244,48 +273,73 @@ impl<T> Store<T> {
 /// What a watch of one namespace, or of all, has listed so far: what is not among it at its end is gone.
 #[derive(Debug, Default)]
 pub struct Listing {
-    seen: Option<Vec<ObjectKey>>,
+    seen: HashSet<ObjectKey>,
+    /// The highest version among them.
+    newest: u64,
+    /// How many entries the store had taken when the list began.
+    began: u64,
 }
 
 impl Listing {
-    /// Takes an event of a watch of `namespace` (None: all). Returns whether a list has ended with it.
-    pub fn apply<K, T>(
+    /// Takes an event of a watch of `namespace` (None: all). Returns what `concerns` says of each object that came, changed or went.
+    pub fn apply<T, C>(
         &mut self,
         store: &Store<T>,
         namespace: Option<&str>,
-        event: Event<K>,
-        keep: impl Fn(K) -> (ObjectKey, Entry<T>),
-    ) -> bool {
+        event: Event<(ObjectKey, Entry<T>)>,
+        concerns: impl Fn(&ObjectKey, &Entry<T>) -> Option<C>,
+    ) -> Vec<C> {
+        let (entries, watch) = (&mut *store.write(), namespace.unwrap_or_default().to_owned());
+        let mut concerned = Vec::new();
         match event {
-            Event::Init => self.seen = Some(Vec::new()),
-            Event::InitApply(object) => {
-                let (key, entry) = keep(object);
-                self.seen.get_or_insert_default().push(key.clone());
-                store.put(key, entry);
+            Event::Init => {
+                *self = Listing {
+                    began: entries.taken,
+                    ..Listing::default()
+                };
+                entries.watched.remove(&watch);
+            }
+            Event::InitApply((key, entry)) => {
+                concerned.extend(concerns(&key, &entry));
+                self.seen.insert(key.clone());
+                self.newest = self.newest.max(entry.version);
+                // INVARIANT: a list counts for more than what was known before it, whatever the versions: etcd may have been restored from a
+                // backup. Tested by `a_list_takes_the_place_of_what_was_known_before_it`.
+                let is_older =
+                    |there: &Arc<Entry<T>>| there.number < self.began && there.version != entry.version;
+                if entries.by_name.get(&key).is_some_and(is_older) {
+                    entries.remove(&key);
+                }
+                entries.insert_if_newer(key, entry);
             }
             Event::InitDone => {
-                let seen: HashSet<ObjectKey> = self.seen.take().unwrap_or_default().into_iter().collect();
+                let Listing { seen, newest, .. } = std::mem::take(self);
                 let is_ours = |key: &ObjectKey| namespace.is_none_or(|namespace| key.namespace == namespace);
-                let entries = &mut *store.write();
                 let gone = entries
                     .by_name
                     .keys()
                     .filter(|key| is_ours(key) && !seen.contains(key));
                 for key in Vec::from_iter(gone.cloned()) {
-                    entries.remove(&key);
+                    concerned.extend(entries.remove(&key).and_then(|entry| concerns(&key, &entry)));
                 }
-                return true;
+                entries.watched.insert(watch, newest);
             }
-            Event::Apply(object) => {
-                let (key, entry) = keep(object);
-                store.put(key, entry);
+            Event::Apply((key, entry)) => {
+                concerned.extend(concerns(&key, &entry));
+                entries.watched.insert(watch, entry.version);
+                entries.insert_if_newer(key, entry);
             }
-            Event::Delete(object) => {
-                let (key, entry) = keep(object);
-                store.gone(&key, &entry.uid);
+            Event::Delete((key, entry)) => {
+                concerned.extend(concerns(&key, &entry));
+                entries.watched.insert(watch, entry.version);
+                // Without its label an object is gone for the watch; this process may have given that back since.
+                let is_later = |there: &Arc<Entry<T>>| there.version > entry.version;
+                if !entries.by_name.get(&key).is_some_and(is_later) {
+                    entries.remove_this(&key, &entry.uid);
+                }
             }
         }
-        false
+        concerned
     }
 }
 
@@ -304,65 +358,112 @@ mod tests {
         (ObjectKey::of(&metadata), Entry::new(&metadata, version))
     }
 
-    fn seen(store: &Store<u64>) -> Option<u64> {
-        store.get(&ObjectKey::new("ns", "x")).map(|value| *value)
+    /// A store, and its watch.
+    #[derive(Default)]
+    struct Watched {
+        store: Store<u64>,
+        listing: Listing,
+        namespace: Option<&'static str>,
+    }
+
+    impl Watched {
+        /// The versions of the objects that it concerns.
+        fn hears(&mut self, event: Event<(ObjectKey, Entry<u64>)>) -> Vec<u64> {
+            let version = |_: &ObjectKey, entry: &Entry<u64>| Some(entry.version);
+            self.listing.apply(&self.store, self.namespace, event, version)
+        }
+
+        fn wrote(&self, uid: &str, version: u64) {
+            let (key, entry) = entry(uid, version);
+            self.store.put(key, entry);
+        }
+
+        fn seen(&self) -> Option<u64> {
+            self.store.get(&ObjectKey::new("ns", "x")).map(|value| *value)
+        }
     }
 
     #[test]
     fn an_own_write_is_not_undone_by_an_older_event() {
-        let (store, mut listing) = (Store::default(), Listing::default());
-        let (key, written) = entry("a", 7);
-        store.put(key.clone(), written);
-        listing.apply(&store, None, Event::Apply(("a", 6)), |(uid, version)| {
-            entry(uid, version)
-        });
-        assert_eq!(seen(&store), Some(7));
-        listing.apply(&store, None, Event::Apply(("a", 8)), |(uid, version)| {
-            entry(uid, version)
-        });
-        assert_eq!(seen(&store), Some(8));
-        // The end of an earlier one of this name is not the end of this one.
-        listing.apply(&store, None, Event::Delete(("z", 3)), |(uid, version)| {
-            entry(uid, version)
-        });
-        assert_eq!(seen(&store), Some(8));
-        listing.apply(&store, None, Event::Delete(("a", 9)), |(uid, version)| {
-            entry(uid, version)
-        });
-        assert_eq!(seen(&store), None);
+        let mut watched = Watched::default();
+        watched.wrote("a", 7);
+        // Those of an earlier one of this name too.
+        for event in [
+            Event::Apply(entry("z", 2)),
+            Event::Delete(entry("z", 3)),
+            Event::Delete(entry("a", 5)),
+            Event::Apply(entry("a", 6)),
+        ] {
+            watched.hears(event);
+            assert_eq!(watched.seen(), Some(7));
+        }
+        watched.hears(Event::Apply(entry("a", 8)));
+        assert_eq!(watched.seen(), Some(8));
+        watched.hears(Event::Delete(entry("a", 9)));
+        assert_eq!(watched.seen(), None);
+    }
+
+    #[test]
+    fn a_late_answer_brings_no_deleted_object_back() {
+        for (namespace, after) in [(None, None), (Some("ns"), None), (Some("other"), Some(8))] {
+            let mut watched = Watched {
+                namespace,
+                ..Watched::default()
+            };
+            watched.hears(Event::Delete(entry("a", 9)));
+            watched.wrote("a", 8);
+            assert_eq!(watched.seen(), after, "{namespace:?}");
+            watched.wrote("b", 10);
+            assert_eq!(watched.seen(), Some(10));
+        }
+    }
+
+    #[test]
+    fn a_list_takes_the_place_of_what_was_known_before_it() {
+        let mut watched = Watched::default();
+        watched.hears(Event::Apply(entry("a", 90)));
+        for event in [Event::Init, Event::InitApply(entry("a", 5)), Event::InitDone] {
+            watched.hears(event);
+        }
+        assert_eq!(watched.seen(), Some(5));
+        watched.wrote("a", 6);
+        assert_eq!(watched.seen(), Some(6));
+        watched.hears(Event::Init);
+        watched.wrote("a", 7);
+        watched.hears(Event::InitApply(entry("a", 6)));
+        assert_eq!(watched.seen(), Some(7), "not of what was written meanwhile");
     }
 
     #[test]
     fn what_a_new_list_does_not_have_is_gone_in_its_namespace_only() {
-        let (store, mut listing) = (Store::default(), Listing::default());
-        let (key, there) = entry("a", 1);
-        store.put(key, there);
-        for (namespace, left) in [(Some("other"), Some(1)), (Some("ns"), None)] {
-            assert!(!listing.apply(&store, namespace, Event::Init, |(): ()| entry("a", 1)));
-            assert!(listing.apply(&store, namespace, Event::InitDone, |(): ()| entry("a", 1)));
-            assert_eq!(seen(&store), left, "{namespace:?}");
+        let mut watched = Watched::default();
+        watched.wrote("a", 1);
+        for (namespace, gone, left) in [("other", vec![], Some(1)), ("ns", vec![1], None)] {
+            watched.namespace = Some(namespace);
+            watched.hears(Event::Init);
+            assert_eq!((watched.hears(Event::InitDone), watched.seen()), (gone, left));
         }
     }
 
     #[test]
     fn an_object_is_found_by_its_present_owner_only() {
-        let (store, mut listing) = (Store::default(), Listing::default());
-        let owned = |(owner, version): (&str, u64)| {
+        let mut watched = Watched::default();
+        let owned = |owner: &str, version| {
             let (key, mut entry) = entry("a", version);
             entry.owner = Some(owner.to_owned());
             (key, entry)
         };
         let mut after = |event| {
-            listing.apply(&store, None, event, owned);
-            ["first", "second"].map(|owner| store.owned_by(owner).len())
+            watched.hears(event);
+            ["first", "second"].map(|owner| watched.store.owned_by(owner).len())
         };
-        assert_eq!(after(Event::Apply(("first", 1))), [1, 0]);
-        assert_eq!(after(Event::Apply(("first", 2))), [1, 0]);
-        assert_eq!(after(Event::Apply(("second", 3))), [0, 1]);
-        assert_eq!(after(Event::Delete(("second", 4))), [0, 0]);
-        assert_eq!(after(Event::Apply(("first", 5))), [1, 0]);
+        assert_eq!(after(Event::Apply(owned("first", 1))), [1, 0]);
+        assert_eq!(after(Event::Apply(owned("first", 2))), [1, 0]);
+        assert_eq!(after(Event::Apply(owned("second", 3))), [0, 1]);
+        assert_eq!(after(Event::Delete(owned("second", 4))), [0, 0]);
+        assert_eq!(after(Event::Apply(owned("first", 5))), [1, 0]);
         assert_eq!(after(Event::InitDone), [0, 0]);
-        assert!(store.read().by_owner.is_empty());
+        assert!(watched.store.read().by_owner.is_empty());
     }
 
     #[test]

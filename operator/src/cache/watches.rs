@@ -13,7 +13,6 @@ use k8s_openapi::api::core::v1::{
 };
 use k8s_openapi::api::networking::v1::NetworkPolicy;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::core::{NamespaceResourceScope, PartialObjectMeta};
 use kube::runtime::WatchStreamExt;
 use kube::runtime::watcher::{self, Event, watcher};
@@ -132,7 +131,7 @@ impl Watches {
                 let metadata = object.meta();
                 (ObjectKey::of(metadata), Entry::new(metadata, ()))
             };
-            self.follow(events, namespace, store, keep, |object| labelled(object.meta()));
+            self.follow(events, namespace, store, keep, labelled);
         }
     }
 
@@ -149,8 +148,7 @@ impl Watches {
             };
             (ObjectKey::of(metadata), Entry::new(metadata, seen))
         };
-        let target =
-            |object: &PartialObjectMeta<Namespace>| object.meta().name.clone().map(Target::Namespace);
+        let target = |key: &ObjectKey, _: &_| Some(Target::Namespace(key.name.clone()));
         self.follow(events, None, |caches| &caches.namespaces, keep, target);
     }
 
@@ -161,7 +159,7 @@ impl Watches {
             let seen = MachineSeen::of(&node);
             (ObjectKey::of(&node.metadata), Entry::new(&node.metadata, seen))
         };
-        self.follow(events, None, |caches| &caches.machines, keep, |_| None);
+        self.follow(events, None, |caches| &caches.machines, keep, |_, _| None);
     }
 
     fn follow<K, T>(
@@ -170,7 +168,7 @@ impl Watches {
         namespace: Option<String>,
         store: fn(&Caches) -> &Store<T>,
         keep: impl Fn(K) -> (ObjectKey, Entry<T>) + Send + 'static,
-        target: fn(&K) -> Option<Target>,
+        target: fn(&ObjectKey, &Entry<T>) -> Option<Target>,
     ) where
         K: Resource<DynamicType = ()> + Clone + Send + 'static,
         T: Send + Sync + 'static,
@@ -201,12 +199,15 @@ impl Watches {
                         continue;
                     }
                 };
-                let concerned = match &event {
-                    Event::Apply(object) | Event::InitApply(object) | Event::Delete(object) => target(object),
-                    Event::Init | Event::InitDone => None,
+                let has_listed = matches!(event, Event::InitDone);
+                let event = match event {
+                    Event::Init => Event::Init,
+                    Event::InitApply(object) => Event::InitApply(keep(object)),
+                    Event::InitDone => Event::InitDone,
+                    Event::Apply(object) => Event::Apply(keep(object)),
+                    Event::Delete(object) => Event::Delete(keep(object)),
                 };
-                let has_listed = listing.apply(store(&caches), namespace.as_deref(), event, &keep);
-                if let Some(target) = concerned {
+                for target in listing.apply(store(&caches), namespace.as_deref(), event, target) {
                     wake(target);
                 }
                 if has_listed && std::mem::take(&mut is_first) && missing.fetch_sub(1, Ordering::SeqCst) == 1
@@ -229,21 +230,19 @@ async fn is_over(client: &Client, namespace: Option<&str>) -> bool {
 }
 
 /// Whose look it concerns.
-fn target<K: Resource<DynamicType = ()>>(object: &K) -> Option<Target> {
+fn target<K: Resource<DynamicType = ()>>(key: &ObjectKey, entry: &Entry<K>) -> Option<Target> {
     match K::kind(&()).as_ref() {
-        "ReplicationGroup" => Some(Target::Group(ObjectKey::of(object.meta()))),
-        "Database" => Some(Target::Database(ObjectKey::of(object.meta()))),
-        _ => labelled(object.meta()),
+        "ReplicationGroup" => Some(Target::Group(key.clone())),
+        "Database" => Some(Target::Database(key.clone())),
+        _ => labelled(key, entry),
     }
 }
 
-fn labelled(metadata: &ObjectMeta) -> Option<Target> {
-    let labels = metadata.labels.as_ref()?;
-    let namespace = metadata.namespace.as_deref()?;
-    let named = |label: &str| Some(ObjectKey::new(namespace, labels.get(label)?));
-    named(names::GROUP)
+fn labelled<T>(key: &ObjectKey, entry: &Entry<T>) -> Option<Target> {
+    let named = |name: &Option<String>| Some(ObjectKey::new(&key.namespace, name.as_ref()?));
+    named(&entry.group)
         .map(Target::Group)
-        .or_else(|| named(names::DATABASE).map(Target::Database))
+        .or_else(|| named(&entry.database).map(Target::Database))
 }
 
 pub(super) fn strip<K: Resource<DynamicType = ()>>(object: &mut K) {
