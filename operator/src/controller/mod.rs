@@ -16,6 +16,7 @@ use orion_crds::group::{AllowedNamespaces, Auth, ReplicationGroup};
 use queue::{Outcome, Queue};
 use std::collections::BTreeMap;
 use std::future::Future;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
@@ -84,6 +85,9 @@ pub fn endpoint_by_address(pod: &Pod) -> Option<String> {
 pub struct Queues {
     groups: Queue<ObjectKey>,
     databases: Queue<ObjectKey>,
+    /// INVARIANT: nothing is queued before this replica acts: one that stands by for months would keep each name that there ever was. Tested by
+    /// `of_two_replicas_one_acts_and_the_other_takes_over`.
+    are_open: AtomicBool,
 }
 
 impl Queues {
@@ -160,9 +164,23 @@ impl Controller {
         let _ = self.synced.clone().wait_for(|is_synced| *is_synced).await;
     }
 
+    /// Queues all that is there, and from now on what changes.
+    fn open_queues(&self) {
+        self.queues.are_open.store(true, Ordering::SeqCst);
+        let caches = &self.shared.caches;
+        let groups = caches.groups.names(|_, _| true).into_iter().map(Target::Group);
+        let databases = caches
+            .databases
+            .names(|_, _| true)
+            .into_iter()
+            .map(Target::Database);
+        groups.chain(databases).for_each(&*self.shared.wake);
+    }
+
     /// Looks at objects until `stop`; what is under way is ended first, between two actions at the latest.
     pub async fn work(&self, stop: &CancellationToken) {
         self.synced().await;
+        self.open_queues();
         let groups = Worker {
             kind: Kind::Group,
             queue: &self.queues.groups,
@@ -202,6 +220,9 @@ fn wake(caches: &Arc<Caches>, queues: &Arc<Queues>) -> Wake {
     let (caches, queues) = (Arc::downgrade(caches), Arc::clone(queues));
     let terms = Terms::default();
     Arc::new(move |target| {
+        if !queues.are_open.load(Ordering::SeqCst) {
+            return;
+        }
         let add_database = |key: ObjectKey| {
             let database = caches.upgrade().and_then(|caches| caches.databases.get(&key));
             queues.databases.add(key, database.as_deref().map(home_of));
@@ -231,7 +252,9 @@ fn wake(caches: &Arc<Caches>, queues: &Arc<Queues>) -> Wake {
 }
 
 async fn group(shared: Arc<Shared>, key: ObjectKey) -> Result<Option<Duration>, Error> {
-    match shared.caches.groups.get(&key) {
+    let group = shared.caches.groups.get(&key);
+    shared.note_group(&key, group.as_deref());
+    match group {
         Some(group) => reconcile_group(&shared, &group).await.map(Some),
         None => Ok(None),
     }

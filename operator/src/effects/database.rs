@@ -165,6 +165,10 @@ impl<'a> Look<'a> {
             Some(node) => shared.kept.catalogs.get(&group_key, node).await,
             None => None,
         };
+        if shared.caches.groups.get(&group_key).is_none() {
+            // It may have gone while this waited.
+            shared.kept.catalogs.forget(&group_key);
+        }
         let tls = group
             .as_ref()
             .map_or(TlsPolicy::Disabled, |group| group.spec.tls.clients);

@@ -62,13 +62,6 @@ pub async fn reconcile_group(shared: &Shared, group: &ReplicationGroup) -> Resul
     let written = status::write(&api, &shared.writes, group, before, &plan.status).await?;
     if plan.may_go {
         status::finalize(&api, &shared.writes, written.as_ref().unwrap_or(group), false).await?;
-        shared
-            .caches
-            .removed()
-            .retain(|(owner, _)| *owner != group.metadata.uid);
-        shared.kept.catalogs.forget(&key);
-        shared.kept.refusals.forget(&key);
-        shared.kept.authorities.forget(&key);
         return Ok(Duration::from_secs(60));
     }
     if let Some(written) = written {

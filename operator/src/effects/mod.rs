@@ -36,7 +36,7 @@ pub use error::Error;
 pub use events::Events;
 pub use group::reconcile_group;
 
-use crate::cache::{Caches, Wake};
+use crate::cache::{Caches, ObjectKey, Wake};
 use crate::lease::Gate;
 use crate::metrics::Metrics;
 use crate::plan::Lives;
@@ -44,9 +44,11 @@ use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::jiff::Timestamp;
 use kube::Client;
 use orion_api::client::Downloads;
+use orion_crds::ReplicationGroup;
 pub(crate) use orion_plan::now;
-use std::sync::Arc;
+use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
 
 /// The time, in seconds of Unix.
 fn unix_now() -> i64 {
@@ -83,6 +85,27 @@ pub struct Shared {
     pub(crate) kept: Kept,
 }
 
+impl Shared {
+    /// Before each look at the group of this name, which may be gone.
+    ///
+    /// INVARIANT: nothing that was kept of a group outlasts it, however it went, or is taken for that of the next one of its name. Tested by
+    /// `what_was_kept_of_a_group_goes_with_it`.
+    pub(crate) fn note_group(&self, key: &ObjectKey, group: Option<&ReplicationGroup>) {
+        let uid = group.and_then(|group| group.metadata.uid.clone());
+        let mut known = self.kept.groups.lock().unwrap_or_else(PoisonError::into_inner);
+        let before = match &uid {
+            Some(uid) => known.insert(key.clone(), uid.clone()),
+            None => known.remove(key),
+        };
+        if before.is_some() && before != uid {
+            self.caches.removed().retain(|(owner, _)| *owner != before);
+            self.kept.catalogs.forget(key);
+            self.kept.refusals.forget(key);
+            self.kept.authorities.forget(key);
+        }
+    }
+}
+
 #[cfg(test)]
 impl Shared {
     /// With empty caches.
@@ -108,6 +131,8 @@ impl Shared {
 /// What looks keep for those that follow. All of it can be lost.
 #[derive(Default)]
 pub(crate) struct Kept {
+    /// The identities of the groups that something may be kept of.
+    groups: Mutex<HashMap<ObjectKey, String>>,
     secrets: secrets::Secrets,
     catalogs: catalogs::Catalogs,
     clients: clients::Clients,
@@ -167,5 +192,39 @@ impl Writes {
     /// How many were made or tried.
     pub fn made(&self) -> u64 {
         self.made.load(Ordering::Relaxed)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::plan::{Action, Refusal};
+    use serde_json::json;
+
+    #[tokio::test]
+    async fn what_was_kept_of_a_group_goes_with_it() {
+        let nowhere = kube::Config::new("http://127.0.0.1:1".parse().expect("a URL"));
+        let shared = Shared::of_tests(nowhere.try_into().expect("a client"));
+        let key = ObjectKey::new("ns", "main");
+        let group = |uid: &str| -> ReplicationGroup {
+            let spec = json!({"memberSets": [], "objectStore": {"url": "file:///x"}});
+            serde_json::from_value(json!({"metadata": {"uid": uid}, "spec": spec})).expect("a group")
+        };
+        for (next, left) in [(Some("first"), 1), (Some("second"), 0), (None, 0)] {
+            shared.note_group(&key, Some(&group("first")));
+            let refusal = Refusal {
+                action: Action::EndGroup,
+                why: String::new(),
+            };
+            shared.kept.refusals.keep(key.clone(), vec![refusal]);
+            shared
+                .caches
+                .removed()
+                .insert((Some("first".into()), "main".into()));
+            shared.note_group(&key, next.map(group).as_ref());
+            let kept = (shared.kept.refusals.of(&key).len(), shared.caches.removed().len());
+            assert_eq!(kept, (left, left), "{next:?}");
+        }
+        assert!(shared.kept.groups.lock().expect("no panic").is_empty());
     }
 }

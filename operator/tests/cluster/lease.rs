@@ -26,6 +26,7 @@ async fn of_two_replicas_one_acts_and_the_other_takes_over() {
     })
     .await;
     assert_eq!(second.metric("orion_operator_leader", "").await, 0.0);
+    assert_eq!(second.metric("orion_operator_queue_depth", "").await, 0.0);
     for verb in WRITES {
         assert_eq!(
             second.metric("orion_operator_api_requests_total", verb).await,
