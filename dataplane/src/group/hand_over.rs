@@ -1,7 +1,8 @@
 //! A leader lets another voter lead (Ongaro, "Consensus: bridging theory and practice", 3.10).
 
 use super::Group;
-use super::membership::voters;
+use super::leadership::ANSWER;
+use super::membership::{Metrics, voters};
 use orion_api::NodeId;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -81,12 +82,13 @@ impl Group {
 
     /// INVARIANT: voters do not change meanwhile. Handed to one that has lost its vote, with no other left, nobody would ever write again. Tested by
     /// `a_hand_over_beside_a_change_to_one_voter_leaves_a_group_that_writes`.
-    async fn hand_over_to_one(&self, may: impl Fn(NodeId) -> bool) -> bool {
+    async fn hand_over_to_one(&self, may: impl Fn(NodeId) -> bool + Sync) -> bool {
         let applied = self.applied_index();
-        let with_store = self.successors_with_store(&may).await;
         let Ok(_one) = tokio::time::timeout(CHANGE, self.changing_members.begin()).await else {
             return false;
         };
+        self.wait_for_a_first_answer(&may).await;
+        let with_store = self.successors_with_store(&may).await;
         let metrics = self.metrics();
         let (voters, reachable) = (voters(&metrics), self.reachable());
         let progress = metrics.replication.unwrap_or_default();
@@ -123,6 +125,28 @@ impl Group {
             self.take_back().await;
         }
         taken
+    }
+
+    /// A new leader knows nothing yet of the voters outside its first majority. Tested by
+    /// `a_new_leader_hands_over_to_who_has_not_answered_it_yet`.
+    async fn wait_for_a_first_answer(&self, may: &(impl Fn(NodeId) -> bool + Sync)) {
+        let is_known = |metrics: &Metrics| {
+            let (Some(answers), Some(progress)) = (&metrics.heartbeat, &metrics.replication) else {
+                return true;
+            };
+            let has_answered = |id: &u64| {
+                answers.get(id).is_some_and(Option::is_some) && progress.get(id).is_some_and(Option::is_some)
+            };
+            let mut wanted = voters(metrics);
+            wanted.retain(|id| *id != self.node.0 && may(NodeId(*id)));
+            wanted.is_empty() || wanted.iter().any(has_answered)
+        };
+        // Who has not answered by then is no successor.
+        let _ = self
+            .raft
+            .wait(Some(ANSWER))
+            .metrics(is_known, "a successor answers")
+            .await;
     }
 
     /// A leader that openraft has told to hand over takes nothing more in its term, whether anybody took over or not, and ignores the

@@ -33,7 +33,7 @@ const WRITE: Duration = Duration::from_secs(2);
 const SHOWN: Duration = Duration::from_secs(2);
 
 type Change = ChangeMembers<u64, Place>;
-type Metrics = RaftMetrics<Types>;
+pub(super) type Metrics = RaftMetrics<Types>;
 
 /// What a wish for roles comes to.
 struct Wish {

@@ -341,6 +341,22 @@ fn a_member_that_is_away_is_not_handed_over_to() {
 }
 
 #[test]
+fn a_new_leader_hands_over_to_who_has_not_answered_it_yet() {
+    on_one_thread(0, async {
+        let (world, first) = three_voters(0).await;
+        let mut others = world.lives().into_iter().filter(|life| life.node != first.node);
+        let (second, third) = others.next().zip(others.next()).expect("two followers");
+        let (quick, slow) = (NodeId(second.node), NodeId(third.node));
+        world.net.slow((third.node, second.node), 100);
+        assert!(first.group.hand_over_to(move |node| node == quick).await);
+        second.group.wait_until_serving().await.expect("it leads");
+        assert!(!second.group.reachable().contains(&slow));
+        assert!(second.group.hand_over_to(move |node| node == slow).await);
+        assert_eq!(second.group.leader(), Some(slow));
+    });
+}
+
+#[test]
 fn members_that_are_far_apart_write_and_read() {
     const ONE_WAY_MS: u64 = 90;
     for seed in 0..5 {
