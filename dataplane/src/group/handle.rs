@@ -19,8 +19,8 @@ use futures::FutureExt;
 use openraft::storage::RaftLogStorage;
 use openraft::{Raft, SnapshotPolicy};
 use orion_api::admin::Role;
-use orion_api::{GroupName, LogIndex, NodeId, Version};
-use std::collections::BTreeMap;
+use orion_api::{DatabaseId, GroupName, LogIndex, NodeId, Version};
+use std::collections::{BTreeMap, HashMap};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -89,6 +89,8 @@ pub(crate) struct Group {
     pub(crate) reads_format: u32,
     /// Of the archiver, to materializations.
     pub(crate) assent: Assent,
+    /// Databases whose bases this node may have written to after their purge, and until when (`materialize/leftovers.rs`).
+    pub(crate) written_late: parking_lot::Mutex<HashMap<DatabaseId, Instant>>,
     /// Where its local snapshot lies.
     pub(super) snapshot_path: PathBuf,
     pub(crate) catalog: Arc<Catalog>,
@@ -239,6 +241,7 @@ impl Group {
             votes_from,
             committed_below,
             assent: Assent::new(),
+            written_late: parking_lot::Mutex::default(),
             snapshot_bytes: AtomicU64::new(0),
             deferred: peers.is_some().then(Arc::default),
             peers,

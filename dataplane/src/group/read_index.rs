@@ -96,7 +96,6 @@ impl Group {
     }
 
     /// True if nobody else can have been elected yet.
-    #[cfg(test)]
     pub(crate) fn is_certain(&self) -> bool {
         self.leadership.is_certain()
     }

@@ -1,6 +1,6 @@
 //! One materialization of one database.
 
-use super::Error;
+use super::{Error, leftovers};
 use crate::base::{self, Checkpoint, Header, Tables, Writer};
 use crate::clock::now_ms;
 use crate::entry::{self, Kind};
@@ -70,6 +70,7 @@ pub(crate) async fn materialize(
         // Fenced, or of unknown state: begin again with the open.
         *open = None;
     }
+    leftovers::note(group, database, result.is_err());
     result
 }
 
@@ -302,6 +303,12 @@ pub(crate) async fn tidy(group: &Arc<Group>, database: &Arc<group::Database>) ->
     if !database.is_active() {
         return Ok(Left::Little);
     }
+    let left = tidy_base(group, database).await;
+    leftovers::note(group, database, left.is_err());
+    left
+}
+
+async fn tidy_base(group: &Arc<Group>, database: &Arc<group::Database>) -> Result<Left, Error> {
     let mut writer = writer(group, database).await?;
     group.barrier().await?;
     let outdated = writer.outdated();

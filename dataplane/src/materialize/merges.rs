@@ -1,9 +1,10 @@
 //! Merging the tables of bases, beside the materializations: a merge of several GiB takes minutes, in which the
 //! database's overlay would fill up, and its writers would be refused.
 
-use crate::base::{self, Bases, Tables, Writer};
+use super::leftovers;
+use crate::base::{self, Tables, Writer};
 use crate::causes;
-use crate::group::{Database, Group, State};
+use crate::group::{Database, Group};
 use orion_api::DatabaseId;
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -137,7 +138,7 @@ impl Merges {
                 if group.check_is_confirmed().await.is_err() {
                     return (next, true);
                 }
-                if let Err(error) = merge(&group.pages.bases, &database, tables).await {
+                if let Err(error) = merge(&group, &database, tables).await {
                     let error = causes::text(&error);
                     tracing::warn!(database = %id, error, "merging a base's tables did not get to its end; it goes on after the next materialization");
                 }
@@ -147,17 +148,10 @@ impl Merges {
     }
 }
 
-/// The next leader does not wait for it with a purge, and what it wrote after one nobody else would delete. Tested by
-/// `upkeep_that_comes_after_a_purge_leaves_no_object`.
-///
-/// LIMIT: a node that has not heard of the purge when its merge ends leaves that.
-pub(crate) async fn merge(bases: &Bases, database: &Database, tables: Tables) -> Result<(), base::Error> {
-    let merged = bases.merge(database.id, database.epoch, tables).await;
-    let is_purged = matches!(*database.state.read(), State::Purged { .. });
-    match is_purged {
-        true => bases.purge(database.id).await,
-        false => merged,
-    }
+pub(crate) async fn merge(group: &Group, database: &Database, tables: Tables) -> Result<(), base::Error> {
+    let merged = group.pages.bases.merge(database.id, database.epoch, tables).await;
+    leftovers::note(group, database, merged.is_err());
+    merged
 }
 
 #[cfg(test)]

@@ -16,6 +16,7 @@
 //! by a later one.
 
 mod job;
+mod leftovers;
 mod merges;
 mod outage;
 mod places;
@@ -24,6 +25,9 @@ mod scheduler;
 #[cfg(test)]
 pub(crate) use job::{Left, OpenBase, materialize, tidy};
 pub(crate) use job::{check, is_small, store};
+pub(crate) use leftovers::keep_sweeping;
+#[cfg(test)]
+pub(crate) use leftovers::sweep;
 #[cfg(test)]
 pub(crate) use merges::merge;
 pub(crate) use scheduler::{Options, Scheduler};

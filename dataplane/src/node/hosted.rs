@@ -10,7 +10,7 @@ use crate::archive::{self, Archiver};
 use crate::clock::Clock;
 use crate::group::{self, ChangeLock, Group, Groups};
 use crate::log::Disk;
-use crate::materialize::Scheduler;
+use crate::materialize::{self, Scheduler};
 use crate::overlay::Pages;
 use crate::owner::{Chains, Founded, Founding, Incarnation};
 use crate::peer::Peers;
@@ -124,6 +124,8 @@ impl Shared {
         );
         let materializes = vital(&group, "the materializer", scheduler.run(stop.clone()));
         tasks.spawn_on(once(&trusted, stop, materializes), &self.upkeep);
+        let sweeps = materialize::keep_sweeping(Arc::clone(&group), self.chains.clone());
+        tasks.spawn_on(stop.clone().run_until_cancelled_owned(sweeps), &self.upkeep);
         let archived = Arc::<archive::Counters>::default();
         let archivers = Archivers {
             stop: stop.child_token(),

@@ -314,8 +314,9 @@ async fn upkeep_that_comes_after_a_purge_leaves_no_object() {
             .await
             .expect("a manifest"),
     );
-    let merged = crate::materialize::merge(bases, &database, crate::base::Tables::Due).await;
+    let merged = crate::materialize::merge(&group, &database, crate::base::Tables::Due).await;
     merged.expect("it ends");
+    crate::materialize::sweep(&group, &node.home.chains).await;
     assert_eq!(node.store().list(&below).await.expect("listed"), []);
     node.stop().await;
 }

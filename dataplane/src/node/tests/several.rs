@@ -10,6 +10,7 @@ use crate::peer::wire::{Join, ReadIndex};
 use crate::port::free_address;
 use crate::raft::{LEASE, Vote};
 use futures::FutureExt;
+use object_store::ObjectStoreExt;
 use openraft::raft::VoteRequest;
 use orion_api::admin::Role;
 use orion_api::hrana::ReadPolicy;
@@ -1171,6 +1172,44 @@ async fn a_leader_that_nobody_confirms_opens_no_base_and_archives_no_snapshot() 
         .once()
         .await
         .expect_err("others may have acknowledged more");
+    stop(nodes).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn what_a_deposed_leader_wrote_goes_when_it_hears_of_the_purge() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let nodes = group(dir.path(), &[free_address(), free_address()]).await;
+    let old = Arc::clone(leader(&nodes).await);
+    super::with_table(&old, "app").await;
+    let (group, database) = old.groups.find("app").expect("there");
+    assert!(group.hand_over().await);
+    let stored = crate::materialize::materialize(&group, &database, &mut None).await;
+    stored.expect_err("it leads no more");
+    let base = crate::base::Bases::path(database.id, database.epoch);
+    let upload = async || {
+        let table = base.clone().join("late.sst");
+        old.store()
+            .objects()
+            .put(&table, "rows".into())
+            .await
+            .expect("written")
+    };
+    let chains = &old.home.chains;
+    let owner = chains.current(database.id).await.expect("read").expect("owned");
+    let left = async || {
+        crate::materialize::sweep(&group, chains).await;
+        old.store().list(&base).await.expect("listed").len()
+    };
+    upload().await;
+    assert_eq!(left().await, 1, "nothing of a database that is served");
+    super::drop_and_purge(leader(&nodes).await, "app").await;
+    let is_purged = || matches!(*database.state.read(), crate::group::State::Purged { .. });
+    wait(&old, "it hears of the purge", is_purged).await;
+    upload().await;
+    assert_eq!(left().await, 0);
+    chains.claim(&owner).await.expect("claimed");
+    upload().await;
+    assert_eq!(left().await, 1, "nothing of one that has its id by now");
     stop(nodes).await;
 }
 
