@@ -46,7 +46,7 @@ impl Waking {
             .ok()
             .filter(|bytes| *bytes <= self.bytes / 2)?;
         let (woken, now) = (&mut *self.woken.lock(), Instant::now());
-        if woken.get(&database).is_some_and(|at| now < *at + PAUSE) {
+        if is_paused(woken, database) {
             return None;
         }
         let room = self.room.try_acquire_many(bytes).ok()?;
@@ -56,10 +56,15 @@ impl Waking {
     }
 }
 
+fn is_paused(woken: &HashMap<DatabaseId, Instant>, database: DatabaseId) -> bool {
+    woken.get(&database).is_some_and(|at| at.elapsed() < PAUSE)
+}
+
 impl Bases {
-    /// Whether [`Bases::wake`] ever does anything.
-    pub(crate) fn wakes(&self) -> bool {
-        self.0.waking.bytes > 0
+    /// False where [`Bases::wake`] would do nothing, whatever the size of the database.
+    pub(crate) fn may_wake(&self, database: DatabaseId) -> bool {
+        let waking = &self.0.waking;
+        waking.bytes > 0 && !is_paused(&waking.woken.lock(), database)
     }
 
     /// Holds the tables of `at` in memory until it ends, if there is room. Who reads hears of failures.

@@ -334,9 +334,8 @@ impl Machine {
                 materialized.records_expired_ms,
             );
             self.catalog.mark(database.id, next.changed_since.is_some());
-            self.pages.keep_materialized(&before, &next);
-            let keys = &self.pages.stored_keys;
-            keys.carry_over(&before, checkpoint, materialized.records_expired_ms);
+            self.pages
+                .keep_materialized(&before, &next, materialized.records_expired_ms);
             self.catalog.publish(&database, next);
             self.pages.forget_replaced(&before);
             self.pages.discard(before);

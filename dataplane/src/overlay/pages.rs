@@ -15,7 +15,6 @@ use crate::{causes, durable, pause};
 use bytes::Bytes;
 use orion_api::{DatabaseId, Version};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::ThreadId;
 use std::time::Duration;
 use tokio::runtime::Handle;
@@ -37,8 +36,6 @@ pub(crate) struct Pages {
     pub(super) read_ahead: ReadAhead,
     runtime: Handle,
     pub(super) waits: Waits,
-    /// The last read that a thread waited for found no object store.
-    has_failed: AtomicBool,
     pub(super) cold_reads: Semaphore,
     spans: Semaphore,
 }
@@ -61,7 +58,6 @@ impl Pages {
             stored_keys: StoredKeys::new(),
             runtime,
             waits: Waits::new(base_timeout),
-            has_failed: AtomicBool::new(false),
             cold_reads: Semaphore::new(super::cold::AT_ONCE),
             spans: Semaphore::new(super::read_ahead::SPANS_AT_ONCE),
         }
@@ -121,13 +117,16 @@ impl Pages {
         }
     }
 
-    /// `after` has a newer checkpoint than `before`: keeps the images that left the overlay by that. And those of pages that went there and
+    /// `after` has a newer checkpoint than `before`: keeps the keys and the images that left the overlay by that. And the images of pages that went there and
     /// changed meanwhile, of which it has only the differences since: what they differ from left the cache when they changed, see `forget`.
     ///
     /// INVARIANT: a page that was in memory stays there, also on a member that had only its difference, and did not read it. Tested by
     /// `a_member_that_reads_nothing_stays_warm_over_materializations`.
     /// LIMIT: as far as the cache has room for its old image too, until the next checkpoint.
-    pub(crate) fn keep_materialized(&self, before: &Snapshot, after: &Snapshot) {
+    pub(crate) fn keep_materialized(&self, before: &Snapshot, after: &Snapshot, records_expired_ms: u64) {
+        if let Some(at) = &after.checkpoint {
+            self.stored_keys.carry_over(before, **at, records_expired_ms);
+        }
         let of = (before.database, before.epoch);
         for (no, slot) in before.slots().filter(|(no, _)| after.slot(*no).is_none()) {
             match &slot.content {
@@ -264,7 +263,7 @@ impl Pages {
         checkpoint: &Checkpoint,
         no: PageNo,
     ) -> Result<Option<StoredPage>, ReadError> {
-        if self.bases.wakes() && ReadAhead::is_waking(snapshot.database, no) {
+        if ReadAhead::is_waking(snapshot.database, no) && self.bases.may_wake(snapshot.database) {
             let (bases, at) = (Arc::clone(&self.bases), *checkpoint);
             self.runtime.spawn(async move { bases.wake(&at).await });
         }
@@ -350,7 +349,7 @@ impl Pages {
             self.waits.block_on(&self.runtime, at.database, read, received),
         );
         let has_failed = matches!(read, Err(ReadError::Unavailable { .. }));
-        self.has_failed.store(has_failed, Ordering::Relaxed);
+        self.waits.note_end(has_failed, received());
         read
     }
 
@@ -361,7 +360,7 @@ impl Pages {
 
     /// Whether this thread waits for it, and the last one did in vain. For work that has no thread yet: whether any of its database does.
     pub(crate) fn waits_in_vain(&self, thread: Option<ThreadId>, database: DatabaseId) -> bool {
-        self.has_failed.load(Ordering::Relaxed) && self.waits.has(thread, database)
+        self.waits.in_vain(thread, database)
     }
 }
 

@@ -104,7 +104,7 @@ impl StoredKeys {
     }
 
     /// `next` is the checkpoint after that of `before`. It has no records whose time was over at `expired_ms`.
-    pub(crate) fn carry_over(&self, before: &Snapshot, next: Checkpoint, expired_ms: u64) {
+    pub(super) fn carry_over(&self, before: &Snapshot, next: Checkpoint, expired_ms: u64) {
         let stored = match &before.checkpoint {
             Some(at) => self.0.peek(&**at).flatten(),
             None => Some(Arc::default()),

@@ -230,8 +230,7 @@ impl<'a> Run<'a> {
     fn materialized(&mut self) {
         if let Some((checkpoint, page_count, now)) = self.stored.take() {
             let next = self.current.materialized(Arc::new(checkpoint), page_count, now);
-            self.pages.keep_materialized(&self.current, &next);
-            self.pages.stored_keys.carry_over(&self.current, checkpoint, now);
+            self.pages.keep_materialized(&self.current, &next, now);
             self.pages.forget_replaced(&self.current);
             self.current = Arc::new(next);
         }
@@ -494,7 +493,7 @@ fn a_page_that_changed_while_it_was_materialized_is_in_memory_still() {
         // As the next change does.
         run.pages.forget(&run.current, no);
         lost += usize::from(run.pages.in_memory(&next, no).is_none());
-        run.pages.keep_materialized(&run.current, &next);
+        run.pages.keep_materialized(&run.current, &next, now);
         run.pages.forget_replaced(&run.current);
         assert!(run.pages.in_memory(&next, no).is_some(), "round {round}");
         run.current = Arc::new(next);

@@ -22,16 +22,29 @@ const SHORT: Duration = Duration::from_secs(2);
 /// Enough to open a checkpoint where the store is healthy.
 const GLANCE: Duration = Duration::from_millis(250);
 
+/// Longer than SlateDB's cache takes to answer.
+const CACHED: Duration = Duration::from_millis(50);
+
 /// The waits of one node.
 #[derive(Debug)]
 pub(super) struct Waits {
     pub(super) longest: Duration,
     long: Semaphore,
-    threads: Mutex<HashMap<ThreadId, DatabaseId>>,
+    threads: Mutex<HashMap<ThreadId, (DatabaseId, Instant)>>,
+    /// A read that a thread waited for found no object store, and none has since: how much had come from it by then.
+    failed_at: Mutex<Option<u64>>,
 }
 
 /// Counted until it is dropped.
 struct Waiting<'a>(&'a Waits);
+
+impl Waiting<'_> {
+    fn begin(waits: &Waits, database: DatabaseId) -> Waiting<'_> {
+        let wait = (database, Instant::now());
+        waits.threads.lock().insert(thread::current().id(), wait);
+        Waiting(waits)
+    }
+}
 
 impl Drop for Waiting<'_> {
     fn drop(&mut self) {
@@ -46,6 +59,7 @@ impl Waits {
             longest,
             long: Semaphore::new(LONG_MAX),
             threads: Mutex::default(),
+            failed_at: Mutex::default(),
         }
     }
 
@@ -54,13 +68,26 @@ impl Waits {
         self.threads.lock().len()
     }
 
-    /// Whether this thread waits for a database; any, if none is named.
-    pub(super) fn has(&self, thread: Option<ThreadId>, database: DatabaseId) -> bool {
+    /// A thread's read is over. `received` grows with all that comes from the store.
+    ///
+    /// INVARIANT: one that SlateDB's cache answered says nothing of the store. Tested by `only_the_store_itself_shows_that_it_is_back`.
+    pub(super) fn note_end(&self, has_failed: bool, received: u64) {
+        let mut failed_at = self.failed_at.lock();
+        if has_failed || *failed_at != Some(received) {
+            *failed_at = has_failed.then_some(received);
+        }
+    }
+
+    /// Whether the last wait was in vain, and this thread waits for a database; any, if none is named.
+    pub(super) fn in_vain(&self, thread: Option<ThreadId>, database: DatabaseId) -> bool {
+        if self.failed_at.lock().is_none() {
+            return false;
+        }
         let is_meant = |other: &ThreadId| thread.is_none_or(|thread| thread == *other);
         let threads = self.threads.lock();
         threads
             .iter()
-            .any(|(other, of)| *of == database && is_meant(other))
+            .any(|(other, (of, since))| *of == database && is_meant(other) && since.elapsed() >= CACHED)
     }
 
     /// [`Waits::bounded`] on this thread.
@@ -71,8 +98,7 @@ impl Waits {
         read: impl Future<Output = T>,
         received: impl Fn() -> u64,
     ) -> Result<T, Duration> {
-        self.threads.lock().insert(thread::current().id(), database);
-        let _waits = Waiting(self);
+        let _waits = Waiting::begin(self, database);
         runtime.block_on(self.bounded(read, received))
     }
 
@@ -131,6 +157,29 @@ mod tests {
         let (first, ()) = futures::join!(join_all((0..LONG_MAX).map(|_| hangs())), one_more);
         assert_eq!(first, [Err(longest); LONG_MAX]);
         assert_eq!(hangs().await, Err(longest), "their places are free again");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn only_the_store_itself_shows_that_it_is_back() {
+        let (waits, database) = (Waits::new(SHORT), DatabaseId::random());
+        let _waits = Waiting::begin(&waits, database);
+        tokio::time::advance(CACHED).await;
+        for (has_failed, received, is_in_vain) in [
+            (false, 7, false),
+            (true, 7, true),
+            (false, 7, true),
+            (false, 8, false),
+        ] {
+            waits.note_end(has_failed, received);
+            assert_eq!(
+                waits.in_vain(None, database),
+                is_in_vain,
+                "{has_failed} {received}"
+            );
+        }
+        waits.note_end(true, 8);
+        let _next = Waiting::begin(&waits, database);
+        assert!(!waits.in_vain(None, database), "the cache may answer this one");
     }
 
     #[tokio::test(start_paused = true)]
