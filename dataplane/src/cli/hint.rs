@@ -5,11 +5,16 @@ use orion_api::{Code, Kind};
 use rustls::CertificateError::{BadSignature, Other, UnknownIssuer};
 use rustls::Error::{InvalidCertificate, InvalidMessage};
 
-const NOTHING_DONE: &str = "Nothing was done; try again.";
-
 /// Whether the call that ended so is simply to be made again.
 pub(super) fn did_nothing(error: &anyhow::Error) -> bool {
-    error.downcast_ref().and_then(for_client) == Some(NOTHING_DONE)
+    error.downcast_ref().map(Error::kind).is_some_and(is_nothing_done)
+}
+
+fn is_nothing_done(kind: Kind) -> bool {
+    matches!(
+        kind,
+        Kind::Overloaded | Kind::Retry | Kind::NotLeader | Kind::Fenced
+    )
 }
 
 /// The hint for an error that a client call ended with, on a line of its own; empty if there is none.
@@ -44,7 +49,7 @@ pub(super) fn for_client(error: &Error) -> Option<&'static str> {
         Kind::CommitUnknown => {
             Some("It may or may not have been done: look before you do it again, or use an idempotency key.")
         }
-        Kind::Overloaded | Kind::Retry | Kind::NotLeader | Kind::Fenced => Some(NOTHING_DONE),
+        kind if is_nothing_done(kind) => Some("Nothing was done; try again."),
         Kind::Corrupt => Some("Data failed its checksum and was not served; look at the server's log."),
         _ => None,
     }
