@@ -72,9 +72,9 @@ impl Groups {
     }
 
     /// Of those that this node leads: only their overlays it can make smaller. Those of the others are bounded where they are led.
-    pub(crate) fn led_overlay_bytes(&self) -> u64 {
+    pub(crate) fn led_overlay_bytes(&self, counts: impl Fn(&Group) -> bool) -> u64 {
         let all = self.all.load();
-        let led = all.iter().filter(|group| group.serves());
+        let led = all.iter().filter(|group| group.serves() && counts(group));
         led.map(|group| group.catalog.overlay_bytes()).sum()
     }
 
@@ -87,7 +87,8 @@ impl Groups {
         let stuck: u64 = led
             .map(|group| group.catalog.stuck_bytes.load(Ordering::Relaxed))
             .sum();
-        self.led_overlay_bytes().saturating_sub(stuck.min(most / 2))
+        self.led_overlay_bytes(|_| true)
+            .saturating_sub(stuck.min(most / 2))
     }
 
     /// Waits until `condition` holds; looks whenever any of the groups applied something.

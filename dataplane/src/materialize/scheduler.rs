@@ -336,12 +336,16 @@ impl Scheduler {
         let (urgent, options, outage) = (&self.urgent, &self.options, &self.outage);
         let freed = |id, bytes| if outage.has_failed(id) { 0 } else { bytes };
         let busy: HashSet<DatabaseId> = self.busy.values().copied().collect();
-        let mut node_bytes = self.groups.led_overlay_bytes();
+        // Not this group's own count: for a moment that has an overlay which is materialized, and listed no more.
+        let mut node_bytes = self
+            .groups
+            .led_overlay_bytes(|group| group.name != self.group.name);
         let mut dirty = Vec::new();
         for database in catalog.dirty() {
             let bytes = database.published.load().overlay_bytes;
+            node_bytes += bytes;
             if busy.contains(&database.id) {
-                node_bytes = node_bytes.saturating_sub(freed(database.id, bytes));
+                node_bytes -= freed(database.id, bytes);
             } else if !self.retry_after.contains_key(&database.id) {
                 dirty.push((bytes, database));
             }
