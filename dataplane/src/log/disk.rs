@@ -88,7 +88,7 @@ pub struct Disk {
     desk: Arc<Desk>,
     found: Mutex<BTreeMap<u32, Found>>,
     threads: Mutex<Vec<JoinHandle<()>>>,
-    _lock: File,
+    lock: File,
 }
 
 impl Disk {
@@ -154,7 +154,7 @@ impl Disk {
             desk,
             found: Mutex::new(groups),
             threads: Mutex::new(vec![thread, spare_thread]),
-            _lock: lock,
+            lock,
         })
     }
 
@@ -264,6 +264,8 @@ impl Disk {
 impl Drop for Disk {
     fn drop(&mut self) {
         self.close();
+        // Closing it is not enough while a child that is being started has a copy. If this fails, closing is all there is.
+        let _ = self.lock.unlock();
     }
 }
 
