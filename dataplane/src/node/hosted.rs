@@ -131,7 +131,7 @@ impl Shared {
             stop: stop.child_token(),
             ..Archivers::default()
         };
-        if let Some(options) = options.archive.clone() {
+        if let Some(options) = options.archive.clone().filter(|_| options.runs_archiver) {
             let store = self.store.clone();
             let archiver = Archiver::new(Arc::clone(&group), store, options, Arc::clone(&archived));
             let (stop, own) = (&archivers.stop, &archivers.tasks);

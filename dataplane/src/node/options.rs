@@ -53,6 +53,8 @@ pub struct Options {
     pub(crate) member_lag_bytes_max: u64,
     /// How the log is archived; none: it is not.
     pub archive: Option<archive::Options>,
+    /// False where a test writes the archive, for which the log is kept all the same.
+    pub(crate) runs_archiver: bool,
     /// Other nodes of the group; none: this node is alone in it.
     pub cluster: Option<Cluster>,
     /// The newest format level that this node reads: its release's, but for tests of older ones.
@@ -129,6 +131,7 @@ impl Options {
             snapshot_age: group::Options::default().snapshot_age,
             member_lag_bytes_max: group::Options::default().member_lag_bytes_max,
             archive: Some(archive::Options::default()),
+            runs_archiver: true,
             cluster: None,
             format_level: newest_format(),
             raise_format: true,

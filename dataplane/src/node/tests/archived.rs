@@ -1,7 +1,7 @@
 //! A whole node in process and its archive: what a replay finds, what writers do to each other, what is let go, and what a
 //! recovered group is.
 
-use super::{Script, options, run, until, writes};
+use super::{Script, options, run, until, until_first_entries_are_written, writes};
 use crate::archive::{
     Archiver, Chain, Counters, End, Life, Object, Options, Recovery, Replayed, encode, encode_seal,
     snapshots_before,
@@ -29,9 +29,11 @@ use uuid::Uuid;
 /// A node whose archive only the test writes.
 pub(super) async fn node(dir: &Path) -> Arc<Node> {
     let mut options = options(dir);
-    options.archive = None;
+    options.runs_archiver = false;
     options.flush_bytes = 30_000;
-    Node::start(options).await.expect("starts")
+    let node = Node::start(options).await.expect("starts");
+    until_first_entries_are_written(&node).await;
+    node
 }
 
 /// A node on the same objects with an empty data directory.
@@ -818,7 +820,8 @@ async fn a_recovered_group_is_the_one_that_was() {
         }
         let key = node.home.group.catalog.secret().bytes();
         let store = node.store().clone();
-        // An orderly stop archives everything.
+        let (group, applied) = (&node.home.group, node.home.group.applied_index().0);
+        until("all is archived", || group.archived_below() > applied).await;
         node.stop().await;
         let mut expected = Vec::new();
         for database in node.home.group.catalog.all() {
@@ -1421,7 +1424,7 @@ async fn a_wish_to_recover_is_carried_out_once() {
 async fn a_look_under_load_writes_one_object() {
     let dir = tempfile::tempdir().expect("a folder");
     let mut options = options(dir.path());
-    options.archive = None;
+    options.runs_archiver = false;
     // Some of a look's entries are on disk only, and some in memory.
     options.log.tail_bytes_max = 16 << 10;
     let node = Node::start(options).await.expect("starts");

@@ -63,6 +63,7 @@ async fn merged_by_whoever_dies_at_any_moment_the_chain_is_whole() {
     }
     writer.archiver.upkeep.once().await.expect("the store is there");
     assert!(writer.counters.merged.load(Relaxed) > 0);
+    assert_eq!(writer.counters.gaps.load(Relaxed), 0, "the log was kept");
     delete_snapshots(node.store()).await;
     let replayed = assert_replays(&node, dir.path()).await;
     assert!(replayed.snapshot.is_none(), "it was all in the chain");
@@ -76,7 +77,9 @@ async fn a_replay_of_objects_that_are_merged_meanwhile_misses_nothing() {
     let node = node(dir.path()).await;
     let mut writer = Writer::new(&node, Options::default());
     for _ in 0..8 {
-        for _ in 0..15 {
+        // Some steps write nothing.
+        let objects = writer.counters.objects.load(Relaxed);
+        while writer.counters.objects.load(Relaxed) < objects + 15 {
             do_something(&node, &mut random).await;
             writer.tick().await;
         }
@@ -141,7 +144,7 @@ async fn what_an_incarnation_left_goes_when_no_moment_needs_it_and_its_seal_stay
 
     let mut elsewhere = options(dir.path());
     elsewhere.data_dir = dir.path().join("other");
-    elsewhere.archive = None;
+    elsewhere.runs_archiver = false;
     let new = Node::start(elsewhere).await.expect("begins");
     assert_eq!(new.home.group.incarnation, Incarnation(2));
     let write = async |options: Options| {
