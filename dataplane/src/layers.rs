@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 const GROUND: &[&str] = &[
     "alone",
     "authority",
+    "away",
     "causes",
     "clock",
     "cores",

@@ -7,6 +7,10 @@ pub mod auth;
 #[path = "../tests/support/authority.rs"]
 #[allow(dead_code, reason = "shared with the tests of several nodes")]
 mod authority;
+#[cfg(test)]
+#[path = "../tests/support/away.rs"]
+#[allow(dead_code, reason = "shared with other tests")]
+mod away;
 pub mod base;
 pub mod bench;
 pub(crate) mod causes;

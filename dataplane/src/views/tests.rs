@@ -16,6 +16,7 @@ fn values(results: &[Result<StatementResult, Error>]) -> Vec<Vec<Value>> {
 async fn statements_are_counted_by_shape_and_errors_by_code_without_their_texts() {
     let dir = tempfile::tempdir().expect("a folder");
     let node = Node::start(options(dir.path())).await.expect("starts");
+    node.wait_for_secrets().await;
     super::install(&node, "http://here");
     for name in ["app", "other"] {
         node.create(None, name, Limits::default(), None)
@@ -68,6 +69,7 @@ async fn statements_are_counted_by_shape_and_errors_by_code_without_their_texts(
 async fn idempotency_metrics_tell_what_is_kept_and_used_again() {
     let dir = tempfile::tempdir().expect("a folder");
     let node = Node::start(options(dir.path())).await.expect("starts");
+    node.wait_for_secrets().await;
     super::install(&node, "http://here");
     node.create(None, "app", Limits::default(), None)
         .await

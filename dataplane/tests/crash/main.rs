@@ -14,6 +14,9 @@
     reason = "seeds and counts, for whoever reads a failed run"
 )]
 
+#[path = "../support/away.rs"]
+#[allow(dead_code, reason = "shared with other tests")]
+mod away;
 mod full;
 mod manifests;
 mod oracle;

@@ -15,10 +15,7 @@ async fn a_stop_without_the_object_store_says_what_only_the_disks_have() {
         };
         let server = Server::live(dir.path(), life).await;
         if is_away {
-            let objects = dir.path().join("objects");
-            std::fs::rename(&objects, dir.path().join("away")).expect("moved");
-            // A link to itself: whatever is asked below it fails.
-            std::os::unix::fs::symlink(&objects, &objects).expect("a link");
+            crate::away::replace_by_loop(&dir.path().join("objects"));
         }
         let client = Client::new(&server.url, None).expect("a client");
         let table = Statement::new("CREATE TABLE t (v)");

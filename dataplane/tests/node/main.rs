@@ -14,6 +14,9 @@ mod auth;
 #[path = "../support/authority.rs"]
 #[allow(dead_code, reason = "shared with the tests of several nodes")]
 mod authority;
+#[path = "../support/away.rs"]
+#[allow(dead_code, reason = "shared with other tests")]
+mod away;
 mod clouds;
 mod descriptors;
 mod files;

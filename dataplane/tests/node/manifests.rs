@@ -1,5 +1,6 @@
 //! Manifests on a server without a cluster: by the API, and by `orion apply`, `get`, `describe` and `delete`.
 
+use crate::away;
 use crate::running::{PATIENCE, Running, config, output_of};
 use axum::http::StatusCode;
 use axum::routing::get;
@@ -211,10 +212,7 @@ async fn an_end_that_cannot_be_carried_out_says_why_and_can_be_called_off() {
     server.apply(&wish).await;
     server.until_phase("app", "Ready").await;
     let objects = dir.path().join("objects");
-    let aside = dir.path().join("aside");
-    // The object store is away: a file is where its folder was.
-    std::fs::rename(&objects, &aside).expect("moved");
-    std::fs::write(&objects, "").expect("written");
+    away::replace_by_file(&objects);
     server
         .client
         .delete_object(DATABASES, "app")
@@ -232,8 +230,7 @@ async fn an_end_that_cannot_be_carried_out_says_why_and_can_be_called_off() {
         .apply(&database("app", json!({"deletionPolicy": "Retain"})))
         .await;
     server.until_gone(DATABASES, "app").await;
-    std::fs::remove_file(&objects).expect("removed");
-    std::fs::rename(&aside, &objects).expect("moved back");
+    away::bring_back(&objects);
     server.run("app", "SELECT 1").await.expect("its data stayed");
     server.stop().await;
 }

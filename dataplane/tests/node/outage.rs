@@ -6,6 +6,7 @@
 //!
 //! The store is away until so many writes were refused: no time is measured.
 
+use crate::away;
 use crate::port::free_address;
 use crate::running::{PATIENCE, Running, config};
 use crate::s3::{S3Server, Trouble};
@@ -216,18 +217,15 @@ async fn a_node_starts_and_writes_while_the_object_store_is_away() {
 #[tokio::test(flavor = "multi_thread")]
 async fn an_unreadable_folder_of_objects_stops_only_writes_and_only_at_the_limit() {
     let dir = tempfile::tempdir().expect("a folder");
-    let (objects, aside) = (dir.path().join("objects"), dir.path().join("aside"));
+    let objects = dir.path().join("objects");
     let oracle = Oracle::default();
     let node = Running::start(config(dir.path(), SETTINGS))
         .await
         .expect("starts");
     oracle.prepare(&node).await;
-    // A file in its place: permissions would not stop root.
-    std::fs::rename(&objects, &aside).expect("moved aside");
-    std::fs::write(&objects, "no folder").expect("a file");
+    away::replace_by_file(&objects);
     oracle.write_until_refused(&node, "no folder").await;
-    std::fs::remove_file(&objects).expect("the file goes");
-    std::fs::rename(&aside, &objects).expect("moved back");
+    away::bring_back(&objects);
     oracle.write_until_taken(&node, "no folder").await;
     node.stop().await;
     let node = Running::start(config(dir.path(), SETTINGS))
@@ -286,19 +284,27 @@ async fn a_lost_base_is_not_begun_anew() {
 /// So many voters, of which the first leads. Each has a way of its own to the same objects.
 async fn voters(dir: &Path, many: usize) -> Vec<(Running, S3Server)> {
     let peers = Vec::from_iter((0..many).map(|_| free_address()));
-    let mut nodes = Vec::new();
+    let mut nodes = Vec::<(Running, S3Server)>::new();
     for own in &peers {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
-        let way = S3Server::serve(0, listener, &dir.join("objects")).expect("served");
+        let way = match nodes.first() {
+            None => S3Server::serve(0, listener, &dir.join("objects")),
+            Some((_, first)) => first.another_way(0, listener),
+        };
+        let way = way.expect("served");
         let peers = Vec::from_iter(peers.iter().map(ToString::to_string));
         let settings =
             format!("{SETTINGS}page_cache_bytes: 1048576\ncluster: {{listen: '{own}', peers: {peers:?}}}\n");
         let config = on_s3(&dir.join(own.port().to_string()), &way, &settings);
         let node = Running::start(config).await.expect("starts");
         let members = nodes.len() + 1;
-        let all_vote = |group: &Group| group.members.iter().filter(|member| member.votes).count() == members;
-        group_when(&node, "all vote", all_vote).await;
+        let all_vote = |group: &Group| {
+            !group.changes_voters && group.members.iter().filter(|member| member.votes).count() == members
+        };
         nodes.push((node, way));
+        for (node, _) in &nodes {
+            group_when(node, "all vote", all_vote).await;
+        }
     }
     nodes
 }

@@ -8,7 +8,8 @@ use orion_api::hrana::Statement;
 use orion_api::{Value, admin};
 use std::path::Path;
 use std::process::{Command, Output};
-use std::time::Duration;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
 use tokio_util::sync::CancellationToken;
 
 /// How long anything may take before the test says that it hangs.
@@ -18,6 +19,7 @@ pub type Rows = Vec<Vec<Value>>;
 
 pub struct Running {
     server: Server,
+    has_peers: bool,
     pub client: Client,
 }
 
@@ -40,20 +42,31 @@ pub fn config(dir: &Path, more: &str) -> Config {
 
 impl Running {
     pub async fn start(config: Config) -> Result<Running, Error> {
+        let has_peers = config.cluster.is_some();
         let started = Server::start(config, CancellationToken::new());
         let server = tokio::time::timeout(PATIENCE, started)
             .await
             .expect("the start ends, well or with an error")?;
         let client = Client::new(&format!("http://{}", server.address()), None).expect("a client");
-        Ok(Running { server, client })
+        Ok(Running {
+            server,
+            has_peers,
+            client,
+        })
     }
 
     pub fn url(&self) -> String {
         format!("http://{}", self.server.address())
     }
 
+    /// The data directory of a node without peers is free afterwards: the last tasks that hold it end a moment after the server.
     pub async fn stop(self) {
+        let (node, end) = (Arc::clone(self.server.node()), Instant::now() + PATIENCE);
         self.server.stop().await;
+        while !self.has_peers && Arc::strong_count(&node) > 1 {
+            assert!(Instant::now() < end, "something holds the node");
+            tokio::time::sleep(Duration::from_millis(2)).await;
+        }
     }
 
     pub async fn create(&self, name: &str) -> admin::Database {

@@ -64,9 +64,7 @@ enum Fate {
 /// The server; it ends when this is dropped.
 pub struct S3Server {
     pub address: SocketAddr,
-    trouble: Arc<Mutex<(Trouble, StdRng)>>,
-    failing: Arc<Mutex<Option<String>>>,
-    requests: Arc<Mutex<Vec<String>>>,
+    front: Front,
     accepting: JoinHandle<()>,
     _temporary: Option<TempDir>,
 }
@@ -88,40 +86,51 @@ impl S3Server {
             s3s_fs::FileSystem::new(directory).map_err(|error| io::Error::other(format!("{error:?}")))?;
         let mut builder = S3ServiceBuilder::new(files);
         builder.set_auth(SimpleAuth::from_single(KEY_ID, SECRET));
-        let address = listener.local_addr()?;
-        let trouble = Arc::new(Mutex::new((Trouble::default(), StdRng::seed_from_u64(seed))));
-        let (failing, requests) = (Arc::default(), Arc::default());
+        S3Server::in_front_of(builder.build(), Arc::default(), seed, listener)
+    }
+
+    /// To the same objects, with trouble of its own. Two servers over one directory would take each other's temporary files.
+    pub fn another_way(&self, seed: u64, listener: TcpListener) -> io::Result<S3Server> {
+        let Front {
+            service, conditional, ..
+        } = self.front.clone();
+        S3Server::in_front_of(service, conditional, seed, listener)
+    }
+
+    fn in_front_of(
+        service: S3Service,
+        conditional: Arc<tokio::sync::Mutex<()>>,
+        seed: u64,
+        listener: TcpListener,
+    ) -> io::Result<S3Server> {
         let front = Front {
-            service: builder.build(),
-            trouble: trouble.clone(),
-            failing: Arc::clone(&failing),
-            requests: Arc::clone(&requests),
-            conditional: Arc::default(),
+            service,
+            trouble: Arc::new(Mutex::new((Trouble::default(), StdRng::seed_from_u64(seed)))),
+            failing: Arc::default(),
+            requests: Arc::default(),
+            conditional,
         };
-        let accepting = tokio::spawn(accept(listener, front));
         Ok(S3Server {
-            address,
-            trouble,
-            failing,
-            requests,
-            accepting,
+            address: listener.local_addr()?,
+            accepting: tokio::spawn(accept(listener, front.clone())),
+            front,
             _temporary: None,
         })
     }
 
     /// From the next request on.
     pub fn make(&self, trouble: Trouble) {
-        self.trouble.lock().expect("nobody panics with it").0 = trouble;
+        self.front.trouble.lock().expect("nobody panics with it").0 = trouble;
     }
 
     /// From now on requests fail that have this text in their method, path and query.
     pub fn fail_those_with(&self, text: Option<&str>) {
-        *self.failing.lock().expect("nobody panics with it") = text.map(str::to_owned);
+        *self.front.failing.lock().expect("nobody panics with it") = text.map(str::to_owned);
     }
 
     /// Method, path and query of all requests since the last call, as they came.
     pub fn take_requests(&self) -> Vec<String> {
-        std::mem::take(&mut *self.requests.lock().expect("nobody panics with it"))
+        std::mem::take(&mut *self.front.requests.lock().expect("nobody panics with it"))
     }
 
     /// How the server's bucket is reached, by a client that does not give up soon nor wait for long.

@@ -109,9 +109,7 @@ async fn without_object_store(dir: &Path) -> Setup {
         options.database.overlay_wait = Duration::from_millis(100);
     })
     .await;
-    let (objects, aside) = (dir.join("objects"), dir.join("aside"));
-    std::fs::rename(&objects, &aside).expect("moved");
-    std::fs::write(&objects, "not a folder").expect("written");
+    crate::away::replace_by_file(&dir.join("objects"));
     setup
 }
 

@@ -33,6 +33,7 @@ async fn start_with(change: impl FnOnce(&mut node::Options)) -> Running {
     let mut options = options(dir.path());
     change(&mut options);
     let node = Node::start(options).await.expect("starts");
+    node.wait_for_secrets().await;
     node.create(None, "app", Limits::default(), None)
         .await
         .expect("created");
@@ -329,9 +330,8 @@ async fn a_transaction_that_finds_no_room_goes_on() {
         options.database.overlay_wait = Duration::from_millis(100);
     })
     .await;
-    let (server, objects) = (&running.server, running.dir.path().join("objects"));
-    std::fs::rename(&objects, objects.with_extension("away")).expect("moved");
-    std::fs::write(&objects, "not a folder").expect("written");
+    let server = &running.server;
+    crate::away::replace_by_file(&running.dir.path().join("objects"));
     server
         .pipeline(&closed(&["INSERT INTO t VALUES (randomblob(200000))"]))
         .await;

@@ -149,6 +149,7 @@ async fn overlays_of_all_groups_share_the_nodes_room() {
     (options.flush_bytes, options.flush_age) = (1 << 30, Duration::from_secs(3600));
     options.overlay_node_bytes = ROOM;
     options.database.overlay_node_bytes = ROOM;
+    options.database.overlay_wait = super::PATIENCE;
     let node: Arc<Node> = Node::start(options).await.expect("starts");
     create(&node, &home, "small").await;
     create(&node, &second(), "large").await;

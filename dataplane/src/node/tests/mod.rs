@@ -73,6 +73,7 @@ pub(crate) fn options(dir: &Path) -> Options {
 pub(super) async fn started(options: Options) -> Arc<Node> {
     let format_level = options.format_level;
     let node = Node::start(options).await.expect("starts");
+    node.wait_for_secrets().await;
     writes(&node, format_level).await;
     node
 }
