@@ -11,7 +11,7 @@ use crate::plan::{Action, MemberSeen, Refusal, Restart, action_notice, is_to_run
 use crate::render::{MemberTemplate, claim_growth, recovery_pod, statefulset};
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
-use kube::api::{DeleteParams, EvictParams, Patch, PatchParams, Preconditions, PropagationPolicy};
+use kube::api::{DeleteParams, Patch, PatchParams, PostParams, Preconditions, PropagationPolicy};
 use kube::{Api, Resource, ResourceExt};
 use orion_api::Kind;
 use orion_api::admin::ChangeMembers;
@@ -285,25 +285,33 @@ impl Look<'_> {
     /// Only the pod that was seen. A refused eviction is a reason to wait, not an error.
     async fn restart(&self, member: &MemberName, uid: &str, how: Restart) -> Result<Outcome, Error> {
         let name = member.pod(&self.group.name_any());
-        let parameters = only(uid);
         let pods = self.api::<Pod>();
         self.shared.writes.next()?;
         match how {
-            Restart::Delete => gone_is_well(pods.delete(&name, &parameters).await),
-            Restart::Evict => {
-                let eviction = EvictParams {
-                    delete_options: Some(parameters),
-                    ..EvictParams::default()
-                };
-                match pods.evict(&name, &eviction).await {
-                    Err(kube::Error::Api(status)) if status.code == 429 => {
-                        Ok(Outcome::Waits(status.message.clone()))
-                    }
-                    other => gone_is_well(other),
+            Restart::Delete => gone_is_well(pods.delete(&name, &only(uid)).await),
+            Restart::Evict => match evict(&pods, &name, uid).await {
+                Err(kube::Error::Api(status)) if status.code == 429 => {
+                    Ok(Outcome::Waits(status.message.clone()))
                 }
-            }
+                other => gone_is_well(other),
+            },
         }
     }
+}
+
+/// Evicts this very pod; of its successor the answer is a conflict.
+///
+/// Not by `Api::evict`: that sends its options as `delete_options`, which the API server ignores. Tested by `an_eviction_spares_the_next_pod_of_the_name`.
+pub async fn evict(pods: &Api<Pod>, name: &str, uid: &str) -> kube::Result<()> {
+    let eviction = json!({
+        "apiVersion": "policy/v1",
+        "kind": "Eviction",
+        "metadata": { "name": name },
+        "deleteOptions": only(uid),
+    });
+    let parameters = PostParams::default();
+    let answer = pods.create_subresource::<_, Value>("eviction", name, &parameters, &eviction);
+    answer.await.map(drop)
 }
 
 /// Deletes this very object, not its successor.

@@ -31,6 +31,7 @@ mod trouble;
 mod unwanted;
 mod validity;
 
+pub use carry_out::evict;
 pub use database::reconcile_database;
 pub use error::Error;
 pub use events::Events;
