@@ -109,6 +109,15 @@ impl Election {
         }
     }
 
+    /// The Lease as it is now, if it is this candidate's.
+    async fn own(&self) -> kube::Result<Option<Lease>> {
+        let is_own = |lease: &Lease| {
+            let holder = lease.spec.as_ref().and_then(|spec| spec.holder_identity.as_ref());
+            holder == Some(&self.identity)
+        };
+        Ok(self.api.get_opt(&self.name).await?.filter(is_own))
+    }
+
     /// Only over the version that was seen.
     async fn write(&self, seen: &Lease) -> kube::Result<Option<Lease>> {
         let lease = record::held(seen, &self.identity, self.times.duration);
@@ -157,13 +166,9 @@ impl Held {
             return Ok(Renewal::Done);
         }
         // Another version is there: of an own renewal whose answer was lost, or of another one.
-        let Some(found) = self.election.api.get_opt(&self.election.name).await? else {
+        let Some(found) = self.election.own().await? else {
             return Ok(Renewal::Taken);
         };
-        let holder = found.spec.as_ref().and_then(|spec| spec.holder_identity.as_ref());
-        if holder != Some(&self.election.identity) {
-            return Ok(Renewal::Taken);
-        }
         self.lease = found;
         match self.election.write(&self.lease).await? {
             Some(lease) => {
@@ -177,17 +182,26 @@ impl Held {
     /// Gives it up at once, after everything has ended. That it fails is no error: it ends by itself.
     pub async fn release(self) {
         self.election.gate.close();
-        let released = record::released(&self.lease);
-        let parameters = PostParams::default();
-        let written = self
-            .election
-            .api
-            .replace(&self.election.name, &parameters, &released);
-        match timeout(self.election.times.retry, written).await {
-            Ok(Ok(_)) => tracing::info!("the Lease is released"),
+        match timeout(self.election.times.retry, self.give_up()).await {
+            Ok(Ok(())) => tracing::info!("the Lease is released"),
             Ok(Err(error)) => tracing::warn!(%error, "the Lease is not released; it ends by itself"),
             Err(_) => tracing::warn!("the Lease is not released, no answer; it ends by itself"),
         }
+    }
+
+    /// The stop may have cut off a renewal that arrived all the same. Tested by `a_lease_is_released_after_a_renewal_without_an_answer`.
+    async fn give_up(&self) -> kube::Result<()> {
+        let Election { api, name, .. } = &self.election;
+        let write = async |seen| {
+            api.replace(name, &PostParams::default(), &record::released(seen))
+                .await
+        };
+        if if_first(write(&self.lease).await)?.is_none()
+            && let Some(found) = self.election.own().await?
+        {
+            write(&found).await?;
+        }
+        Ok(())
     }
 }
 

@@ -3,7 +3,12 @@
 use crate::program::{Ground, Way};
 use crate::stage::until;
 use k8s_openapi::jiff::Timestamp;
+use kube::Api;
+use kube::api::{Patch, PatchParams};
+use orion_operator::lease::{Election, Gate, Times};
+use serde_json::json;
 use std::time::{Duration, Instant};
+use tokio_util::sync::CancellationToken;
 
 const WRITES: [&str; 4] = ["POST", "PUT", "PATCH", "DELETE"];
 
@@ -56,6 +61,35 @@ async fn of_two_replicas_one_acts_and_the_other_takes_over() {
     third.signal("-TERM");
     assert!(third.end().await.success());
     assert_eq!(ground.holder().await.as_deref(), Some(""), "nobody's");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_lease_is_released_after_a_renewal_without_an_answer() {
+    let ground = Ground::without_kinds(orion_apiserver::Controllers::Off).await;
+    let (api, name) = (
+        Api::namespaced(ground.client.clone(), &ground.namespace),
+        "orion-operator",
+    );
+    for (holder, after) in [("first", ""), ("another", "another")] {
+        let election = Election {
+            api: api.clone(),
+            name: name.into(),
+            identity: "first".into(),
+            times: Times::default(),
+            gate: Gate::closed(),
+        };
+        let held = election
+            .acquire(&CancellationToken::new())
+            .await
+            .expect("it is free");
+        let renewed = json!({"spec": {"holderIdentity": holder, "renewTime": "2030-01-01T00:00:00.000000Z"}});
+        let written = api
+            .patch(name, &PatchParams::default(), &Patch::Merge(renewed))
+            .await;
+        written.expect("it is there");
+        held.release().await;
+        assert_eq!(ground.holder().await.as_deref(), Some(after));
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
