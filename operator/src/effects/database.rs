@@ -33,7 +33,10 @@ const AGAIN_READY: Duration = Duration::from_secs(600);
 /// While it waits for something that does not wake it.
 const AGAIN_WAITING: Duration = Duration::from_secs(10);
 
-/// When that has lasted long.
+/// At first: what was just refused is often mended at once.
+const AGAIN_WAITING_MIN: Duration = Duration::from_secs(5);
+
+/// When it has lasted long.
 const AGAIN_WAITING_MAX: Duration = Duration::from_secs(120);
 
 /// While it waits for another script behind a URL, which is read as a whole each time.
@@ -107,7 +110,7 @@ async fn reconcile(shared: &Shared, database: &Database) -> Result<Duration, Err
         // Its script had no turn.
         (false, false) if is_not_loaded && look.observed.source == SourceSeen::Untried => AGAIN_WAITING,
         // It may have tokens all the same.
-        (false, false) => AGAIN_WAITING.max(patience(&status, AGAIN_WAITING_MAX.min(look.again_ready()))),
+        (false, false) => AGAIN_WAITING_MIN.max(patience(&status, AGAIN_WAITING_MAX.min(look.again_ready()))),
     };
     let earlier = [look.waits, look.rotate().await?];
     Ok(earlier.into_iter().flatten().fold(again, Duration::min))
