@@ -154,7 +154,9 @@ async fn run(scale: &Scale) -> Figures {
         databases_ready,
         looks_at_a_group,
         one_more_ready: begun.elapsed(),
-        refused: program.metric("orion_operator_api_requests_total", "429").await,
+        refused: program
+            .metric("orion_operator_api_requests_total", r#"code="429""#)
+            .await,
         cpu_of_a_core,
         resident_mib,
     }

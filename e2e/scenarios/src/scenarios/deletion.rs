@@ -132,6 +132,11 @@ async fn another_group(stage: &Stage) -> Result<Duration> {
     applied?;
     let took = stage.group_is_ready(3, GONE).await?;
     stage.database_is_ready(DATA, "ledger", GONE).await?;
+    let (ledger, options) = (stage.database("ledger").await?, SqlOptions::default());
+    until("its Service leads to it", GONE, || async {
+        Ok(ledger.execute(Statement::new("SELECT 1"), &options).await?)
+    })
+    .await?;
     Ok(took)
 }
 

@@ -189,6 +189,7 @@ pub async fn a_group_speaks_https(stage: &Stage) -> Result<String> {
     let took = stage
         .database_is_ready(DATA, "vault", Duration::from_secs(60))
         .await?;
+    until("its Service leads to it", SPREAD, || ask_the_vault(stage)).await?;
     let authority = ask_the_vault(stage).await?;
     let plain = ask(&format!("http://{}:8091/vault/", address(stage).await?), "").await;
     let plain = plain.err().context("it answers in the clear")?;

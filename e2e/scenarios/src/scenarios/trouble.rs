@@ -63,10 +63,13 @@ pub async fn a_killed_operator_comes_back(stage: &Stage) -> Result<String> {
     super::members::scale(stage, 5).await?;
     stage.group_is_ready(5, MENDED).await?;
     let took = began.elapsed();
+    let five = stage.identities().await?;
+    ensure!(before.iter().all(|pod| five.contains(pod)), "pods were made anew");
     super::members::scale(stage, 3).await?;
     stage.group_is_ready(3, MENDED).await?;
     let kept = stage.identities().await?;
-    ensure!(kept.iter().all(|pod| before.contains(pod)), "pods were made anew");
+    // A new member that leads by now stays.
+    ensure!(kept.iter().all(|pod| five.contains(pod)), "pods were made anew");
     Ok(format!(
         "five members {:.1} s after all its replicas were killed",
         took.as_secs_f32()
