@@ -5,8 +5,8 @@
 use crate::lease::Gate;
 use crate::metrics::{Metrics, Requests};
 use http::{Method, Request, Response, StatusCode, header};
-use kube::Client;
 use kube::client::Body;
+use kube::{Client, Config};
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -63,6 +63,30 @@ impl Bucket {
 #[derive(Debug, thiserror::Error)]
 #[error("this replica does not lead any more: nothing is written")]
 struct Closed;
+
+/// A client that repeats reads where the server is busy, as kube's does, and no writes.
+///
+/// INVARIANT: who writes hears each answer. kube would repeat a write for minutes, below the [`Gate`] and the [`Bucket`]; and an eviction that a budget
+/// refuses, on a plan that gets older. Tested by `only_reads_are_repeated`.
+pub fn connect(config: Config) -> kube::Result<Client> {
+    let namespace = config.default_namespace.clone();
+    let with = |default_retry| {
+        let mut config = config.clone();
+        config.default_retry = default_retry;
+        Client::try_from(config)
+    };
+    let (reads, writes) = (with(true)?, with(false)?);
+    let either = tower::service_fn(move |request: Request<Body>| {
+        let client = if request.method() == Method::GET {
+            &reads
+        } else {
+            &writes
+        }
+        .clone();
+        async move { client.send(request).await }
+    });
+    Ok(Client::new(either, namespace))
+}
 
 /// A client whose requests are counted, and whose writes wait for `bucket` and need `gate` to be open.
 pub fn measured(client: &Client, metrics: Arc<Metrics>, bucket: Arc<Bucket>, gate: Gate) -> Client {
@@ -189,6 +213,7 @@ fn verb(request: &Request<Body>) -> &'static str {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::sync::atomic::{AtomicBool, Ordering};
 
     #[test]
     fn a_burst_is_let_through_and_then_an_even_pace() {
@@ -210,6 +235,28 @@ mod tests {
         bucket.rest(now, Duration::from_secs(3));
         let wait = bucket.take(now) - now;
         assert!(wait >= Duration::from_secs(3), "{wait:?}");
+    }
+
+    #[tokio::test]
+    async fn only_reads_are_repeated() {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0")
+            .await
+            .expect("a port");
+        let url = format!("http://{}", listener.local_addr().expect("bound"));
+        let is_busy = Arc::new(AtomicBool::new(false));
+        let once = Arc::clone(&is_busy);
+        let answer = move || match once.swap(false, Ordering::SeqCst) {
+            true => std::future::ready(StatusCode::TOO_MANY_REQUESTS),
+            false => std::future::ready(StatusCode::OK),
+        };
+        tokio::spawn(axum::serve(listener, axum::Router::new().fallback(answer)).into_future());
+        let client = connect(Config::new(url.parse().expect("a URL"))).expect("a client");
+        for (method, heard) in [(Method::GET, 200), (Method::POST, 429), (Method::PATCH, 429)] {
+            is_busy.store(true, Ordering::SeqCst);
+            let request = Request::builder().method(&method).uri("/api").body(Body::empty());
+            let answer = client.send(request.expect("a request")).await;
+            assert_eq!(answer.expect("it answers").status(), heard, "{method}");
+        }
     }
 
     #[tokio::test]

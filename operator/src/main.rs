@@ -4,7 +4,7 @@ use anyhow::{Context, Result};
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use orion_operator::cache::Scope;
 use orion_operator::program::{ElectionOptions, Options, domain_of, operate};
-use orion_operator::schema;
+use orion_operator::{api, schema};
 use std::net::SocketAddr;
 use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
@@ -102,10 +102,16 @@ async fn main() -> Result<()> {
     }
     let mut config = kube::Config::infer().await.context("no cluster is known")?;
     config.read_timeout = Some(SILENCE_MAX);
-    let client = kube::Client::try_from(config).context("the cluster's configuration is of no use")?;
+    const USELESS: &str = "the cluster's configuration is of no use";
     match arguments.command {
-        Command::Run(run) => operate(client, options(*run), stop_on_signal()?).await,
-        Command::Crds { command: Crds::Apply } => Ok(schema::apply(&client).await?),
+        Command::Run(run) => {
+            let client = api::connect(config).context(USELESS)?;
+            operate(client, options(*run), stop_on_signal()?).await
+        }
+        Command::Crds { command: Crds::Apply } => {
+            let client = kube::Client::try_from(config).context(USELESS)?;
+            Ok(schema::apply(&client).await?)
+        }
     }
 }
 

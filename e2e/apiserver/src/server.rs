@@ -120,6 +120,11 @@ impl ApiServer {
         &self.kubeconfig
     }
 
+    /// For a client that may do everything.
+    pub fn config(&self) -> Result<kube::Config> {
+        config(&self.url)
+    }
+
     /// A client that may do everything; of the runtime that it is made in. Waits until the server is ready.
     pub async fn client(&self) -> Result<Client> {
         ready_client(&self.url).await
@@ -149,11 +154,15 @@ impl Drop for ApiServer {
     }
 }
 
-async fn ready_client(url: &str) -> Result<Client> {
+fn config(url: &str) -> Result<kube::Config> {
     let mut config = kube::Config::new(url.parse()?);
     config.accept_invalid_certs = true;
     config.auth_info.token = Some(TOKEN.to_owned().into());
-    let client = Client::try_from(config)?;
+    Ok(config)
+}
+
+async fn ready_client(url: &str) -> Result<Client> {
+    let client = Client::try_from(config(url)?)?;
     let end = Instant::now() + START_TIME_MAX;
     let namespaces: Api<Namespace> = Api::all(client.clone());
     // The namespace is made by the server itself, after all that admission needs is there.

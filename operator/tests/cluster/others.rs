@@ -2,15 +2,18 @@
 
 use crate::reconcile::assert_no_violations;
 use crate::stage::{Stage, until};
-use http::{Method, Request, StatusCode};
+use http::{Method, Request, Response, StatusCode};
 use kube::Client;
 use kube::api::{Patch, PatchParams};
 use kube::client::Body;
 use orion_api::admin::DatabaseState;
+use orion_crds::condition::Status;
+use orion_crds::group::{condition, reason};
 use orion_operator::effects::Writes;
 use orion_operator::plan::Lives;
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
 #[tokio::test(flavor = "multi_thread")]
@@ -116,4 +119,36 @@ async fn an_operator_that_loses_every_other_race_converges() {
             "none of {kind}: {conflicts:?}"
         );
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_budget_that_lets_no_pod_go_is_said_and_waited_for() {
+    let stage = Stage::new().await;
+    let is_spent = Arc::new(AtomicBool::new(true));
+    let (refuses, client) = (Arc::clone(&is_spent), stage.client.clone());
+    let way = tower::service_fn(move |request: Request<Body>| {
+        let is_refused = request.uri().path().ends_with("/eviction") && refuses.load(Ordering::SeqCst);
+        let client = client.clone();
+        async move {
+            if !is_refused {
+                return client.send(request).await;
+            }
+            let why = json!({"kind": "Status", "code": 429, "message": "it would violate the budget"});
+            let answer = Response::builder()
+                .status(429)
+                .body(Body::from(why.to_string().into_bytes()));
+            Ok(answer.expect("an answer"))
+        }
+    });
+    let _operator = stage.operator_by(Client::new(way, "default"), Writes::limited(0), Lives::default());
+    stage.make_group(3).await;
+    stage.group_is_ready(3).await;
+    stage.change_group(json!({"spec": {"image": "orion:2"}})).await;
+    let said = stage
+        .group_has(condition::PROGRESSING, Status::False, reason::REFUSED)
+        .await;
+    assert!(said.contains("violate the budget"), "{said}");
+    is_spent.store(false, Ordering::SeqCst);
+    stage.group_is_ready(3).await;
+    assert_no_violations(&stage);
 }

@@ -11,6 +11,7 @@ use orion_apiserver::{ApiServer, Controllers};
 use orion_crds::condition::{Status, find};
 use orion_crds::group::{ReplicationGroupStatus, condition};
 use orion_crds::{Database, ReplicationGroup};
+use orion_operator::api;
 use orion_operator::cache::Scope;
 use orion_operator::controller::{Controller, Settings};
 use orion_operator::effects::Writes;
@@ -99,7 +100,8 @@ impl Stage {
 
     /// The same, with other lives of certificates.
     pub fn operator_with(&self, writes: Writes, lives: Lives) -> Operator {
-        self.operator_by(self.client.clone(), writes, lives)
+        let config = self.server.config().expect("its address is a URL");
+        self.operator_by(api::connect(config).expect("a client"), writes, lives)
     }
 
     /// The same, with another way to the API server.
