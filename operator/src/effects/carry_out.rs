@@ -3,7 +3,8 @@
 use super::Error;
 use super::group::Look;
 use super::nodes::{settled, wire_role};
-use super::objects::by_us;
+use super::objects::{by_us, only};
+use super::observe::is_to_go;
 use crate::cache::ObjectKey;
 use crate::metrics;
 use crate::names::{self, MemberName};
@@ -11,7 +12,7 @@ use crate::plan::{Action, MemberSeen, Refusal, Restart, action_notice, is_to_run
 use crate::render::{MemberTemplate, claim_growth, recovery_pod, statefulset};
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
-use kube::api::{DeleteParams, Patch, PatchParams, PostParams, Preconditions, PropagationPolicy};
+use kube::api::{DeleteParams, Patch, PatchParams, PostParams, PropagationPolicy};
 use kube::{Api, Resource, ResourceExt};
 use orion_api::Kind;
 use orion_api::admin::ChangeMembers;
@@ -259,10 +260,17 @@ impl Look<'_> {
 
     async fn delete_claim(&self, member: &MemberName) -> Result<Outcome, Error> {
         let name = member.claim(&self.group.name_any());
+        let key = ObjectKey::new(&self.group.namespace().unwrap_or_default(), &name);
+        // The very one that has the mark: the cache may have its successor by now, or not yet.
+        let claim = self.shared.caches.claims.get(&key);
+        let marked = claim.filter(|claim| is_to_go(claim, self.group));
+        let Some(uid) = marked.and_then(|claim| claim.uid()) else {
+            return Ok(Outcome::Nothing);
+        };
         self.shared.writes.next()?;
         gone_is_well(
             self.api::<PersistentVolumeClaim>()
-                .delete(&name, &DeleteParams::default())
+                .delete(&name, &only(&uid))
                 .await,
         )
     }
@@ -289,6 +297,12 @@ impl Look<'_> {
         self.shared.writes.next()?;
         match how {
             Restart::Delete => gone_is_well(pods.delete(&name, &only(uid)).await),
+            // The server charges the budget before it looks at the uid, and keeps that for two minutes.
+            Restart::Evict
+                if pods.get_opt(&name).await?.and_then(|pod| pod.uid()).as_deref() != Some(uid) =>
+            {
+                Ok(Outcome::Nothing)
+            }
             Restart::Evict => match evict(&pods, &name, uid).await {
                 Err(kube::Error::Api(status)) if status.code == 429 => {
                     Ok(Outcome::Waits(status.message.clone()))
@@ -301,8 +315,8 @@ impl Look<'_> {
 
 /// Evicts this very pod; of its successor the answer is a conflict.
 ///
-/// Not by `Api::evict`: that sends its options as `delete_options`, which the API server ignores. Tested by `an_eviction_spares_the_next_pod_of_the_name`.
-pub async fn evict(pods: &Api<Pod>, name: &str, uid: &str) -> kube::Result<()> {
+/// Not by `Api::evict`: that sends its options as `delete_options`, which the API server ignores. Tested by `no_write_hits_the_next_object_of_the_name`.
+pub(super) async fn evict(pods: &Api<Pod>, name: &str, uid: &str) -> kube::Result<()> {
     let eviction = json!({
         "apiVersion": "policy/v1",
         "kind": "Eviction",
@@ -312,17 +326,6 @@ pub async fn evict(pods: &Api<Pod>, name: &str, uid: &str) -> kube::Result<()> {
     let parameters = PostParams::default();
     let answer = pods.create_subresource::<_, Value>("eviction", name, &parameters, &eviction);
     answer.await.map(drop)
-}
-
-/// Deletes this very object, not its successor.
-fn only(uid: &str) -> DeleteParams {
-    DeleteParams {
-        preconditions: Some(Preconditions {
-            uid: Some(uid.to_owned()),
-            resource_version: None,
-        }),
-        ..DeleteParams::default()
-    }
 }
 
 /// What was to be changed is not there any more, or is another one: the next look sees it.

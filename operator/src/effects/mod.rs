@@ -27,11 +27,12 @@ mod sets;
 mod signing;
 mod source;
 mod status;
+#[cfg(test)]
+mod successors;
 mod trouble;
 mod unwanted;
 mod validity;
 
-pub use carry_out::evict;
 pub use database::reconcile_database;
 pub use error::Error;
 pub use events::Events;

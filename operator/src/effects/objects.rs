@@ -10,9 +10,9 @@
 use super::{Error, Shared, Writes};
 use crate::cache::{Caches, Content, Identity, ObjectKey, Owned};
 use crate::names::MANAGER;
-use kube::api::{DeleteParams, DynamicObject, Patch, PatchParams, PostParams};
+use kube::api::{DeleteParams, DynamicObject, Patch, PatchParams, PostParams, Preconditions};
 use kube::core::{ApiResource, GroupVersionKind};
-use kube::{Api, Client};
+use kube::{Api, Client, ResourceExt};
 use serde_json::{Map, Value, json};
 
 /// What came of an object.
@@ -163,9 +163,14 @@ impl<'a> Objects<'a> {
         }
     }
 
-    /// Writes over the very version that was read. False: another one is there by now, and nothing was written.
+    /// Writes over the very version of a Secret that was read. False: another one is there by now, or none, and nothing was written.
     pub(super) async fn replace(&self, wanted: &Value, version: u64) -> Result<bool, Error> {
+        let Some(there) = self.caches.secrets.entry(&key(wanted)) else {
+            return Ok(false);
+        };
         let mut versioned = wanted.clone();
+        // By a version alone an apply would make a deleted one again, with its old keys.
+        versioned["metadata"]["uid"] = Value::from(there.uid.as_str());
         versioned["metadata"]["resourceVersion"] = Value::from(version.to_string());
         let parameters = PatchParams::apply(MANAGER).force();
         self.writes.next()?;
@@ -229,15 +234,30 @@ impl<'a> Objects<'a> {
         let Some(found) = self.get(object).await? else {
             return Ok(false);
         };
+        let parameters = DeleteParams {
+            preconditions: only(&found.uid().unwrap_or_default()).preconditions,
+            ..parameters.clone()
+        };
         let found = serde_json::to_value(found)?;
         if owner(&found) != owner(object) || found["metadata"]["deletionTimestamp"].is_string() {
             return Ok(false);
         }
         self.writes.next()?;
-        match self.api(object).delete(name(object), parameters).await {
-            Err(kube::Error::Api(status)) if status.is_not_found() => Ok(false),
+        match self.api(object).delete(name(object), &parameters).await {
+            Err(kube::Error::Api(status)) if status.is_not_found() || status.is_conflict() => Ok(false),
             other => Ok(other.map(|_| true)?),
         }
+    }
+}
+
+/// Deletes this very object, not its successor.
+pub(super) fn only(uid: &str) -> DeleteParams {
+    DeleteParams {
+        preconditions: Some(Preconditions {
+            uid: Some(uid.to_owned()),
+            resource_version: None,
+        }),
+        ..DeleteParams::default()
     }
 }
 

@@ -163,8 +163,13 @@ fn see_pod(seen: &mut MemberSeen, pod: &Pod) {
     });
 }
 
-fn claim_seen(claim: &PersistentVolumeClaim, group: &ReplicationGroup) -> ClaimSeen {
+/// Whether this very group has marked it.
+pub(super) fn is_to_go(claim: &PersistentVolumeClaim, group: &ReplicationGroup) -> bool {
     let removed_from = claim.annotations().get(names::REMOVED);
+    removed_from.is_some() && removed_from == group.metadata.uid.as_ref()
+}
+
+fn claim_seen(claim: &PersistentVolumeClaim, group: &ReplicationGroup) -> ClaimSeen {
     ClaimSeen {
         is_lost: claim
             .status
@@ -174,7 +179,7 @@ fn claim_seen(claim: &PersistentVolumeClaim, group: &ReplicationGroup) -> ClaimS
         size: requested(claim),
         machine: claim.annotations().get(SELECTED_NODE).cloned(),
         volume: claim.spec.as_ref().and_then(|spec| spec.volume_name.clone()),
-        is_to_go: removed_from.is_some() && removed_from == group.metadata.uid.as_ref(),
+        is_to_go: is_to_go(claim, group),
         is_bound: is_ours(&claim.metadata, group),
     }
 }

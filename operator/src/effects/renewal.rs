@@ -143,6 +143,8 @@ mod tests {
             revision: TEMPLATE_REVISION,
         };
         let wanted = authority_secret(&context, &[]);
+        let metadata = serde_json::from_value(wanted["metadata"].clone()).expect("metadata");
+        shared.caches.wrote("Secret", &metadata, Default::default());
         let is_written = Objects::of(&shared).replace(&wanted, 7).await;
         assert!(
             !is_written.expect("a conflict is no error"),

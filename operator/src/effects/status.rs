@@ -1,4 +1,4 @@
-//! All writes of status: applied by a manager of their own, so that what is left out goes; only where something differs.
+//! All writes of status: as a whole, so that what is left out goes; only where something differs.
 
 use super::{Error, Writes};
 use crate::names::STATUS_MANAGER;
@@ -10,6 +10,9 @@ use serde_json::json;
 use std::fmt::Debug;
 
 /// Writes the status of an object, if it is another one. Returns the object as the server has it then.
+///
+/// INVARIANT: never onto the next object of its name, which would take the group or the database for its own. The server ignores the uid in an
+/// apply to a status, and a version would lose what was just done to whoever changes a label. Tested by `no_write_hits_the_next_object_of_the_name`.
 pub(crate) async fn write<K, S>(
     api: &Api<K>,
     writes: &Writes,
@@ -24,16 +27,16 @@ where
     if before == Some(status) {
         return Ok(None);
     }
-    let patch = json!({
-        "apiVersion": K::api_version(&()), "kind": K::kind(&()),
-        "metadata": { "name": object.name_any(), "uid": object.uid() },
-        "status": status
-    });
+    let patch = Patch::<()>::Json(serde_json::from_value(json!([
+        { "op": "test", "path": "/metadata/uid", "value": object.uid() },
+        { "op": "add", "path": "/status", "value": status },
+    ]))?);
     writes.next()?;
-    let parameters = PatchParams::apply(STATUS_MANAGER).force();
-    let written = api
-        .patch_status(&object.name_any(), &parameters, &Patch::Apply(&patch))
-        .await?;
+    let parameters = PatchParams {
+        field_manager: Some(STATUS_MANAGER.into()),
+        ..PatchParams::default()
+    };
+    let written = api.patch_status(&object.name_any(), &parameters, &patch).await?;
     Ok(Some(written))
 }
 

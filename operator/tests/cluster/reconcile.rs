@@ -10,7 +10,7 @@ use orion_api::admin::CreateDatabase;
 use orion_crds::condition::Status;
 use orion_crds::database::Phase as DatabasePhase;
 use orion_crds::group::{condition, reason};
-use orion_operator::effects::{Writes, evict};
+use orion_operator::effects::Writes;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -130,28 +130,6 @@ async fn a_roll_changes_all_pods_and_a_bad_image_only_one() {
     stage.change_group(json!({"spec": {"image": "orion:2"}})).await;
     stage.group_is_ready(3).await;
     assert_no_violations(&stage);
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn an_eviction_spares_the_next_pod_of_the_name() {
-    let stage = Stage::new().await;
-    let pods: Api<Pod> = Api::namespaced(stage.client.clone(), &stage.namespace);
-    let pod = json!({"metadata": {"name": "x"}, "spec": {"containers": [{"name": "x", "image": "x"}]}});
-    let pod = serde_json::from_value(pod).expect("a pod");
-    let make = async || {
-        let made = pods.create(&PostParams::default(), &pod).await;
-        made.expect("it is taken").uid().expect("it has one")
-    };
-    let first = make().await;
-    // On no machine it is gone at once.
-    evict(&pods, "x", &first).await.expect("it is evicted");
-    let second = make().await;
-    let late = evict(&pods, "x", &first).await;
-    assert!(
-        matches!(&late, Err(kube::Error::Api(status)) if status.is_conflict()),
-        "{late:?}"
-    );
-    assert_eq!(pods.get("x").await.expect("it is there").uid(), Some(second));
 }
 
 /// Waits until a field of the pod's template is so.
