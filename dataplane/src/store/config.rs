@@ -247,14 +247,23 @@ fn open_directory(config: &Config) -> Result<Arc<dyn ObjectStore>, ConfigError> 
 }
 
 fn open_s3(config: &Config) -> Result<Arc<dyn ObjectStore>, ConfigError> {
-    let mut builder = match config.credentials {
+    let given = match config.credentials {
         Credentials::Environment => AmazonS3Builder::from_env(),
         _ => AmazonS3Builder::new().with_region("us-east-1"),
-    }
-    .with_bucket_name(config.host("the bucket")?)
-    .with_conditional_put(S3ConditionalPut::ETagMatch)
-    .with_client_options(config.client()?)
-    .with_retry(config.retries());
+    };
+    open_s3_over(given, config)
+}
+
+/// `config` counts for more than what is `given` by the environment.
+pub(super) fn open_s3_over(
+    given: AmazonS3Builder,
+    config: &Config,
+) -> Result<Arc<dyn ObjectStore>, ConfigError> {
+    let mut builder = given
+        .with_bucket_name(config.host("the bucket")?)
+        .with_conditional_put(S3ConditionalPut::ETagMatch)
+        .with_client_options(config.client()?)
+        .with_retry(config.retries());
     for (key, name) in [
         (AmazonS3ConfigKey::AccessKeyId, "AWS_ACCESS_KEY_ID"),
         (AmazonS3ConfigKey::Token, "AWS_SESSION_TOKEN"),
@@ -269,14 +278,16 @@ fn open_s3(config: &Config) -> Result<Arc<dyn ObjectStore>, ConfigError> {
     if let Some(region) = &config.region {
         builder = builder.with_region(region);
     }
-    let of_environment = builder.get_config_value(&AmazonS3ConfigKey::Endpoint);
+    // `AWS_ENDPOINT_URL_S3` goes before `AWS_ENDPOINT_URL`, also in the builder.
+    let keys = [AmazonS3ConfigKey::S3Endpoint, AmazonS3ConfigKey::Endpoint];
+    let of_environment = keys.iter().find_map(|key| builder.get_config_value(key));
     builder = match config.endpoint.clone().or(of_environment) {
         None => builder.with_virtual_hosted_style_request(!config.path_style),
         Some(server) => {
             let hosted = virtual_host(&server, config.host("the bucket")?).filter(|_| !config.path_style);
             builder
                 .with_virtual_hosted_style_request(hosted.is_some())
-                .with_endpoint(hosted.unwrap_or(server))
+                .with_config(AmazonS3ConfigKey::S3Endpoint, hosted.unwrap_or(server))
         }
     };
     builder = match &config.credentials {

@@ -271,3 +271,24 @@ async fn the_bucket_is_named_in_the_host_or_in_the_path() {
         line = first_line => assert_eq!(line.as_deref(), Some("GET /bucket/prefix/object HTTP/1.1")),
     }
 }
+
+#[test]
+fn an_endpoint_of_the_environment_gets_the_bucket_and_yields_to_the_configured_one() {
+    use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey};
+    let mut config = Config::new("s3://bucket/prefix".parse().expect("a URL"));
+    config.credentials = Credentials::Keys {
+        id: "id".into(),
+        secret: config::Secret("secret".into()),
+    };
+    for key in [AmazonS3ConfigKey::Endpoint, AmazonS3ConfigKey::S3Endpoint] {
+        for (configured, host) in [(None, "given.test"), (Some("https://own.test"), "own.test")] {
+            config.endpoint = configured.map(str::to_owned);
+            let given = AmazonS3Builder::new().with_config(key, "https://given.test");
+            let opened = format!("{:?}", config::open_s3_over(given, &config).expect("it opens"));
+            assert!(
+                opened.contains(&format!("\"https://bucket.{host}\"")),
+                "{key:?}: {opened}"
+            );
+        }
+    }
+}
