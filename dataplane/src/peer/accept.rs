@@ -18,6 +18,9 @@ const HANDSHAKE: Duration = Duration::from_secs(2);
 /// Handshakes at a time. With more the oldest is given up.
 const HANDSHAKES_MAX: usize = 256;
 
+/// After the system had no descriptor or memory for a connection.
+const PAUSE: Duration = Duration::from_millis(100);
+
 /// Those of `incoming` that begin to speak.
 pub(super) fn in_the_clear(incoming: TcpIncoming) -> impl Stream<Item = io::Result<TcpStream>> {
     after_handshake(incoming, |stream| async move {
@@ -30,7 +33,7 @@ pub(super) fn after_handshake<T, F: Future<Output = Option<T>>>(
     incoming: TcpIncoming,
     handshake: impl Fn(TcpStream) -> F,
 ) -> impl Stream<Item = io::Result<T>> {
-    let handshakes = incoming.map(move |accepted| {
+    let handshakes = with_pauses(incoming).map(move |accepted| {
         let begun = accepted.map(&handshake);
         async move {
             match begun {
@@ -40,6 +43,28 @@ pub(super) fn after_handshake<T, F: Future<Output = Option<T>>>(
         }
     });
     newest(handshakes, HANDSHAKES_MAX).filter_map(future::ready)
+}
+
+/// Without descriptors each attempt fails at once, and tonic would go on trying on Raft's thread, and say nothing.
+fn with_pauses<T>(incoming: impl Stream<Item = io::Result<T>>) -> impl Stream<Item = io::Result<T>> {
+    let mut has_failed = false;
+    incoming.then(move |accepted| {
+        let is_of_the_connection = |error: &&io::Error| error.kind() == io::ErrorKind::ConnectionAborted;
+        let failure = accepted
+            .as_ref()
+            .err()
+            .filter(|error| !is_of_the_connection(error));
+        if let Some(error) = failure.filter(|_| !has_failed) {
+            tracing::warn!(%error, "no connection of a peer can be taken for now");
+        }
+        has_failed = failure.is_some();
+        async move {
+            if has_failed {
+                tokio::time::sleep(PAUSE).await;
+            }
+            accepted
+        }
+    })
 }
 
 /// What comes of the newest `most` of these at a time, as it comes; older ones that are not done by then are dropped.
@@ -83,6 +108,20 @@ mod tests {
         let all = silent.chain([future::ready(7).boxed()]);
         let mut done = Box::pin(newest(stream::iter(all).chain(stream::pending()), 3));
         assert_eq!(done.next().await, Some(7));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_port_without_descriptors_does_not_spin() {
+        let lacking = || Err(io::Error::from(rustix::io::Errno::MFILE));
+        let attempts = [
+            lacking(),
+            lacking(),
+            Err(io::ErrorKind::ConnectionAborted.into()),
+            Ok(()),
+        ];
+        let began = tokio::time::Instant::now();
+        assert_eq!(with_pauses(stream::iter(attempts)).count().await, 4);
+        assert_eq!(began.elapsed(), 2 * PAUSE);
     }
 
     #[tokio::test]
