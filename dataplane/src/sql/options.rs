@@ -131,8 +131,8 @@ impl Default for Limits {
             arguments: 256,
             // A tenth of SQLite's, a MiB of SQL does not need more.
             vdbe_operations: 25_000_000,
-            // Each level is a frame of a few KiB on the heap.
-            trigger_depth: 100,
+            // SQLite's own: it is also the length of a chain of rows that a foreign key's action follows. Each level is a frame of a few KiB on the heap.
+            trigger_depth: 1000,
             // A pattern costs its length times the text's, in one call that nothing ends: with a value of the largest
             // size 10 s for LIKE and 25 s for GLOB. SQLite's 50,000 would be an hour.
             like_pattern_bytes: 256,

@@ -804,3 +804,34 @@ fn statistics_of_large_keys_cost_a_connection_no_memory() {
     assert_eq!(integer(&mut reader, "SELECT max(rowid) FROM t"), 8);
     assert!(reader.memory_used() < 1 << 20, "{}", reader.memory_used());
 }
+
+#[test]
+fn a_foreign_key_cascades_as_far_as_in_sqlite() {
+    let (_, mut connection) = writer();
+    script(
+        &mut connection,
+        "CREATE TABLE t (id INTEGER PRIMARY KEY, parent REFERENCES t ON DELETE CASCADE);
+         WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 990) INSERT INTO t SELECT i, nullif(i - 1, 0) FROM n;
+         DELETE FROM t WHERE id = 1",
+    );
+    assert!(rows(&mut connection, "SELECT id FROM t").is_empty());
+}
+
+/// Each of them is compiled within the one before.
+#[test]
+fn a_long_chain_of_triggers_overflows_no_stack() {
+    let (_, mut connection) = writer();
+    let link = |n: usize| {
+        format!(
+            "CREATE TABLE t{0} (a); CREATE TRIGGER r{0} AFTER INSERT ON t{n} BEGIN INSERT INTO t{0} VALUES (1); END;",
+            n + 1
+        )
+    };
+    let chain: String = (0..1100).map(link).collect();
+    script(
+        &mut connection,
+        &format!("BEGIN; CREATE TABLE t0 (a); {chain} COMMIT"),
+    );
+    error(&mut connection, "INSERT INTO t0 VALUES (1)");
+    script(&mut connection, "INSERT INTO t1000 VALUES (1)");
+}
