@@ -409,7 +409,7 @@ spec:
                           type: string
                         terminationGracePeriodSeconds:
                           default: 60
-                          description: How long a node may take to hand over and to stop.
+                          description: How long a node may take to hand over and to stop, with the 5 s for which it goes on until the Services know.
                           format: int32
                           maximum: 3600
                           minimum: 10
@@ -577,7 +577,7 @@ spec:
                     - message: no part of the prefix may be empty, . or ..
                       rule: "!self.matches('^[a-z0-9]+://[^/]+.*(//|/[.][.]?(/|$))')"
                   workloadIdentity:
-                    description: A ServiceAccount that the cloud knows, instead of a Secret.
+                    description: "A ServiceAccount that the cloud knows, instead of a Secret. On Azure the pods also need the label `azure.workload.identity/use: \"true\"`."
                     properties:
                       serviceAccountName:
                         description: Its name, in the group's namespace; a person makes it.
@@ -595,6 +595,8 @@ spec:
                   rule: "self.url == oldSelf.url"
                 - message: "objectStore: set exactly one of credentialsSecret and workloadIdentity (neither for file://)"
                   rule: "[has(self.credentialsSecret), has(self.workloadIdentity), self.url.startsWith('file:')].filter(x, x).size() == 1"
+                - message: "objectStore.endpoint: with a workloadIdentity on Azure it names the account; write https://<account>.blob.core.windows.net"
+                  rule: "!self.url.startsWith('az:') || !has(self.workloadIdentity) || has(self.endpoint)"
               overlay:
                 default: {}
                 description: Pages that are committed and not yet in the object store.

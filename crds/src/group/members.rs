@@ -178,7 +178,7 @@ pub struct Pod {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 253))]
     pub scheduler_name: Option<String>,
-    /// How long a node may take to hand over and to stop.
+    /// How long a node may take to hand over and to stop, with the 5 s for which it goes on until the Services know.
     #[serde(default = "grace")]
     #[schemars(range(min = 10, max = 3600))]
     pub termination_grace_period_seconds: u32,

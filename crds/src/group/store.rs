@@ -21,7 +21,7 @@ const ENDPOINT_RULES: [Rule; 1] = [rule(
     "write https://host or http://host:port",
 )];
 
-const RULES: [Rule; 2] = [
+const RULES: [Rule; 3] = [
     rule(
         "self.url == oldSelf.url",
         "objectStore.url: cannot change; make a group at the new URL and move the databases",
@@ -29,6 +29,10 @@ const RULES: [Rule; 2] = [
     rule(
         "[has(self.credentialsSecret), has(self.workloadIdentity), self.url.startsWith('file:')].filter(x, x).size() == 1",
         "objectStore: set exactly one of credentialsSecret and workloadIdentity (neither for file://)",
+    ),
+    rule(
+        "!self.url.startsWith('az:') || !has(self.workloadIdentity) || has(self.endpoint)",
+        "objectStore.endpoint: with a workloadIdentity on Azure it names the account; write https://<account>.blob.core.windows.net",
     ),
 ];
 
@@ -60,7 +64,7 @@ pub struct ObjectStore {
     /// Secret whose keys are the store's variables, such as AWS_ACCESS_KEY_ID. Changes need no restart.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub credentials_secret: Option<LocalRef>,
-    /// A ServiceAccount that the cloud knows, instead of a Secret.
+    /// A ServiceAccount that the cloud knows, instead of a Secret. On Azure the pods also need the label `azure.workload.identity/use: "true"`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub workload_identity: Option<WorkloadIdentity>,
 }

@@ -213,6 +213,19 @@ async fn groups_are_taken_or_refused_with_a_sentence() {
             spec(json!({"overlay": {"nodeBytes": "lots"}})),
             Some("overlay.nodeBytes"),
         ),
+        (
+            store(
+                json!({"url": "az://container", "credentialsSecret": null, "workloadIdentity": {"serviceAccountName": "x"}}),
+            ),
+            Some("it names the account"),
+        ),
+        (
+            store(json!({
+                "url": "az://container", "endpoint": "https://a.blob.core.windows.net",
+                "credentialsSecret": null, "workloadIdentity": {"serviceAccountName": "x"}
+            })),
+            None,
+        ),
         (cache(json!({"pageBytes": 1048576, "wakingBytes": 0})), None),
         (cache(json!({"pageBytes": "64Gi", "wakingBytes": "2Gi"})), None),
         (cache(json!({"pageBytes": "500m"})), Some("at least 1Mi")),

@@ -11,11 +11,11 @@
 use super::credentials::{self, CredentialsError};
 use super::directory::Directory;
 use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey, S3ConditionalPut};
-use object_store::azure::MicrosoftAzureBuilder;
-use object_store::gcp::GoogleCloudStorageBuilder;
+use object_store::azure::{AzureConfigKey, MicrosoftAzureBuilder};
+use object_store::gcp::{GoogleCloudStorageBuilder, GoogleConfigKey};
 use object_store::memory::InMemory;
 use object_store::prefix::PrefixStore;
-use object_store::{BackoffConfig, Certificate, ClientOptions, ObjectStore, RetryConfig};
+use object_store::{BackoffConfig, Certificate, ClientConfigKey, ClientOptions, ObjectStore, RetryConfig};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -189,18 +189,34 @@ impl Config {
         }
     }
 
-    fn client(&self) -> Result<ClientOptions, ConfigError> {
+    /// They take the place of all that a builder has from the environment: what is to stay of that is `given`.
+    fn client(
+        &self,
+        given: impl Fn(ClientConfigKey) -> Option<String>,
+    ) -> Result<ClientOptions, ConfigError> {
+        use ClientConfigKey::{AllowHttp, ProxyCaCertificate, ProxyExcludes, ProxyUrl};
         let mut options = ClientOptions::new()
             .with_timeout(self.retry.attempt)
-            .with_connect_timeout(self.retry.attempt.min(Duration::from_secs(5)))
-            .with_allow_http(self.allow_http);
+            .with_connect_timeout(self.retry.attempt.min(Duration::from_secs(5)));
+        for key in [AllowHttp, ProxyUrl, ProxyCaCertificate, ProxyExcludes] {
+            if let Some(value) = given(key) {
+                options = options.with_config(key, value);
+            }
+        }
+        if self.allow_http {
+            options = options.with_allow_http(true);
+        }
         if let Some(path) = &self.ca_bundle {
             let failed = |source| ConfigError::CaBundle {
                 path: path.clone(),
                 source,
             };
             let pem = std::fs::read(path).map_err(|error| failed(error.into()))?;
-            for certificate in Certificate::from_pem_bundle(&pem).map_err(|error| failed(error.into()))? {
+            let certificates = Certificate::from_pem_bundle(&pem).map_err(|error| failed(error.into()))?;
+            if certificates.is_empty() {
+                return Err(failed("it has no certificate in PEM".into()));
+            }
+            for certificate in certificates {
                 options = options.with_root_certificate(certificate);
             }
         }
@@ -259,10 +275,11 @@ pub(super) fn open_s3_over(
     given: AmazonS3Builder,
     config: &Config,
 ) -> Result<Arc<dyn ObjectStore>, ConfigError> {
+    let client = config.client(|key| given.get_config_value(&AmazonS3ConfigKey::Client(key)))?;
     let mut builder = given
         .with_bucket_name(config.host("the bucket")?)
         .with_conditional_put(S3ConditionalPut::ETagMatch)
-        .with_client_options(config.client()?)
+        .with_client_options(client)
         .with_retry(config.retries());
     for (key, name) in [
         (AmazonS3ConfigKey::AccessKeyId, "AWS_ACCESS_KEY_ID"),
@@ -271,9 +288,6 @@ pub(super) fn open_s3_over(
         if let Some(text) = builder.get_config_value(&key).filter(|text| !text.is_empty()) {
             credentials::one_line(name, text)?;
         }
-    }
-    if config.allow_http {
-        builder = builder.with_allow_http(true);
     }
     if let Some(region) = &config.region {
         builder = builder.with_region(region);
@@ -316,13 +330,15 @@ pub(super) fn virtual_host(server: &str, bucket: &str) -> Option<String> {
 }
 
 fn open_google(config: &Config) -> Result<Arc<dyn ObjectStore>, ConfigError> {
-    let mut builder = match config.credentials {
+    let given = match config.credentials {
         Credentials::Environment => GoogleCloudStorageBuilder::from_env(),
         _ => GoogleCloudStorageBuilder::new(),
-    }
-    .with_bucket_name(config.host("the bucket")?)
-    .with_client_options(config.client()?)
-    .with_retry(config.retries());
+    };
+    let client = config.client(|key| given.get_config_value(&GoogleConfigKey::Client(key)))?;
+    let mut builder = given
+        .with_bucket_name(config.host("the bucket")?)
+        .with_client_options(client)
+        .with_retry(config.retries());
     if let Some(endpoint) = &config.endpoint {
         builder = builder.with_base_url(endpoint);
     }
@@ -341,18 +357,24 @@ fn open_google(config: &Config) -> Result<Arc<dyn ObjectStore>, ConfigError> {
 }
 
 fn open_azure(config: &Config) -> Result<Arc<dyn ObjectStore>, ConfigError> {
-    let mut builder = match config.credentials {
+    let given = match config.credentials {
         Credentials::Environment => MicrosoftAzureBuilder::from_env(),
         _ => MicrosoftAzureBuilder::new(),
-    }
-    .with_container_name(config.host("the container")?)
-    .with_client_options(config.client()?)
-    .with_retry(config.retries());
-    if config.allow_http {
-        builder = builder.with_allow_http(true);
-    }
+    };
+    let client = config.client(|key| given.get_config_value(&AzureConfigKey::Client(key)))?;
+    let mut builder = given
+        .with_container_name(config.host("the container")?)
+        .with_client_options(client)
+        .with_retry(config.retries());
     if let Some(endpoint) = &config.endpoint {
         builder = builder.with_endpoint(endpoint.clone());
+        // A workload identity names no account; `https://<account>.blob.core.windows.net` does.
+        let url = Url::parse(endpoint).ok();
+        if let Some((account, _)) = url.as_ref().and_then(|url| url.domain()?.split_once('.'))
+            && builder.get_config_value(&AzureConfigKey::AccountName).is_none()
+        {
+            builder = builder.with_account(account);
+        }
     }
     builder = match &config.credentials {
         Credentials::Environment => {

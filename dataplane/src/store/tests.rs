@@ -292,3 +292,52 @@ fn an_endpoint_of_the_environment_gets_the_bucket_and_yields_to_the_configured_o
         }
     }
 }
+
+#[tokio::test]
+async fn the_environment_may_name_a_proxy_and_allow_http() {
+    use object_store::ClientConfigKey::{AllowHttp, ProxyUrl};
+    use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey};
+    use tokio::io::{AsyncBufReadExt, BufReader};
+    let proxy = tokio::net::TcpListener::bind("127.0.0.1:0")
+        .await
+        .expect("a port");
+    let address = format!("http://{}", proxy.local_addr().expect("bound"));
+    let given = AmazonS3Builder::new()
+        .with_endpoint("http://127.0.0.1:1")
+        .with_config(AmazonS3ConfigKey::Client(AllowHttp), "true")
+        .with_config(AmazonS3ConfigKey::Client(ProxyUrl), address);
+    let mut config = Config::new("s3://bucket".parse().expect("a URL"));
+    config.credentials = Credentials::Keys {
+        id: "id".into(),
+        secret: config::Secret("secret".into()),
+    };
+    let store = Store::wrap(config::open_s3_over(given, &config).expect("it opens"));
+    let first_line = async {
+        let (socket, _) = proxy.accept().await.expect("a client");
+        BufReader::new(socket)
+            .lines()
+            .next_line()
+            .await
+            .expect("a request")
+    };
+    let path = Path::from("object");
+    tokio::select! {
+        got = store.get(&path) => panic!("nobody answers: {got:?}"),
+        line = first_line => assert_eq!(line.as_deref(), Some("GET http://127.0.0.1:1/bucket/object HTTP/1.1")),
+    }
+}
+
+#[test]
+fn on_azure_the_endpoint_may_name_the_account() {
+    let mut config = Config::new("az://container/prefix".parse().expect("a URL"));
+    config.endpoint = Some("https://account.blob.core.windows.net".into());
+    Store::open(&config).expect("it opens");
+}
+
+#[test]
+fn a_bundle_without_a_certificate_is_refused() {
+    let empty = tempfile::NamedTempFile::new().expect("a file");
+    let mut config = Config::new("s3://bucket".parse().expect("a URL"));
+    config.ca_bundle = Some(empty.path().to_owned());
+    assert!(matches!(Store::open(&config), Err(ConfigError::CaBundle { .. })));
+}
