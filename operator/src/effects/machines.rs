@@ -7,6 +7,7 @@ use crate::names::MemberName;
 use crate::plan::{MemberSeen, PodTroubleKind};
 use k8s_openapi::api::core::v1::{Node, NodeSelectorTerm, PersistentVolume};
 use kube::Api;
+use kube::api::ListParams;
 use std::collections::BTreeMap;
 
 /// Label by which volumes are tied to a machine.
@@ -24,15 +25,17 @@ pub(super) async fn look(shared: &Shared, members: &mut BTreeMap<MemberName, Mem
             pod.zone = key.and_then(|key| shared.caches.machines.get(&key)?.zone.clone());
         }
         if let Some((machine, volume)) = in_question(seen) {
-            let is_lost = is_gone(shared, machine).await && is_tied(shared, volume, machine).await;
-            seen.machine_is_gone = is_lost;
+            seen.machine_is_gone = match machine {
+                Some(machine) => is_gone(shared, machine).await && is_tied(shared, volume, machine).await,
+                None => has_lost_its_machine(shared, volume).await,
+            };
         }
     }
 }
 
 /// The machine without which a member might not run, and its volume: the pod's machine, or the one that the disk was made for where
-/// the pod finds no other.
-fn in_question(seen: &MemberSeen) -> Option<(&str, &str)> {
+/// the pod finds no other. No claim says that of a volume that a person made.
+fn in_question(seen: &MemberSeen) -> Option<(Option<&str>, &str)> {
     let pod = seen.pod.as_ref().filter(|pod| !pod.is_ready)?;
     let is_stuck = pod
         .trouble
@@ -40,8 +43,8 @@ fn in_question(seen: &MemberSeen) -> Option<(&str, &str)> {
         .is_some_and(|trouble| trouble.kind == PodTroubleKind::Unschedulable);
     let claim = seen.claim.as_ref()?;
     let machine = match pod.machine.as_deref() {
-        Some(machine) => machine,
-        None if is_stuck => claim.machine.as_deref()?,
+        Some(machine) => Some(machine),
+        None if is_stuck => claim.machine.as_deref(),
         None => return None,
     };
     Some((machine, claim.volume.as_deref()?))
@@ -50,34 +53,46 @@ fn in_question(seen: &MemberSeen) -> Option<(&str, &str)> {
 /// INVARIANT: a volume that can be used elsewhere is not lost with a machine. Tested by
 /// `a_volume_is_lost_with_its_machine_only_if_it_is_tied_to_it`.
 async fn is_tied(shared: &Shared, volume: &str, machine: &str) -> bool {
-    match Api::<PersistentVolume>::all(shared.client.clone())
-        .get_opt(volume)
-        .await
-    {
-        Ok(found) => found.is_some_and(|found| names_only(&found, machine)),
+    host_of(shared, volume).await.as_deref() == Some(machine)
+}
+
+/// Whether it is tied to a host name that no Node in service has. By the label: a Node may be called otherwise.
+async fn has_lost_its_machine(shared: &Shared, volume: &str) -> bool {
+    let Some(host) = host_of(shared, volume).await else {
+        return false;
+    };
+    let of_host = ListParams::default().labels(&format!("{HOSTNAME}={host}"));
+    match Api::<Node>::all(shared.client.clone()).list(&of_host).await {
+        Ok(nodes) => nodes.iter().all(|node| MachineSeen::of(node).is_out_of_service),
         Err(error) => {
-            tracing::warn!(%error, volume, "a volume could not be asked for");
+            tracing::warn!(%error, host, "Nodes could not be asked for");
             false
         }
     }
 }
 
-/// LIMIT: by the label that all machines have, where it says the same as the Node's name. Of other volumes people say that they are
-/// lost.
-fn names_only(volume: &PersistentVolume, machine: &str) -> bool {
-    let affinity = volume.spec.as_ref().and_then(|spec| spec.node_affinity.as_ref());
-    let required = affinity.and_then(|affinity| affinity.required.as_ref());
-    let terms = required.map(|required| required.node_selector_terms.as_slice());
-    let terms = terms.unwrap_or_default();
-    let is_of_machine = |term: &NodeSelectorTerm| {
+async fn host_of(shared: &Shared, volume: &str) -> Option<String> {
+    let found = Api::<PersistentVolume>::all(shared.client.clone())
+        .get_opt(volume)
+        .await;
+    let found = found.inspect_err(|error| tracing::warn!(%error, volume, "a volume could not be asked for"));
+    only_host(&found.ok()??).map(str::to_owned)
+}
+
+/// LIMIT: by the label that all machines have. Of other volumes people say that they are lost.
+fn only_host(volume: &PersistentVolume) -> Option<&str> {
+    fn host(term: &NodeSelectorTerm) -> Option<&str> {
         let mut wishes = term.match_expressions.iter().flatten();
-        wishes.any(|wish| {
-            let values = wish.values.as_deref().unwrap_or_default();
-            wish.key == HOSTNAME && wish.operator == "In" && values == [machine]
+        wishes.find_map(|wish| match wish.values.as_deref()? {
+            [host] if wish.key == HOSTNAME && wish.operator == "In" => Some(host.as_str()),
+            _ => None,
         })
-    };
+    }
+    let required = volume.spec.as_ref()?.node_affinity.as_ref()?.required.as_ref()?;
     // One of the terms is enough for a machine.
-    !terms.is_empty() && terms.iter().all(is_of_machine)
+    let mut hosts = required.node_selector_terms.iter().map(host);
+    let first = hosts.next()??;
+    hosts.all(|other| other == Some(first)).then_some(first)
 }
 
 /// INVARIANT: a machine is gone only if the API server itself says that it has no such Node: the cache may not have a new
@@ -165,12 +180,32 @@ mod tests {
             let affinity = json!({"required": {"nodeSelectorTerms": terms}});
             let volume = json!({"metadata": {"name": "v"}, "spec": {"nodeAffinity": affinity}});
             let volume = serde_json::from_value(volume).expect("a volume");
-            assert_eq!(names_only(&volume, "n1"), is_tied, "{affinity}");
+            assert_eq!(only_host(&volume) == Some("n1"), is_tied, "{affinity}");
         }
-        assert!(
-            !names_only(&PersistentVolume::default(), "n1"),
+        assert_eq!(
+            only_host(&PersistentVolume::default()),
+            None,
             "it can be anywhere"
         );
+    }
+
+    #[tokio::test]
+    async fn a_volume_that_a_person_made_is_lost_when_no_node_in_service_has_its_host_name() {
+        let term = json!({"matchExpressions": [{"key": HOSTNAME, "operator": "In", "values": ["host"]}]});
+        let out = json!([{"key": "node.kubernetes.io/out-of-service", "effect": "NoExecute"}]);
+        for (nodes, is_lost) in [
+            (vec![], true),
+            (vec![node(out)], true),
+            (vec![node(json!([]))], false),
+        ] {
+            // It is read as the volume, and as the list of Nodes.
+            let affinity = json!({"required": {"nodeSelectorTerms": [term]}});
+            let shared = world(
+                200,
+                json!({"metadata": {}, "spec": {"nodeAffinity": affinity}, "items": nodes}),
+            );
+            assert_eq!(has_lost_its_machine(&shared, "v").await, is_lost, "{nodes:?}");
+        }
     }
 
     #[tokio::test]
@@ -178,6 +213,7 @@ mod tests {
         for (status, reason) in [(403, "Forbidden"), (404, "NotFound")] {
             let shared = world(status, failure(status, reason));
             assert!(!is_tied(&shared, "v", "n1").await, "{reason}");
+            assert!(!has_lost_its_machine(&shared, "v").await, "{reason}");
         }
     }
 
@@ -202,11 +238,11 @@ mod tests {
         };
         let stuck = Some(PodTroubleKind::Unschedulable);
         assert_eq!(in_question(&on(Some("n2"), true, None)), None, "it is ready");
-        assert_eq!(in_question(&on(Some("n2"), false, None)), Some(("n2", "v")));
+        assert_eq!(in_question(&on(Some("n2"), false, None)), Some((Some("n2"), "v")));
         assert_eq!(in_question(&on(None, false, None)), None, "it may find a place");
         assert_eq!(
             in_question(&on(None, false, stuck)),
-            Some(("n1", "v")),
+            Some((Some("n1"), "v")),
             "its disk may be there"
         );
         let no_pod = MemberSeen {
