@@ -304,7 +304,8 @@ impl Look<'_> {
                 Ok(Outcome::Nothing)
             }
             Restart::Evict => match evict(&pods, &name, uid).await {
-                Err(kube::Error::Api(status)) if status.code == 429 => {
+                // 500: the pod has more than one budget.
+                Err(kube::Error::Api(status)) if [429, 500].contains(&status.code) => {
                     Ok(Outcome::Waits(status.message.clone()))
                 }
                 other => gone_is_well(other),

@@ -40,7 +40,7 @@ impl Error {
     /// Whether the API server may well answer the same next time: it refuses, a webhook is away, or the answer cannot be read.
     fn may_last(&self) -> bool {
         match self {
-            Error::Kube(kube::Error::Api(status)) => ![409, 429].contains(&status.code),
+            Error::Kube(kube::Error::Api(status)) => ![409, 429, 503, 504].contains(&status.code),
             Error::Kube(kube::Error::SerdeError(_)) => true,
             _ => false,
         }

@@ -145,7 +145,7 @@ async fn a_budget_that_lets_no_pod_go_is_said_and_waited_for() {
     stage.group_is_ready(3).await;
     stage.change_group(json!({"spec": {"image": "orion:2"}})).await;
     let said = stage
-        .group_has(condition::PROGRESSING, Status::False, reason::REFUSED)
+        .group_has(condition::READY, Status::False, reason::REFUSED)
         .await;
     assert!(said.contains("violate the budget"), "{said}");
     is_spent.store(false, Ordering::SeqCst);
