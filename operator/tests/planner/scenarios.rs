@@ -595,6 +595,26 @@ fn a_lost_disk_is_replaced_by_another_member() {
     assert_eq!(exchanges, 1, "one votes for the other at once");
 }
 
+/// As the runbook advises where the new member needs the old one's machine or zone.
+#[test]
+fn a_member_that_is_fenced_first_is_replaced_without_its_pod() {
+    let mut world = settled(3);
+    let old = member("a", 1);
+    world.annotate(names::FENCE, "g-a-1-0");
+    for _ in 0..10 {
+        world.step();
+        world.reconcile(usize::MAX);
+    }
+    world.annotate(names::REPLACE, "g-a-1-0");
+    for _ in 0..60 {
+        assert!(!world.pods.contains_key(&old));
+        world.step();
+        world.reconcile(usize::MAX);
+    }
+    assert!(!world.sets.contains_key(&old) && world.sets.contains_key(&member("a", 3)));
+    assert_eq!(world.voter_ids().len(), 3);
+}
+
 #[test]
 fn of_two_lost_voters_a_new_disk_takes_the_place_of_its_own_member() {
     for (wiped, given_up) in [(3, 4), (4, 3)] {

@@ -11,10 +11,11 @@
 //! 28 s, `LIKE` 40 s, `GLOB` 100 s. LIKE and GLOB stay SQLite's, because only with its own it searches an index for
 //! `LIKE 'abc%'`; their patterns are limited instead (`Limits::like_pattern_bytes`). Linear, and about a second at most:
 //! `printf`, `quote`, `hex`, `upper`, `strftime`, `unistr`, `group_concat`, `json`, `json_pretty`,
-//! `json_group_array`, the other functions of geopoly, those of FTS3 and FTS4, and one path of `json_extract`,
+//! `json_group_array`, the other functions of geopoly, and one path of `json_extract`,
 //! `json_set` or `json_remove`; their number of arguments is limited (`Limits::arguments`).
 //!
 //! LIMIT: `json_remove` and `json_set` with 250 paths from the end of an array of millions take half a minute.
+//! LIMIT: `offsets` and `matchinfo(…, 's')` of FTS3 and FTS4 take the square of the query's words times the row's matches: 1.5 s for 200 and 10,000.
 
 mod bm25;
 mod found;
