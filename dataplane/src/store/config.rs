@@ -189,7 +189,8 @@ impl Config {
         }
     }
 
-    /// They take the place of all that a builder has from the environment: what is to stay of that is `given`.
+    /// They take the place of all that a builder has from the environment: what is to stay of that is `given`. It does not count
+    /// for a server that is configured.
     fn client(
         &self,
         given: impl Fn(ClientConfigKey) -> Option<String>,
@@ -199,7 +200,14 @@ impl Config {
             .with_timeout(self.retry.attempt)
             .with_connect_timeout(self.retry.attempt.min(Duration::from_secs(5)));
         for key in [AllowHttp, ProxyUrl, ProxyCaCertificate, ProxyExcludes] {
-            if let Some(value) = given(key) {
+            // With a proxy of its own the client would forget these, and ask it for the machine's credentials too.
+            let spared = || {
+                std::env::var("NO_PROXY")
+                    .or_else(|_| std::env::var("no_proxy"))
+                    .ok()
+            };
+            let value = given(key).or_else(|| spared().filter(|_| key == ProxyExcludes));
+            if let Some(value) = value.filter(|_| self.endpoint.is_none()) {
                 options = options.with_config(key, value);
             }
         }

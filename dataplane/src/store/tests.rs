@@ -304,6 +304,7 @@ async fn the_environment_may_name_a_proxy_and_allow_http() {
     let address = format!("http://{}", proxy.local_addr().expect("bound"));
     let given = AmazonS3Builder::new()
         .with_endpoint("http://127.0.0.1:1")
+        .with_proxy_excludes("elsewhere.test")
         .with_config(AmazonS3ConfigKey::Client(AllowHttp), "true")
         .with_config(AmazonS3ConfigKey::Client(ProxyUrl), address);
     let mut config = Config::new("s3://bucket".parse().expect("a URL"));
