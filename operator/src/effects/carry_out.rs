@@ -304,14 +304,18 @@ impl Look<'_> {
                 Ok(Outcome::Nothing)
             }
             Restart::Evict => match evict(&pods, &name, uid).await {
-                // 500: the pod has more than one budget.
-                Err(kube::Error::Api(status)) if [429, 500].contains(&status.code) => {
+                Err(kube::Error::Api(status)) if is_of_budgets(&status) => {
                     Ok(Outcome::Waits(status.message.clone()))
                 }
                 other => gone_is_well(other),
             },
         }
     }
+}
+
+/// A budget lets no pod go; or the pod has two, for which the API server has only these words.
+pub(super) fn is_of_budgets(refusal: &kube::core::Status) -> bool {
+    refusal.code == 429 || refusal.message.contains("more than one PodDisruptionBudget")
 }
 
 /// Evicts this very pod; of its successor the answer is a conflict.

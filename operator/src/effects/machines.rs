@@ -117,7 +117,9 @@ mod tests {
     use crate::cache::Entry;
     use crate::plan::{ClaimSeen, PodSeen, PodTrouble};
     use http::{Request, Response};
+    use kube::api::Patch;
     use kube::client::Body;
+    use orion_apiserver::{ApiServer, Controllers};
     use serde_json::{Value, json};
 
     /// A server that answers this to whatever it is asked.
@@ -191,21 +193,40 @@ mod tests {
 
     #[tokio::test]
     async fn a_volume_that_a_person_made_is_lost_when_no_node_in_service_has_its_host_name() {
+        let server = ApiServer::start(Controllers::Off).expect("the API server starts");
+        let shared = Shared::of_tests(server.client().await.expect("it answers"));
         let term = json!({"matchExpressions": [{"key": HOSTNAME, "operator": "In", "values": ["host"]}]});
-        let out = json!([{"key": "node.kubernetes.io/out-of-service", "effect": "NoExecute"}]);
-        for (nodes, is_lost) in [
-            (vec![], true),
-            (vec![node(out)], true),
-            (vec![node(json!([]))], false),
-        ] {
-            // It is read as the volume, and as the list of Nodes.
-            let affinity = json!({"required": {"nodeSelectorTerms": [term]}});
-            let shared = world(
-                200,
-                json!({"metadata": {}, "spec": {"nodeAffinity": affinity}, "items": nodes}),
-            );
-            assert_eq!(has_lost_its_machine(&shared, "v").await, is_lost, "{nodes:?}");
+        let volume = json!({"metadata": {"name": "v"}, "spec": {
+            "capacity": {"storage": "1Gi"}, "accessModes": ["ReadWriteOnce"], "local": {"path": "/disk"},
+            "nodeAffinity": {"required": {"nodeSelectorTerms": [term]}}
+        }});
+        let volume = serde_json::from_value(volume).expect("a volume");
+        let volumes = Api::<PersistentVolume>::all(shared.client.clone());
+        volumes
+            .create(&Default::default(), &volume)
+            .await
+            .expect("it is taken");
+        let nodes = Api::<Node>::all(shared.client.clone());
+        for (name, host) in [("n1", "host"), ("n2", "other")] {
+            let node = json!({"metadata": {"name": name, "labels": {(HOSTNAME): host}}});
+            let node = serde_json::from_value(node).expect("a Node");
+            nodes
+                .create(&Default::default(), &node)
+                .await
+                .expect("it is taken");
         }
+        assert!(!has_lost_its_machine(&shared, "v").await);
+        let out = json!({"spec": {"taints": [{"key": "node.kubernetes.io/out-of-service", "effect": "NoExecute"}]}});
+        nodes
+            .patch("n1", &Default::default(), &Patch::Merge(out))
+            .await
+            .expect("it is there");
+        assert!(has_lost_its_machine(&shared, "v").await);
+        nodes
+            .delete("n1", &Default::default())
+            .await
+            .expect("it is there");
+        assert!(has_lost_its_machine(&shared, "v").await);
     }
 
     #[tokio::test]
@@ -245,6 +266,9 @@ mod tests {
             Some((Some("n1"), "v")),
             "its disk may be there"
         );
+        let mut made_by_hand = on(None, false, stuck);
+        made_by_hand.claim.get_or_insert_default().machine = None;
+        assert_eq!(in_question(&made_by_hand), Some((None, "v")));
         let no_pod = MemberSeen {
             pod: None,
             ..on(None, false, None)

@@ -4,8 +4,9 @@ use super::objects::Objects;
 use super::{Shared, carry_out, status};
 use crate::cache::version;
 use k8s_openapi::api::core::v1::{Pod, Secret};
+use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
-use kube::api::{DeleteParams, PostParams};
+use kube::api::{DeleteParams, Patch, PostParams};
 use kube::runtime::wait::{await_condition, conditions};
 use kube::{Api, Resource, ResourceExt};
 use orion_apiserver::{ApiServer, Controllers};
@@ -54,8 +55,36 @@ async fn an_eviction_spares_it(shared: &Shared) {
         matches!(&late, Err(kube::Error::Api(status)) if status.is_conflict()),
         "{late:?}"
     );
+    let budgets = two_budgets_hold(shared, &pods).await;
+    let held = evict(&next).await;
+    assert!(
+        matches!(&held, Err(kube::Error::Api(status)) if carry_out::is_of_budgets(status)),
+        "{held:?}"
+    );
+    budgets
+        .delete_collection(&DeleteParams::default(), &Default::default())
+        .await
+        .expect("deleted");
     evict(&next).await.expect("it is evicted");
     assert_eq!(pods.get_opt("x").await.expect("it answers"), None);
+}
+
+/// Budgets count only for a pod that runs.
+async fn two_budgets_hold(shared: &Shared, pods: &Api<Pod>) -> Api<PodDisruptionBudget> {
+    let runs = Patch::Merge(json!({"status": {"phase": "Running"}}));
+    pods.patch_status("x", &Default::default(), &runs)
+        .await
+        .expect("it is there");
+    let budgets: Api<PodDisruptionBudget> = Api::default_namespaced(shared.client.clone());
+    for name in ["one", "two"] {
+        let budget = json!({"metadata": {"name": name}, "spec": {"minAvailable": 1, "selector": {}}});
+        let budget = serde_json::from_value(budget).expect("a budget");
+        budgets
+            .create(&PostParams::default(), &budget)
+            .await
+            .expect("it is taken");
+    }
+    budgets
 }
 
 async fn a_status_stays_off_it(shared: &Shared) {

@@ -820,7 +820,6 @@ fn a_foreign_key_cascades_as_far_as_in_sqlite() {
 /// Each of them is compiled within the one before.
 #[test]
 fn a_long_chain_of_triggers_overflows_no_stack() {
-    let (_, mut connection) = writer();
     let link = |n: usize| {
         format!(
             "CREATE TABLE t{0} (a); CREATE TRIGGER r{0} AFTER INSERT ON t{n} BEGIN INSERT INTO t{0} VALUES (1); END;",
@@ -828,10 +827,17 @@ fn a_long_chain_of_triggers_overflows_no_stack() {
         )
     };
     let chain: String = (0..1100).map(link).collect();
-    script(
-        &mut connection,
-        &format!("BEGIN; CREATE TABLE t0 (a); {chain} COMMIT"),
-    );
-    error(&mut connection, "INSERT INTO t0 VALUES (1)");
-    script(&mut connection, "INSERT INTO t1000 VALUES (1)");
+    let patient = move || {
+        let (_, mut connection) = writer();
+        script(
+            &mut connection,
+            &format!("BEGIN; CREATE TABLE t0 (a); {chain} COMMIT"),
+        );
+        let refused = error(&mut connection, "INSERT INTO t0 VALUES (1)").to_string();
+        assert!(refused.contains("nested too deep"), "{refused}");
+        script(&mut connection, "INSERT INTO t110 VALUES (1)");
+        assert_eq!(integer(&mut connection, "SELECT count(*) FROM t1100"), 1);
+    };
+    let thread = std::thread::Builder::new().stack_size(crate::vfs::STACK_BYTES);
+    thread.spawn(patient).expect("a thread").join().expect("no panic");
 }
