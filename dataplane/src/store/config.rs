@@ -199,16 +199,15 @@ impl Config {
         let mut options = ClientOptions::new()
             .with_timeout(self.retry.attempt)
             .with_connect_timeout(self.retry.attempt.min(Duration::from_secs(5)));
-        for key in [AllowHttp, ProxyUrl, ProxyCaCertificate, ProxyExcludes] {
+        if self.endpoint.is_none() {
             // With a proxy of its own the client would forget these, and ask it for the machine's credentials too.
-            let spared = || {
-                std::env::var("NO_PROXY")
-                    .or_else(|_| std::env::var("no_proxy"))
-                    .ok()
-            };
-            let value = given(key).or_else(|| spared().filter(|_| key == ProxyExcludes));
-            if let Some(value) = value.filter(|_| self.endpoint.is_none()) {
-                options = options.with_config(key, value);
+            if let Ok(spared) = std::env::var("NO_PROXY").or_else(|_| std::env::var("no_proxy")) {
+                options = options.with_proxy_excludes(spared);
+            }
+            for key in [AllowHttp, ProxyUrl, ProxyCaCertificate, ProxyExcludes] {
+                if let Some(value) = given(key) {
+                    options = options.with_config(key, value);
+                }
             }
         }
         if self.allow_http {

@@ -240,25 +240,20 @@ async fn upkeep_reads_in_pieces_what_others_read_at_once() {
     assert_eq!(short.kind(), std::io::ErrorKind::UnexpectedEof);
 }
 
-#[tokio::test]
-async fn the_bucket_is_named_in_the_host_or_in_the_path() {
-    use tokio::io::{AsyncBufReadExt, BufReader};
-    let hosted = config::virtual_host("https://s3.example.com:9000", "bucket");
-    assert_eq!(hosted.as_deref(), Some("https://bucket.s3.example.com:9000"));
-
-    let listener = tokio::net::TcpListener::bind("127.0.0.1:0")
-        .await
-        .expect("a port");
-    let mut config = Config::new("s3://bucket/prefix".parse().expect("a URL"));
-    config.endpoint = Some(format!("http://{}", listener.local_addr().expect("bound")));
-    config.allow_http = true;
+fn with_keys(url: &str) -> Config {
+    let mut config = Config::new(url.parse().expect("a URL"));
     config.credentials = Credentials::Keys {
         id: "id".into(),
         secret: config::Secret("secret".into()),
     };
-    let store = Store::open(&config).expect("it opens");
+    config
+}
+
+/// What arrives at `server` when `store` is asked for "object".
+async fn first_line_of_a_get(store: &Store, server: &tokio::net::TcpListener) -> Option<String> {
+    use tokio::io::{AsyncBufReadExt, BufReader};
     let first_line = async {
-        let (socket, _) = listener.accept().await.expect("a client");
+        let (socket, _) = server.accept().await.expect("a client");
         BufReader::new(socket)
             .lines()
             .next_line()
@@ -268,18 +263,32 @@ async fn the_bucket_is_named_in_the_host_or_in_the_path() {
     let path = Path::from("object");
     tokio::select! {
         got = store.get(&path) => panic!("nobody answers: {got:?}"),
-        line = first_line => assert_eq!(line.as_deref(), Some("GET /bucket/prefix/object HTTP/1.1")),
+        line = first_line => line,
     }
+}
+
+#[tokio::test]
+async fn the_bucket_is_named_in_the_host_or_in_the_path() {
+    let hosted = config::virtual_host("https://s3.example.com:9000", "bucket");
+    assert_eq!(hosted.as_deref(), Some("https://bucket.s3.example.com:9000"));
+
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0")
+        .await
+        .expect("a port");
+    let mut config = with_keys("s3://bucket/prefix");
+    config.endpoint = Some(format!("http://{}", listener.local_addr().expect("bound")));
+    config.allow_http = true;
+    let store = Store::open(&config).expect("it opens");
+    assert_eq!(
+        first_line_of_a_get(&store, &listener).await.as_deref(),
+        Some("GET /bucket/prefix/object HTTP/1.1")
+    );
 }
 
 #[test]
 fn an_endpoint_of_the_environment_gets_the_bucket_and_yields_to_the_configured_one() {
     use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey};
-    let mut config = Config::new("s3://bucket/prefix".parse().expect("a URL"));
-    config.credentials = Credentials::Keys {
-        id: "id".into(),
-        secret: config::Secret("secret".into()),
-    };
+    let mut config = with_keys("s3://bucket/prefix");
     for key in [AmazonS3ConfigKey::Endpoint, AmazonS3ConfigKey::S3Endpoint] {
         for (configured, host) in [(None, "given.test"), (Some("https://own.test"), "own.test")] {
             config.endpoint = configured.map(str::to_owned);
@@ -297,7 +306,6 @@ fn an_endpoint_of_the_environment_gets_the_bucket_and_yields_to_the_configured_o
 async fn the_environment_may_name_a_proxy_and_allow_http() {
     use object_store::ClientConfigKey::{AllowHttp, ProxyUrl};
     use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey};
-    use tokio::io::{AsyncBufReadExt, BufReader};
     let proxy = tokio::net::TcpListener::bind("127.0.0.1:0")
         .await
         .expect("a port");
@@ -307,25 +315,12 @@ async fn the_environment_may_name_a_proxy_and_allow_http() {
         .with_proxy_excludes("elsewhere.test")
         .with_config(AmazonS3ConfigKey::Client(AllowHttp), "true")
         .with_config(AmazonS3ConfigKey::Client(ProxyUrl), address);
-    let mut config = Config::new("s3://bucket".parse().expect("a URL"));
-    config.credentials = Credentials::Keys {
-        id: "id".into(),
-        secret: config::Secret("secret".into()),
-    };
+    let config = with_keys("s3://bucket");
     let store = Store::wrap(config::open_s3_over(given, &config).expect("it opens"));
-    let first_line = async {
-        let (socket, _) = proxy.accept().await.expect("a client");
-        BufReader::new(socket)
-            .lines()
-            .next_line()
-            .await
-            .expect("a request")
-    };
-    let path = Path::from("object");
-    tokio::select! {
-        got = store.get(&path) => panic!("nobody answers: {got:?}"),
-        line = first_line => assert_eq!(line.as_deref(), Some("GET http://127.0.0.1:1/bucket/object HTTP/1.1")),
-    }
+    assert_eq!(
+        first_line_of_a_get(&store, &proxy).await.as_deref(),
+        Some("GET http://127.0.0.1:1/bucket/object HTTP/1.1")
+    );
 }
 
 #[test]
