@@ -16,6 +16,7 @@ const GROUND: &[&str] = &[
     "durable",
     "failpoints",
     "lapse",
+    "listener",
     "pause",
     "port",
     "seed",

@@ -30,6 +30,7 @@ pub mod http;
 pub(crate) mod lapse;
 #[cfg(test)]
 mod layers;
+pub(crate) mod listener;
 pub mod log;
 pub(crate) mod materialize;
 pub(crate) mod metrics;

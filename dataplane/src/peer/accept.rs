@@ -3,6 +3,7 @@
 //! INVARIANT: those that say nothing keep no peer out, and no descriptor for long: HTTP/2's probes begin only behind its preface. Tested by
 //! `those_that_say_nothing_keep_nobody_out` and `a_connection_that_says_nothing_is_closed`.
 
+use crate::listener::{PAUSE, is_of_the_connection};
 use futures::future::AbortHandle;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, Stream, StreamExt, future, stream};
@@ -17,9 +18,6 @@ const HANDSHAKE: Duration = Duration::from_secs(2);
 
 /// Handshakes at a time. With more the oldest is given up.
 const HANDSHAKES_MAX: usize = 256;
-
-/// After the system had no descriptor or memory for a connection.
-const PAUSE: Duration = Duration::from_millis(100);
 
 /// Those of `incoming` that begin to speak.
 pub(super) fn in_the_clear(incoming: TcpIncoming) -> impl Stream<Item = io::Result<TcpStream>> {
@@ -49,7 +47,6 @@ pub(super) fn after_handshake<T, F: Future<Output = Option<T>>>(
 fn with_pauses<T>(incoming: impl Stream<Item = io::Result<T>>) -> impl Stream<Item = io::Result<T>> {
     let mut has_failed = false;
     incoming.then(move |accepted| {
-        let is_of_the_connection = |error: &&io::Error| error.kind() == io::ErrorKind::ConnectionAborted;
         let failure = accepted
             .as_ref()
             .err()

@@ -5,6 +5,7 @@ use super::linger::Linger;
 use super::loops::Loops;
 use super::served::{self, Routes};
 use super::table::{Connections, count};
+use crate::listener::{PAUSE, is_of_the_connection};
 use std::future::Future;
 use std::io;
 use std::sync::Arc;
@@ -14,10 +15,6 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::time::{MissedTickBehavior, interval, sleep_until};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
-
-/// Pause after the system had no descriptor or memory for a connection: some may be free by then, and the
-/// connections that wait are kept in the listener's queue.
-const PAUSE: Duration = Duration::from_millis(100);
 
 /// How long idle connections stay open at a stop. A request that crosses the close is lost, and its client cannot know that it was not
 /// run (RFC 9112, 9.5): who is busy sends one more within this, and its reply asks to close. Tested by
@@ -96,15 +93,6 @@ pub async fn serve<A: Accept, R: Routes>(
     // Those that are left then are ended.
     let _ = tokio::time::timeout(GRACE, door.tasks.wait()).await;
     door.close(looks).await;
-}
-
-/// The client left before it was let in.
-fn is_of_the_connection(error: &io::Error) -> bool {
-    use io::ErrorKind::{ConnectionAborted, ConnectionRefused, ConnectionReset, Interrupted, TimedOut};
-    matches!(
-        error.kind(),
-        ConnectionAborted | ConnectionRefused | ConnectionReset | Interrupted | TimedOut
-    )
 }
 
 struct Door<R> {
