@@ -400,7 +400,7 @@ fn values(row: &Row<'_>, budget: &mut Budget) -> rusqlite::Result<Option<Vec<Val
     }
     let mut values = Vec::with_capacity(count);
     for index in 0..count {
-        let value = row.get_ref(index)?;
+        let value = value_of(row, index)?;
         let bytes = match value {
             ValueRef::Text(bytes) | ValueRef::Blob(bytes) => bytes.len() as u64,
             _ => 0,
@@ -415,6 +415,11 @@ fn values(row: &Row<'_>, budget: &mut Budget) -> rusqlite::Result<Option<Vec<Val
         values.push(value);
     }
     Ok(Some(values))
+}
+
+/// SQLite may have to copy a text to end it with a zero, and rusqlite panics where it gets no memory for that.
+pub(super) fn value_of<'r>(row: &'r Row<'_>, index: usize) -> rusqlite::Result<ValueRef<'r>> {
+    quietly(|| row.get_ref(index)).unwrap_or_else(|| Err(failure(rusqlite::ffi::SQLITE_NOMEM)))
 }
 
 pub(super) fn owned(value: ValueRef<'_>) -> Value {

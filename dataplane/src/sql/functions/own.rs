@@ -3,6 +3,7 @@
 //! Each thread that asks has a connection in memory for it, on which nothing was replaced. It is made when it is first
 //! needed, belongs to no database and keeps no data; what an answer takes counts for the connection that runs.
 
+use crate::sql::statement::value_of;
 use crate::vfs::{self, Argument, Buffer, Call, Failure};
 use rusqlite::limits::Limit;
 use rusqlite::types::{Assign, ToSql, ValueRef};
@@ -70,7 +71,7 @@ fn open() -> rusqlite::Result<Connection> {
 
 /// The bytes of a text or a blob; none of NULL.
 pub(super) fn bytes<'r>(row: &'r Row<'_>, column: usize) -> Result<Option<&'r [u8]>, Failure> {
-    Ok(match row.get_ref(column)? {
+    Ok(match value_of(row, column)? {
         ValueRef::Text(bytes) | ValueRef::Blob(bytes) => Some(bytes),
         _ => None,
     })

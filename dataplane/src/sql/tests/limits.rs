@@ -487,6 +487,20 @@ fn what_takes_long_to_prepare_ends_with_its_time() {
 }
 
 #[test]
+fn a_text_that_finds_no_memory_on_its_way_out_is_an_error() {
+    let (_, mut connection) = writer_with(|limits| limits.heap_bytes = 20 << 20);
+    // There is room for it once.
+    let text = "CAST(randomblob(12000000) AS TEXT)";
+    assert_eq!(integer(&mut connection, &format!("SELECT {text} NOT NULL")), 1);
+    let error = error(&mut connection, &format!("SELECT {text}"));
+    assert_eq!(
+        (error.code().name(), error.kind()),
+        ("SQLITE_NOMEM", Kind::TooLarge)
+    );
+    assert_eq!(integer(&mut connection, "SELECT 1"), 1);
+}
+
+#[test]
 fn a_transaction_that_preparing_ends_is_lost() {
     let (_, mut connection) = writer();
     let long = vec!["SELECT x * 1 + x * 2 + x * 3 + x * 4 FROM t"; 400].join(" UNION ALL ");
