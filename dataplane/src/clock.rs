@@ -20,6 +20,11 @@ pub(crate) fn now_ms() -> u64 {
     now
 }
 
+/// Whole seconds of a monotonic clock. Far cheaper than `Instant`: it is the system's last tick.
+pub(crate) fn coarse_seconds() -> i64 {
+    clock_gettime(ClockId::MonotonicCoarse).tv_sec
+}
+
 /// What this thread has had of the cores, so far.
 pub(crate) fn thread_time() -> Duration {
     cpu_time(ClockId::ThreadCPUTime)

@@ -19,6 +19,7 @@
 
 use super::allocator;
 use super::quota::Quota;
+use crate::clock::coarse_seconds;
 use rusqlite::ffi::{self, sqlite3_mem_methods};
 use std::cell::Cell;
 use std::ffi::{c_int, c_void};
@@ -56,9 +57,12 @@ const BRIEF_DEPTH_MAX: usize = 128 << 10;
 /// Allocations between two looks at the clock: more than most statements need.
 const BETWEEN_LOOKS: u32 = 256;
 
-/// Looks that a statement gets after its time. One that runs is interrupted before, which unlike a lack of memory leaves a reader its
-/// transaction.
+/// Looks that a statement gets after its time. One that runs is mostly interrupted before, which unlike a lack of memory leaves a reader
+/// its transaction.
 const LATE_LOOKS_MAX: u32 = 16;
+
+/// The first allocation of each second is a look too, and of those it gets so many: between two allocations may be a call that takes seconds.
+const LATE_SECONDS_MAX: u32 = 2;
 
 thread_local! {
     /// Who pays for what SQLite allocates on this thread; null for nobody.
@@ -82,6 +86,10 @@ pub(super) struct Meter {
     is_late: OnceLock<Box<dyn Fn() -> bool + Send + Sync>>,
     /// Since the connection began to run, or the last look that found it in time.
     allocations: AtomicU32,
+    /// Seconds in which it allocated since then.
+    late_seconds: AtomicU32,
+    /// That of the last look.
+    second: AtomicI64,
 }
 
 /// An address in the caller's frame, or next to it.
@@ -107,6 +115,8 @@ impl Meter {
             depth_max: AtomicUsize::new(DEPTH_MAX),
             is_late: OnceLock::new(),
             allocations: AtomicU32::new(0),
+            late_seconds: AtomicU32::new(0),
+            second: AtomicI64::new(0),
         }
     }
 
@@ -117,13 +127,27 @@ impl Meter {
 
     /// INVARIANT: preparing ends with the statement's time, also where SQLite does it anew inside of a step. Tested by
     /// `what_takes_long_to_prepare_ends_with_its_time`.
-    fn is_overdue(&self) -> bool {
+    /// INVARIANT: so do slow calls in a row that allocate. SQLite looks at no clock between them. Tested by `slow_calls_in_a_row_end_with_their_time`.
+    fn is_overdue(&self, second: i64) -> bool {
         let allocations = self.allocations.load(Ordering::Relaxed).wrapping_add(1);
-        let looks = allocations.is_multiple_of(BETWEEN_LOOKS);
-        let is_in_time = looks && !self.is_late.get().is_some_and(|is_late| is_late());
-        let allocations = if is_in_time { 0 } else { allocations };
         self.allocations.store(allocations, Ordering::Relaxed);
-        looks && allocations > LATE_LOOKS_MAX * BETWEEN_LOOKS
+        let is_new_second = second != self.second.load(Ordering::Relaxed);
+        if !is_new_second && !allocations.is_multiple_of(BETWEEN_LOOKS) {
+            return false;
+        }
+        self.second.store(second, Ordering::Relaxed);
+        if !self.is_late.get().is_some_and(|is_late| is_late()) {
+            self.note_in_time();
+            return false;
+        }
+        let late_seconds = self.late_seconds.load(Ordering::Relaxed) + u32::from(is_new_second);
+        self.late_seconds.store(late_seconds, Ordering::Relaxed);
+        allocations > LATE_LOOKS_MAX * BETWEEN_LOOKS || late_seconds > LATE_SECONDS_MAX
+    }
+
+    fn note_in_time(&self) {
+        self.allocations.store(0, Ordering::Relaxed);
+        self.late_seconds.store(0, Ordering::Relaxed);
     }
 
     /// Whether it runs on a thread that has not [`STACK_BYTES`].
@@ -155,7 +179,7 @@ impl Meter {
         let needed = self.used.load(Ordering::Relaxed).saturating_add(i64::from(bytes));
         let fits = needed <= self.limit
             && !self.is_too_deep()
-            && !self.is_overdue()
+            && !self.is_overdue(coarse_seconds())
             && (needed <= self.granted.load(Ordering::Relaxed) || self.take_steps(needed));
         if !fits {
             self.refused.store(true, Ordering::Relaxed);
@@ -214,7 +238,7 @@ impl<'a> Metered<'a> {
         let before = PAYER.replace(ptr::from_ref(meter));
         if !ptr::eq(before, meter) {
             meter.stack_top.store(stack_address(), Ordering::Relaxed);
-            meter.allocations.store(0, Ordering::Relaxed);
+            meter.note_in_time();
         }
         Metered {
             before,
@@ -346,6 +370,20 @@ unsafe extern "C" fn metered_realloc(memory: *mut c_void, bytes: c_int) -> *mut 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn who_is_late_has_a_whole_second_to_be_interrupted() {
+        let (meter, is_late) = (Meter::new(1 << 40, None), Arc::new(AtomicBool::new(false)));
+        let watched = Arc::clone(&is_late);
+        meter.watch(move || watched.load(Ordering::Relaxed));
+        for began in [0, 100] {
+            is_late.store(false, Ordering::Relaxed);
+            assert!((1..10).all(|second| !meter.is_overdue(began + second)));
+            is_late.store(true, Ordering::Relaxed);
+            let refused = [50, 50, 51, 51, 52].map(|second| meter.is_overdue(began + second));
+            assert_eq!(refused, [false, false, false, false, true]);
+        }
+    }
 
     #[test]
     fn connections_share_what_is_not_free() {

@@ -15,7 +15,7 @@
 //! `json_set` or `json_remove`; their number of arguments is limited (`Limits::arguments`).
 //!
 //! LIMIT: `json_remove` and `json_set` with 250 paths from the end of an array of millions take half a minute.
-//! LIMIT: `offsets` and `matchinfo(…, 's')` of FTS3 and FTS4 take the square of the query's words times the row's matches: 1.5 s for 200 and 10,000.
+//! LIMIT: nothing ends one `s` of FTS4's `matchinfo`, which takes the square of the query's words times the row's matches: 1.5 s for 200 and 10,000.
 
 mod bm25;
 mod found;

@@ -501,6 +501,34 @@ fn a_text_that_finds_no_memory_on_its_way_out_is_an_error() {
 }
 
 #[test]
+fn slow_calls_in_a_row_end_with_their_time() {
+    let (_, mut connection) = writer();
+    let (text, query) = ("a ".repeat(20_000), "a ".repeat(40));
+    script(
+        &mut connection,
+        &format!("CREATE VIRTUAL TABLE f USING fts4; INSERT INTO f VALUES ('{text}')"),
+    );
+    // Each `s` allocates once and takes 32 million steps. SQLite itself would do them all, and answer.
+    let calls = |count| {
+        format!(
+            "SELECT length(matchinfo(f, '{}')) FROM f WHERE f MATCH '{query}'",
+            "s".repeat(count)
+        )
+    };
+    script(&mut connection, "BEGIN; INSERT INTO f VALUES ('b')");
+    let mut short = Budget::lasting(Duration::from_millis(500), 1000);
+    let ended = connection.execute(&calls(1000), &Args::NONE, true, &mut short);
+    assert_eq!(ended.expect_err("it ends").kind(), Kind::Deadline);
+    // Whether that took the transaction along or not, its COMMIT says so.
+    let is_committed = run(&mut connection, "COMMIT").is_ok();
+    assert_eq!(
+        integer(&mut connection, "SELECT count(*) FROM f"),
+        1 + i64::from(is_committed)
+    );
+    assert_eq!(integer(&mut connection, &calls(1)), 4);
+}
+
+#[test]
 fn a_transaction_that_preparing_ends_is_lost() {
     let (_, mut connection) = writer();
     let long = vec!["SELECT x * 1 + x * 2 + x * 3 + x * 4 FROM t"; 400].join(" UNION ALL ");
