@@ -4,6 +4,7 @@
 //! and a unit's results are limited in bytes.
 
 use super::body::Arrival;
+use super::cohort;
 use super::headers::Asked;
 use super::path::InPath;
 use super::pipeline::write_reply;
@@ -15,6 +16,7 @@ use axum::response::Response;
 use orion_api::hrana::{
     self, BatchResult, CursorEntry, CursorReply, CursorRequest, Outcome, StatementResult,
 };
+use std::pin::pin;
 use std::sync::Arc;
 
 pub(super) async fn run<D: Databases>(
@@ -34,15 +36,8 @@ pub(super) async fn run<D: Databases>(
         })
         .await?;
     let options = &admitted.asked.options;
-    let answer = http
-        .service
-        .cursor(
-            &admitted.database,
-            request.baton.as_deref(),
-            request.batch,
-            options,
-        )
-        .await?;
+    let (database, baton) = (&admitted.database, request.baton.as_deref());
+    let answer = cohort::stage(pin!(http.service.cursor(database, baton, request.batch, options))).await?;
     let head = CursorReply {
         base_url: http.base_url(&answer, &admitted.name),
         orion: Some(http.envelope(&answer, &admitted)),

@@ -6,6 +6,7 @@
 //! more), blobs are `{"base64": …}`.
 
 use super::body::Arrival;
+use super::cohort;
 use super::headers::Asked;
 use super::path::InPath;
 use super::pipeline::write_reply;
@@ -27,6 +28,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use std::collections::BTreeMap;
 use std::iter::{once, repeat};
+use std::pin::pin;
 use std::sync::Arc;
 
 /// What the body is to be.
@@ -110,10 +112,7 @@ pub(super) async fn batch<D: Databases>(
         requests: vec![hrana::Request::Batch(batch), hrana::Request::Close],
     };
     let options = &admitted.asked.options;
-    let answer = http
-        .service
-        .pipeline(&admitted.database, pipeline, options)
-        .await?;
+    let answer = cohort::stage(pin!(http.service.pipeline(&admitted.database, pipeline, options))).await?;
     let replies = || match answer.outcomes {
         Outcomes::Fresh(outcomes) => match outcomes.into_iter().next() {
             Some(Outcome::Ok(hrana::Response::Batch(result))) => replies(result, count),

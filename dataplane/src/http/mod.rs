@@ -1,8 +1,8 @@
 //! The HTTP transport: routes of libSQL's clients, of people with curl, and of probes.
 //!
 //! Life of a request: database (`resolve` knows its name, `state` finds it) → token, which its keys check → what that allows there →
-//! headers (`headers`) → body, within its limits → `hrana::Service` → one buffer of JSON. No middleware, and pipelines do not go through the router
-//! (`front`), unless a web page sent them (`browsers`): at 60,000 requests a second each layer would be seen.
+//! headers (`headers`) → body, within its limits → `hrana::Service`, with the others that are ready (`cohort`) → one buffer of JSON. No middleware, and
+//! pipelines do not go through the router (`front`), unless a web page sent them (`browsers`): at 60,000 requests a second each layer would be seen.
 //!
 //! The admin API (`admin`) and the metrics are routers of their own; [`router`] takes them. A route of this file also
 //! exists under `/{database}`, where the table of the surface says so. Some clients join `base_url` and
@@ -11,6 +11,7 @@
 pub mod admin;
 mod body;
 mod browsers;
+mod cohort;
 pub mod connections;
 mod cursor;
 mod dump;

@@ -1,6 +1,7 @@
 //! `POST /v2/pipeline` and `/v3/pipeline`.
 
 use super::body::Arrival;
+use super::cohort;
 use super::headers::Asked;
 use super::path::InPath;
 use super::state::{Http, json, parse};
@@ -16,6 +17,7 @@ use http::request::Parts;
 use http::{HeaderValue, Method, header};
 use orion_api::hrana::{PipelineRequest, Request as HranaRequest, write_outcomes};
 use serde_json::value::RawValue;
+use std::pin::pin;
 use std::sync::Arc;
 
 /// What a reply has at least: a small select fits without growing.
@@ -52,10 +54,8 @@ pub(super) async fn answer<D: Databases>(
     body: &mut Arrival,
 ) -> Result<Response, HttpError> {
     let (admitted, request) = http.receive(path, parts, body, understand, parts_of).await?;
-    let answer = http
-        .service
-        .pipeline(&admitted.database, request, &admitted.asked.options)
-        .await;
+    let (database, options) = (&admitted.database, &admitted.asked.options);
+    let answer = cohort::stage(pin!(http.service.pipeline(database, request, options))).await;
     let answer = match answer {
         Ok(answer) => answer,
         Err(error) => {

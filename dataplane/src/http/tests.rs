@@ -3,6 +3,7 @@
 mod bad_input;
 mod bodies;
 mod client;
+mod cohort;
 mod connections;
 mod fair;
 mod fixture;

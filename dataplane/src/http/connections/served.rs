@@ -5,6 +5,7 @@ use super::linger::Linger;
 use super::slot::{Phase, Slot};
 use super::stream::Stream;
 use crate::alone;
+use crate::http::cohort;
 use axum::Router;
 use axum::body::{Body, HttpBody};
 use bytes::Bytes;
@@ -61,7 +62,7 @@ where
     let connection = builder(&limits).serve_connection(stream, service);
     let mut connection = pin!(connection);
     let (mut is_last, mut is_idle) = (false, false);
-    poll_fn(|context| {
+    let serving = poll_fn(|context| {
         slot.listen(context.waker());
         linger.wakes(slot.stay());
         // What has come is read first: it may be a request, and then the connection is not idle.
@@ -83,8 +84,8 @@ where
             gone(&error);
         }
         Poll::Ready(if is_idle { End::Idle } else { End::Closed })
-    })
-    .await
+    });
+    cohort::serve(serving).await
 }
 
 fn gone(error: &hyper::Error) {
@@ -190,5 +191,47 @@ impl HttpBody for Reply {
 
     fn size_hint(&self) -> SizeHint {
         self.body.size_hint()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use axum::routing::get;
+    use std::future::pending;
+    use tokio::io::{AsyncReadExt, AsyncWriteExt, duplex};
+
+    #[tokio::test]
+    async fn who_hangs_up_between_two_stages_is_answered_unless_the_request_waits() {
+        let routes = Router::new()
+            .route("/brief", get(async || cohort::stage(pin!(async {})).await))
+            .route("/waits", get(async || cohort::stage(pin!(pending::<()>())).await));
+        let answered = Some("HTTP/1.1 200 OK");
+        for (path, stages, expected) in [
+            ("/brief", 1, answered),
+            ("/brief", 2, answered),
+            ("/waits", 1, None),
+        ] {
+            let (mut client, io) = duplex(4096);
+            let request = format!("GET {path} HTTP/1.1\r\nhost: x\r\n\r\n");
+            client.write_all(request.as_bytes()).await.expect("sent");
+            let (slot, linger) = (Arc::new(Slot::new()), Linger::new(Arc::default()));
+            let mut serving = Box::pin(serve(
+                io,
+                routes.clone(),
+                Arc::clone(&slot),
+                linger,
+                Limits::default(),
+            ));
+            for _ in 0..stages {
+                assert!(futures::poll!(&mut serving).is_pending());
+                assert_eq!(slot.stay().phase(), Phase::Request);
+            }
+            client.shutdown().await.expect("it is open");
+            assert_eq!(tokio::spawn(serving).await.ok(), Some(End::Closed));
+            let mut reply = String::new();
+            client.read_to_string(&mut reply).await.expect("text");
+            assert_eq!(reply.lines().next(), expected, "{path}, {stages}");
+        }
     }
 }

@@ -8,6 +8,7 @@
 //! is read and dropped until it has closed too, for [`DROPPED_TIME`] at most.
 
 use super::slot::Slot;
+use crate::http::cohort;
 use std::io::{self, IoSlice};
 use std::pin::Pin;
 use std::sync::Arc;
@@ -57,8 +58,16 @@ impl<Io: AsyncRead + Unpin> AsyncRead for Stream<Io> {
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         let before = buffer.filled().len();
-        ready!(Pin::new(&mut self.io).poll_read(context, buffer))?;
-        self.slot.read(buffer.filled().len() - before);
+        let read = ready!(Pin::new(&mut self.io).poll_read(context, buffer));
+        let bytes = buffer.filled().len() - before;
+        // INVARIANT: hyper drops no request between its stages: a ROLLBACK whose client did not wait would leave the writer's turn taken. The next
+        // read finds the end again. Tested by `who_hangs_up_between_two_stages_is_answered_unless_the_request_waits`.
+        if bytes == 0 && cohort::take_between_stages() {
+            context.waker().wake_by_ref();
+            return Poll::Pending;
+        }
+        read?;
+        self.slot.read(bytes);
         Poll::Ready(Ok(()))
     }
 }
