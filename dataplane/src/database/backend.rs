@@ -3,6 +3,7 @@
 
 use super::Error;
 use super::crowd::{self, Task};
+use super::overrun;
 use super::queue::Queue;
 use super::settings::Quotas;
 use crate::overlay::{Footprint, Patience, SnapshotView};
@@ -124,8 +125,13 @@ impl ConnectionBackend {
         opened.map_err(|error| Error::sql(&error))
     }
 
-    /// On an SQL thread: does work on the connection, out of the database's allowance.
+    /// On an SQL thread: does work on the connection, out of the database's allowance, and within a statement's time.
     pub(super) fn spend<T>(&self, work: impl FnOnce() -> T) -> T {
+        self.spend_for(None, work)
+    }
+
+    /// The same for work that may have a `time` of its own.
+    pub(super) fn spend_for<T>(&self, time: Option<Duration>, work: impl FnOnce() -> T) -> T {
         if !self.holds_turn() {
             self.rested_micros.store(0, Ordering::Relaxed);
         }
@@ -133,6 +139,8 @@ impl ConnectionBackend {
             .queue
             .allowance
             .spend(&self.queue.counters.crowd, self.holds_turn());
+        let time = time.unwrap_or_else(|| self.queue.statement_time());
+        let _timed = overrun::timed(self.queue.database.id, time, self.queue.options.overrun);
         let done = work();
         // Within one operation, as a function of a large value is, SQLite calls nobody.
         self.rest_after(crowd::end_stint(true));
@@ -152,7 +160,6 @@ impl ConnectionBackend {
         let Queue {
             counters,
             options,
-            database,
             allowance,
             threads,
             ..
@@ -166,7 +173,7 @@ impl ConnectionBackend {
                 return;
             }
         }
-        let most = options.sql_limits(&database.limits.load()).statement_time / 2;
+        let most = self.queue.statement_time() / 2;
         let (task, most) = match self.holds_turn() {
             true => (Task::Writes, most.min(options.writer_rest_max())),
             false => (
@@ -224,7 +231,9 @@ impl Backend for ConnectionBackend {
             return Err(Refusal::NoTurn);
         }
         let mut began = self.began.lock();
-        let step = self.queue.step(*began, batch, self.patience());
+        let step = overrun::unless_dismissed(|| self.queue.step(*began, batch, self.patience()));
+        // Nobody hears why.
+        let step = step.unwrap_or(Err(Refusal::ReadOnly));
         let (view, now) = step.map_err(|why| self.refused(why))?;
         *began = now;
         Ok(Arc::new(view))

@@ -56,6 +56,8 @@ pub(crate) struct Crowd {
     /// Threads that are set aside, and those of them that give way.
     aside: AtomicUsize,
     heavy: AtomicUsize,
+    /// The bits of [`Crowd::written_off_cores`].
+    written_off: AtomicU64,
     last: Mutex<Look>,
     rested_micros: AtomicU64,
 }
@@ -218,6 +220,7 @@ impl Crowd {
             spaced_micros: AtomicU64::new(0),
             aside: AtomicUsize::new(0),
             heavy: AtomicUsize::new(0),
+            written_off: AtomicU64::new(0.0_f64.to_bits()),
             rested_micros: AtomicU64::new(0),
             last: Mutex::new(Look {
                 at: Instant::now(),
@@ -261,6 +264,16 @@ impl Crowd {
         thread.is_aside.store(false, Relaxed);
         self.heavy.fetch_sub(usize::from(thread.gives_way()), Relaxed);
         self.aside.fetch_sub(1, Relaxed);
+    }
+
+    /// Cores that stuck statements have taken lately (`overrun.rs`).
+    pub(super) fn written_off_cores(&self) -> f64 {
+        f64::from_bits(self.written_off.load(Relaxed))
+    }
+
+    /// INVARIANT: they crowd nobody: they take all that is left, and others would rest for days. Tested by `what_is_written_off_crowds_nobody`.
+    pub(super) fn set_written_off_cores(&self, cores: f64) {
+        self.written_off.store(cores.to_bits(), Relaxed);
     }
 
     /// A short request was served; `counts` is not asked once one has counted in this window.
@@ -355,7 +368,7 @@ impl Crowd {
         }
         let (used, rested_micros) = (used(), self.rested_micros());
         let has_served = self.has_served.swap(false, Relaxed);
-        let busy = used.saturating_sub(last.used).div_duration_f64(passed);
+        let busy = used.saturating_sub(last.used).div_duration_f64(passed) - self.written_off_cores();
         let at_a_time =
             |micros: &AtomicU64| Duration::from_micros(micros.swap(0, Relaxed)).div_duration_f64(passed);
         let averaged = |last: f64, now: f64| last + (now - last) * passed.div_duration_f64(AVERAGED).min(1.0);
@@ -412,6 +425,16 @@ mod tests {
             assert!(!after(2).is_crowded, "nobody was served since");
             assert_eq!(after(2).crowded_at, expected.then_some(at + WINDOW));
         }
+    }
+
+    #[test]
+    fn what_is_written_off_crowds_nobody() {
+        let crowd = Crowd::new(2);
+        let Look { at, used, .. } = *crowd.last.lock();
+        crowd.set_written_off_cores(2.0);
+        crowd.note_served(|| true);
+        let found = crowd.look(at + AVERAGED, || used + 2 * AVERAGED);
+        assert_eq!((found.is_crowded, found.spare), (false, 2.0 * SPARE_MOST));
     }
 
     #[test]

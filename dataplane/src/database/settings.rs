@@ -24,6 +24,8 @@ pub struct Options {
     pub read_threads_max: usize,
     /// How long a write waits for its outcome before its client is told that it is not known.
     pub commit_deadline: Duration,
+    /// How long a statement may go on computing after its time before it is given up.
+    pub overrun: Duration,
     /// How long an open transaction may wait for its next request.
     pub transaction_idle: Duration,
     /// How long a transaction may be open.
@@ -93,6 +95,8 @@ impl Options {
             waiting_max: 10_000,
             read_threads_max: 8,
             commit_deadline: Duration::from_secs(5),
+            // More than a statement needs that can be ended, with its rollback.
+            overrun: Duration::from_secs(10),
             transaction_idle: Duration::from_secs(5),
             transaction_total: Duration::from_secs(60),
             database_bytes: 10 << 30,

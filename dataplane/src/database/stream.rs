@@ -15,9 +15,9 @@
 use super::deadline;
 use super::handle::{Database, deadline_passed, stopped};
 use super::interrupt::interruptible;
+use super::lane::Lane;
 use super::queue::{Holder, Turn};
 use super::session::Session;
-use super::threads::Lane;
 use super::{Access, Error, Finished, Position, Progress, RequestOptions, Work, WorkResult};
 use crate::sql::{Connection, Loss};
 use orion_api::Code;
@@ -280,9 +280,11 @@ impl Stream {
             drop(reply.send(result));
         });
         let result = match submitted {
-            Ok(_awaited) => receiver.await.unwrap_or_else(|_| Err(stopped())),
-            Err(full) => Err(Error::new(Code::Overloaded, full.to_string())),
+            Ok(awaited) => awaited.answer(receiver).await,
+            Err(why) => Err(why),
         };
+        let result = result.map_err(Error::from);
+        let result = result.and_then(|answer| answer.unwrap_or_else(|| Err(stopped())));
         result.inspect_err(|_| self.slot.lock().is_running = false)
     }
 

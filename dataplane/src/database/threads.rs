@@ -1,6 +1,6 @@
 //! The node's SQL threads: SQLite runs here, and where connections are served as long as that is brief (`brief`).
 //!
-//! Work is queued by *lane*. A lane may use only so many threads at once, and lanes with work take turns, so
+//! Work is queued by *lane* (`lane.rs`). A lane may use only so many threads at once, and lanes with work take turns, so
 //! that a database with a thousand slow queries leaves threads for the others.
 //!
 //! # Waking
@@ -21,12 +21,15 @@
 //! those step aside that run long tasks of a greedy database (`allowance.rs`). They come back, and take the place of the next ones:
 //! starting a thread costs as much as such a task.
 //!
-//! LIMIT: per lane the number of tasks that run, and of tasks that wait; threads that are set aside, beyond which a task goes on as any
-//! other; and so all threads, at those that were started, [`ASIDE_MAX`] and [`WAITING_MAX`].
+//! A thread whose statement is stuck (`overrun.rs`) is *written off*: it is none of these any more.
+//!
+//! LIMIT: threads that are set aside, beyond which a task goes on as any other; and so all threads, at those that were started, [`ASIDE_MAX`],
+//! [`WAITING_MAX`] and [`WRITTEN_OFF_MAX`].
 
 use super::crowd::{self, Crowd, Standing};
-use super::line::Line;
-use parking_lot::{Condvar, Mutex};
+use super::lane::{Awaited, Dismissal, Lane, Task};
+use super::overrun::{Stopwatch, Usage};
+use parking_lot::{Condvar, Mutex, MutexGuard};
 use rustix::process::{Pid, getpriority_process, setpriority_process};
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::ops::ControlFlow;
@@ -34,8 +37,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
-
-type Task = Box<dyn FnOnce() + Send>;
+use tokio::sync::oneshot;
 
 /// How long a task may wait while threads sleep.
 const RELIEF: Duration = Duration::from_millis(1);
@@ -58,6 +60,12 @@ const ASIDE_MAX: usize = 64;
 /// Threads that are started in the place of those that wait for the object store. They stay, asleep. More than can wait for long, so that
 /// some are left for databases in memory.
 const WAITING_MAX: usize = crate::overlay::LONG_WAITS_MAX + 16;
+
+/// Threads that are written off at a time: all that 30 databases may have. Further ones stay set aside.
+const WRITTEN_OFF_MAX: usize = 512;
+
+/// Their nice value, the largest.
+const NICEST: i32 = 19;
 
 /// How long the stop waits for what runs.
 const STOP: Duration = Duration::from_secs(5);
@@ -102,6 +110,8 @@ struct State {
     relief_watches: bool,
     /// Every thread, by number.
     crew: BTreeMap<usize, Member>,
+    /// Those that were in the crew, and are left to their statements.
+    written_off: BTreeMap<usize, Pid>,
     /// Number of the next thread.
     next: usize,
     /// Threads with a long task, without those set aside.
@@ -117,6 +127,7 @@ struct Member {
     /// Once it is up.
     id: Option<Pid>,
     standing: Arc<Standing>,
+    stopwatch: Arc<Stopwatch>,
     /// It does not give way for now, whatever it uses.
     is_urgent: bool,
 }
@@ -131,65 +142,6 @@ enum Running {
     Since(Instant),
     /// A task that takes longer than [`RELIEF`]; CPU time that the thread had used when this was seen.
     Long(Duration),
-}
-
-/// Tasks that share a limit.
-pub(crate) struct Lane {
-    running_max: usize,
-    waiting_max: usize,
-    state: Mutex<LaneState>,
-}
-
-impl std::fmt::Debug for Lane {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Lane")
-            .field("running_max", &self.running_max)
-            .finish_non_exhaustive()
-    }
-}
-
-#[derive(Default)]
-struct LaneState {
-    tasks: Line<Task>,
-    /// Tasks that run, plus entries in `State::ready`.
-    running: usize,
-}
-
-/// Kept by whoever waits for a task: dropped, it takes the task out of the line, if that still waits there.
-#[must_use = "the task is dropped with it"]
-pub(crate) struct Awaited {
-    lane: Arc<Lane>,
-    place: u64,
-}
-
-impl Drop for Awaited {
-    fn drop(&mut self) {
-        // What the task holds is let go outside of the lock.
-        let task = self.lane.state.lock().tasks.leave(self.place);
-        drop(task);
-    }
-}
-
-/// The lane has as many waiting tasks as it may have.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("too many requests wait for this database")]
-pub(crate) struct LaneFull;
-
-impl Lane {
-    /// A lane that may use `running_max` threads at once.
-    pub(crate) fn new(running_max: usize, waiting_max: usize) -> Arc<Lane> {
-        Arc::new(Lane {
-            running_max,
-            waiting_max,
-            state: Mutex::default(),
-        })
-    }
-
-    /// Tasks that wait.
-    #[cfg(test)]
-    pub(super) fn waiting(&self) -> usize {
-        self.state.lock().tasks.len()
-    }
 }
 
 impl SqlThreads {
@@ -229,8 +181,9 @@ impl SqlThreads {
         &self,
         lane: &Arc<Lane>,
         task: impl FnOnce() + Send + 'static,
-    ) -> Result<(), LaneFull> {
-        self.enqueue(lane, Box::new(task))?;
+    ) -> Result<(), Dismissal> {
+        let (run, waiter) = (Box::new(task), None);
+        self.enqueue(lane, Task { run, waiter })?;
         Ok(())
     }
 
@@ -239,29 +192,22 @@ impl SqlThreads {
         &self,
         lane: &Arc<Lane>,
         task: impl FnOnce() + Send + 'static,
-    ) -> Result<Awaited, LaneFull> {
-        let place = self.enqueue(lane, Box::new(task))?;
+    ) -> Result<Awaited, Dismissal> {
+        let (waiter, dismissal) = oneshot::channel();
+        let (run, waiter) = (Box::new(task), Some(waiter));
         Ok(Awaited {
+            place: self.enqueue(lane, Task { run, waiter })?,
             lane: Arc::clone(lane),
-            place,
+            dismissal,
         })
     }
 
-    fn enqueue(&self, lane: &Arc<Lane>, task: Task) -> Result<u64, LaneFull> {
-        let place = {
-            let lane_state = &mut *lane.state.lock();
-            if lane_state.tasks.len() >= lane.waiting_max {
-                return Err(LaneFull);
-            }
-            let place = lane_state.tasks.join(task);
-            if lane_state.running >= lane.running_max {
-                return Ok(place);
-            }
-            lane_state.running += 1;
-            place
-        };
-        self.shared.make_ready(Arc::clone(lane));
-        Ok(place)
+    fn enqueue(&self, lane: &Arc<Lane>, task: Task) -> Result<u64, Dismissal> {
+        let joined = lane.join(task)?;
+        if joined.needs_thread {
+            self.shared.make_ready(Arc::clone(lane));
+        }
+        Ok(joined.place)
     }
 
     /// Does work that others wait for against a deadline: if this is one of the threads, it does not begin to give way meanwhile.
@@ -298,6 +244,11 @@ impl SqlThreads {
     /// Tasks that used so much CPU that they had to give way, so far.
     pub(crate) fn gave_way(&self) -> u64 {
         self.shared.gave_way.load(Ordering::Relaxed)
+    }
+
+    /// Threads that are left to a stuck statement.
+    pub(crate) fn written_off(&self) -> usize {
+        self.shared.state.lock().written_off.len()
     }
 
     /// Ends the threads after what they run now; what waits is dropped, and its requests learn that their
@@ -380,13 +331,15 @@ impl Shared {
     }
 
     /// While tasks wait: notices which threads are at something long, and wakes others in their place. While
-    /// tasks run: notices which are heavy, and makes them give way.
+    /// tasks run: notices which are heavy, and makes them give way; and which are stuck.
     fn relieve(self: Arc<Self>) {
         let mut state = self.state.lock();
         let (mut last_busy, mut looked) = (Instant::now(), Instant::now());
+        let mut usage = Usage::new(looked);
         while !state.stopped {
             let now = Instant::now();
-            if !state.ready.is_empty() || self.busy.load(Ordering::Relaxed) > 0 {
+            let is_busy = !state.ready.is_empty() || self.busy.load(Ordering::Relaxed) > 0;
+            if is_busy || self.crowd.written_off_cores() > 0.0 {
                 last_busy = now;
             } else if now - last_busy >= LINGER {
                 state.relief_watches = false;
@@ -400,12 +353,14 @@ impl Shared {
                 RELIEF
             };
             self.relief.wait_for(&mut state, pause);
-            let state = &mut *state;
             state.note_long();
             if looked.elapsed() >= HEAVY_LOOK {
                 looked = Instant::now();
-                self.make_way(state);
+                self.make_way(&mut state);
+                self.give_up_on_stuck(&mut state, looked);
+                self.measure_written_off(&mut state, &mut usage, looked);
             }
+            let state = &mut *state;
             for _ in 0..state.ready.len() {
                 if self.may_wake(state) {
                     Shared::call_one(state);
@@ -449,6 +404,30 @@ impl Shared {
         }
     }
 
+    /// Tells those who wait for what is stuck, or behind it, and writes its threads off.
+    fn give_up_on_stuck(&self, state: &mut MutexGuard<'_, State>, now: Instant) {
+        let look = |(number, member): (&usize, &Member)| {
+            let lane = member.stopwatch.look(now, || cpu_time(member.id?))?;
+            Some((*number, lane))
+        };
+        let stuck: Vec<(usize, Arc<Lane>)> = state.crew.iter().filter_map(look).collect();
+        for (number, lane) in stuck {
+            state.write_off(number, &self.crowd);
+            MutexGuard::unlocked(state, || lane.dismiss_if_blocked());
+        }
+    }
+
+    /// Not under the lock: it reads a file for each.
+    fn measure_written_off(&self, state: &mut MutexGuard<'_, State>, usage: &mut Usage, now: Instant) {
+        if !usage.is_due(now) {
+            return;
+        }
+        let threads: Vec<Pid> = state.written_off.values().copied().collect();
+        let of = |thread: Pid| Some((thread, cpu_time(thread)?));
+        let used = MutexGuard::unlocked(state, || threads.into_iter().filter_map(of).collect());
+        self.crowd.set_written_off_cores(usage.measure(now, used));
+    }
+
     /// Puts another thread in the place of this one, unless that was done. None if it cannot be.
     fn set_aside<'s>(self: &Arc<Self>, state: &'s mut State, number: usize) -> Option<&'s mut Member> {
         let member = state.crew.get(&number)?;
@@ -474,28 +453,26 @@ impl Shared {
     }
 
     fn run(&self, thread: usize) {
+        let stopwatch = Arc::<Stopwatch>::default();
+        stopwatch.enlist();
         if let Some(member) = self.state.lock().crew.get_mut(&thread) {
             member.id = Some(rustix::thread::gettid());
+            member.stopwatch = Arc::clone(&stopwatch);
             crowd::enlist(Arc::clone(&member.standing));
         }
         let bed = Arc::new(Condvar::new());
         while let Some(lane) = self.next(thread, &bed) {
-            let task = lane.state.lock().tasks.pop();
-            if let Some(task) = task {
+            if let Some(Task { run, waiter }) = lane.pop() {
                 self.busy.fetch_add(1, Ordering::Relaxed);
-                // A panic in one request must not take the thread from all others.
-                if std::panic::catch_unwind(std::panic::AssertUnwindSafe(task)).is_err() {
-                    tracing::error!("a request panicked on an SQL thread");
-                }
+                stopwatch.during(&lane, waiter, || {
+                    // A panic in one request must not take the thread from all others.
+                    if std::panic::catch_unwind(std::panic::AssertUnwindSafe(run)).is_err() {
+                        tracing::error!("a request panicked on an SQL thread");
+                    }
+                });
                 self.busy.fetch_sub(1, Ordering::Relaxed);
             }
-            let goes_on = {
-                let state = &mut *lane.state.lock();
-                let goes_on = !state.tasks.is_empty();
-                state.running -= usize::from(!goes_on);
-                goes_on
-            };
-            if goes_on {
+            if lane.goes_on() {
                 self.make_ready(lane);
             }
         }
@@ -532,9 +509,10 @@ impl State {
         crew.find(|(_, member)| member.id == Some(id))
     }
 
-    /// A thread's task is over. It is to end if it gave way.
+    /// A thread's task is over. It is to end if it gave way, or was written off.
     fn finish(&mut self, thread: usize, crowd: &Crowd) -> ControlFlow<()> {
         let Some(member) = self.crew.get_mut(&thread) else {
+            self.written_off.remove(&thread);
             return ControlFlow::Break(());
         };
         let ran = std::mem::take(&mut member.runs);
@@ -552,6 +530,28 @@ impl State {
         }
         self.awake += 1;
         ControlFlow::Continue(())
+    }
+
+    /// Only one that gives way, and so has a successor. Where none could be set aside any more, this makes room for that.
+    ///
+    /// INVARIANT: what is stuck takes no thread from other databases, nor a place of those that are set aside. Tested by
+    /// `a_stuck_statement_leaves_other_databases_their_threads`.
+    fn write_off(&mut self, thread: usize, crowd: &Crowd) {
+        let gives_way = |member: &&Member| member.standing.gives_way();
+        let id = self
+            .crew
+            .get(&thread)
+            .filter(gives_way)
+            .and_then(|member| member.id);
+        let Some(id) = id.filter(|_| self.written_off.len() < WRITTEN_OFF_MAX) else {
+            return;
+        };
+        // To all others it is as if its task were over.
+        let _ = self.finish(thread, crowd);
+        self.written_off.insert(thread, id);
+        if let Err(error) = setpriority_process(Some(id), NICEST) {
+            tracing::warn!(%error, "cannot lower the priority of a stuck statement");
+        }
     }
 
     fn note_long(&mut self) {
@@ -611,7 +611,7 @@ mod tests {
     }
 
     /// Queues a task that does nothing but tell the receiver that it runs.
-    fn submit_one(threads: &SqlThreads, lane: &Arc<Lane>) -> Result<mpsc::Receiver<()>, LaneFull> {
+    fn submit_one(threads: &SqlThreads, lane: &Arc<Lane>) -> Result<mpsc::Receiver<()>, Dismissal> {
         let (done, waits) = mpsc::channel();
         let task = move || {
             let _ = done.send(());
@@ -790,7 +790,7 @@ mod tests {
         let body = Arc::new(());
         let held_by_it = Arc::clone(&body);
         let awaited = threads.submit_awaited(&lane, move || drop(held_by_it));
-        assert_eq!(threads.submit(&lane, || {}), Err(LaneFull));
+        assert_eq!(threads.submit(&lane, || {}), Err(Dismissal::Full));
         drop(awaited);
         assert_eq!(Arc::strong_count(&body), 1, "what it held is gone");
         let waits = submit_one(&threads, &lane).expect("there is room again");
@@ -806,7 +806,7 @@ mod tests {
         let release = occupy(&threads, &lane);
         assert_eq!(threads.submit(&lane, || {}), Ok(()));
         assert_eq!(threads.submit(&lane, || {}), Ok(()));
-        assert_eq!(threads.submit(&lane, || {}), Err(LaneFull));
+        assert_eq!(threads.submit(&lane, || {}), Err(Dismissal::Full));
         drop(release);
         threads.stop();
     }

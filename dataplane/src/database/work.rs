@@ -15,6 +15,11 @@ pub trait Work: Send + 'static {
     /// Shows all SQL texts of the unit, so that the database can remember which texts write.
     fn statements(&self, visit: &mut dyn FnMut(&str));
 
+    /// How long a unit that only reads may take, if not as long as one statement.
+    fn time(&self) -> Option<Duration> {
+        None
+    }
+
     /// Goes on from where it stopped.
     fn resume(&mut self, connection: &mut Connection) -> Progress;
 
@@ -39,6 +44,10 @@ pub trait Work: Send + 'static {
 impl<W: Work> Work for Box<W> {
     fn statements(&self, visit: &mut dyn FnMut(&str)) {
         W::statements(self, visit);
+    }
+
+    fn time(&self) -> Option<Duration> {
+        W::time(self)
     }
 
     fn resume(&mut self, connection: &mut Connection) -> Progress {

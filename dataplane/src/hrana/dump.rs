@@ -99,6 +99,10 @@ impl Dump {
 impl Work for Dump {
     fn statements(&self, _visit: &mut dyn FnMut(&str)) {}
 
+    fn time(&self) -> Option<Duration> {
+        Some(TIME)
+    }
+
     fn resume(&mut self, connection: &mut Connection) -> Progress {
         let budget = Budget::lasting(TIME, connection.options().limits.result_bytes);
         self.error = sql::dump(connection, &budget, &mut self.text).err();

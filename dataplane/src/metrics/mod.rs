@@ -220,6 +220,12 @@ impl Numbers {
             "SQL threads that run something",
             node.threads.busy() as u64,
         )?;
+        gauge(
+            encoder,
+            "orion_sql_threads_stuck",
+            "SQL threads that are left to a statement that is long past its time, and that SQLite cannot end",
+            node.threads.written_off() as u64,
+        )?;
         let dirty = node.groups.dirty();
         let oldest = dirty
             .iter()

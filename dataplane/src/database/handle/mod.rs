@@ -8,10 +8,11 @@ mod write;
 
 use super::counters::Counters;
 use super::hints::Hints;
+use super::lane::Lane;
 use super::queue::Queue;
 use super::session::IdleSessions;
 use super::stream::Stream;
-use super::threads::{Lane, SqlThreads};
+use super::threads::SqlThreads;
 use super::{Access, Elsewhere, Error, Finished, Options, Position, RequestOptions, Work, WorkResult};
 use crate::entry::TokenKeys;
 use crate::group::{self, Group, Groups};
@@ -253,8 +254,14 @@ impl Database {
     }
 
     /// True if nothing happened for `time` and nothing is under way.
+    ///
+    /// INVARIANT: a read that nobody waits for counts: with new lanes the database could have ever more that are stuck. Tested by
+    /// `a_stuck_read_keeps_its_database_open`.
     pub(super) fn is_idle(&self, time: Duration) -> bool {
-        self.is_unused(time) && self.streams.load(Ordering::Acquire) == 0 && self.queue.is_idle()
+        self.is_unused(time)
+            && self.read_lane.is_idle()
+            && self.streams.load(Ordering::Acquire) == 0
+            && self.queue.is_idle()
     }
 
     /// True if nobody asked for anything for `time`.

@@ -61,8 +61,11 @@ impl Database {
             runs_on.get_or_init(|| std::thread::current().id());
             let result = readers.take_or_open(tables.as_ref()).map(|mut reader| {
                 let is_awaited = || !reply.is_closed();
-                let run =
-                    |connection: &mut Connection| reader.backend.spend(|| resume(connection, &mut work));
+                let run = |connection: &mut Connection| {
+                    reader
+                        .backend
+                        .spend_for(work.time(), || resume(connection, &mut work))
+                };
                 let progress = interruptible.run(&mut reader.connection, is_awaited, run);
                 let version = reader.backend.read_version();
                 let lacked_page = reader.connection.take_lacked_page();
@@ -75,14 +78,14 @@ impl Database {
             });
             drop(reply.send(result));
         });
-        let _awaited = submitted.map_err(|full| Error::new(Code::Overloaded, full.to_string()))?;
+        let answer = submitted?.answer(receiver);
         let read = match self.leader_elsewhere() {
-            None => receiver.await,
-            Some(leader) => Box::pin(self.unless_in_vain(receiver, &thread))
+            None => answer.await,
+            Some(leader) => Box::pin(self.unless_in_vain(answer, &thread))
                 .await
                 .ok_or_else(|| no_page(leader))?,
         };
-        let read = read.map_err(|_| stopped())?;
+        let read = read?.ok_or_else(stopped)?;
         let lacked_page = match &read {
             Ok((.., lacked_page)) => *lacked_page,
             // Opening reads pages too.

@@ -9,7 +9,7 @@ use crate::database::{Error, RequestOptions, Work, WorkResult};
 use crate::pause::Urgent;
 use orion_api::Code;
 use std::sync::atomic::Ordering;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 use tokio::sync::oneshot;
 
 impl Database {
@@ -101,7 +101,7 @@ impl Database {
             place,
         };
         let deadline = self.options.commit_deadline;
-        let runs_until = Instant::now() + deadline + self.statement_time();
+        let runs_until = Instant::now() + deadline + self.queue.statement_time();
         let (mut ran_already, mut arrived) = (false, self.queue.parts_arrived());
         loop {
             if let Some(result) = deadline::within(deadline, &mut receiver).await {
@@ -125,10 +125,6 @@ impl Database {
                 }
             }
         }
-    }
-
-    fn statement_time(&self) -> Duration {
-        self.options.sql_limits(&self.entry.limits.load()).statement_time
     }
 }
 

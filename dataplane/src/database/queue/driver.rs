@@ -134,7 +134,8 @@ impl Queue {
     /// An SQL thread goes on.
     fn hand_over(self: Arc<Self>, begun: Option<Begun>) {
         let queue = Arc::clone(&self);
-        // The lane takes any number: there is at most one driver.
+        // The lane takes any number, and is blocked only within a request's run: there is at most one driver.
+        // Tested by `a_stuck_write_is_undone_and_its_queue_goes_on`.
         let _ = self.threads.submit(&self.lane, move || {
             let until = Instant::now() + TURN;
             queue.drive(begun, Pace::Patient(until));

@@ -28,10 +28,11 @@ use super::convoy::Abandonment;
 use super::counters::Counters;
 use super::handle::stopped;
 use super::head::Head;
+use super::lane::Lane;
 use super::line::Line;
 use super::request::Erased;
 use super::settings::Quotas;
-use super::threads::{Lane, SqlThreads};
+use super::threads::SqlThreads;
 use super::{Error, Options};
 use crate::group::{self, Group, Groups};
 use crate::sql::Observer;
@@ -40,7 +41,7 @@ use orion_api::{Code, Version};
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
 use writer::Writer;
 
@@ -250,6 +251,13 @@ impl Queue {
     /// Who counts what runs on the database's connections.
     pub(super) fn observer(&self) -> Observer {
         Observer::new(Arc::clone(&self.counters.statements), self.database.id)
+    }
+
+    /// How long the statements of one request may take.
+    pub(super) fn statement_time(&self) -> Duration {
+        self.options
+            .sql_limits(&self.database.limits.load())
+            .statement_time
     }
 
     /// Parts of large transactions that were applied: as long as there come more, their commit goes on.

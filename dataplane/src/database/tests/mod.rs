@@ -11,6 +11,7 @@ mod idempotency;
 mod leaving;
 mod limits;
 mod migrations;
+mod overrun;
 mod reads;
 mod sharing;
 mod streams;

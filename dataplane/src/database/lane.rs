@@ -1,0 +1,218 @@
+//! Lanes: tasks for the SQL threads that share a limit, as a database's reads do. `threads.rs` runs them.
+//!
+//! LIMIT: the number of tasks that run, and of tasks that wait.
+
+use super::Error;
+use super::line::Line;
+use orion_api::Code;
+use parking_lot::Mutex;
+use std::sync::Arc;
+use tokio::sync::oneshot;
+
+/// Tasks that share a limit.
+pub(crate) struct Lane {
+    running_max: usize,
+    waiting_max: usize,
+    state: Mutex<State>,
+}
+
+impl std::fmt::Debug for Lane {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Lane")
+            .field("running_max", &self.running_max)
+            .finish_non_exhaustive()
+    }
+}
+
+#[derive(Default)]
+struct State {
+    tasks: Line<Task>,
+    /// Tasks that run, plus the lane's places in the line for a thread.
+    running: usize,
+    /// Those of them that are stuck (`overrun.rs`).
+    stuck: usize,
+}
+
+/// Work for a thread.
+pub(super) struct Task {
+    pub(super) run: Box<dyn FnOnce() + Send>,
+    /// The way to its [`Awaited`], if it has one.
+    pub(super) waiter: Option<oneshot::Sender<Dismissal>>,
+}
+
+/// A task's place in its lane.
+pub(super) struct Joined {
+    pub(super) place: u64,
+    /// One more of the lane's tasks may run: the caller is to ask for a thread.
+    pub(super) needs_thread: bool,
+}
+
+/// Why a task gives no answer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum Dismissal {
+    #[error("too many requests wait for this database")]
+    Full,
+    #[error(
+        "nothing was done: this database's threads on this node are taken by statements that are long past their time limit, and that SQLite cannot end; they are free when those end, or the node is restarted"
+    )]
+    Blocked,
+    #[error(
+        "a statement ran far past its time limit, within calls that SQLite cannot end; nothing of the request was done, and its transaction is over"
+    )]
+    Stuck,
+    #[error(
+        "a statement ran far past its time limit, within calls that SQLite cannot end; what the request had committed before it may or may not be applied"
+    )]
+    StuckAfterCommit,
+}
+
+impl From<Dismissal> for Error {
+    fn from(why: Dismissal) -> Error {
+        let code = match why {
+            Dismissal::Full | Dismissal::Blocked => Code::Overloaded,
+            Dismissal::Stuck => Code::TransactionTimeout,
+            Dismissal::StuckAfterCommit => Code::CommitUnknown,
+        };
+        Error::new(code, why.to_string())
+    }
+}
+
+/// Kept by whoever waits for a task: dropped, it takes the task out of the line, if that still waits there.
+#[must_use = "the task is dropped with it"]
+pub(crate) struct Awaited {
+    pub(super) lane: Arc<Lane>,
+    pub(super) place: u64,
+    pub(super) dismissal: oneshot::Receiver<Dismissal>,
+}
+
+impl Awaited {
+    /// What the task sends on `answer`; none if it was dropped without a word, as at the node's stop.
+    pub(super) async fn answer<T>(mut self, answer: oneshot::Receiver<T>) -> Result<Option<T>, Dismissal> {
+        let answered = tokio::select! {
+            answered = answer => answered.ok(),
+            Ok(why) = &mut self.dismissal => return Err(why),
+        };
+        // It comes first, but both may have come by now.
+        self.dismissal.try_recv().map_or(Ok(answered), Err)
+    }
+}
+
+impl Drop for Awaited {
+    fn drop(&mut self) {
+        // What the task holds is let go outside of the lock.
+        let task = self.lane.state.lock().tasks.leave(self.place);
+        drop(task);
+    }
+}
+
+/// As long as this lives, one of the lane's tasks is stuck.
+#[derive(Debug)]
+pub(super) struct Blockage(Arc<Lane>);
+
+impl Drop for Blockage {
+    fn drop(&mut self) {
+        self.0.state.lock().stuck -= 1;
+    }
+}
+
+impl Lane {
+    /// A lane that may use `running_max` threads at once.
+    pub(crate) fn new(running_max: usize, waiting_max: usize) -> Arc<Lane> {
+        Arc::new(Lane {
+            running_max,
+            waiting_max,
+            state: Mutex::default(),
+        })
+    }
+
+    pub(super) fn join(&self, task: Task) -> Result<Joined, Dismissal> {
+        let state = &mut *self.state.lock();
+        if state.stuck >= self.running_max {
+            return Err(Dismissal::Blocked);
+        }
+        if state.tasks.len() >= self.waiting_max {
+            return Err(Dismissal::Full);
+        }
+        let needs_thread = state.running < self.running_max;
+        state.running += usize::from(needs_thread);
+        Ok(Joined {
+            place: state.tasks.join(task),
+            needs_thread,
+        })
+    }
+
+    /// For a thread that the lane was given. None if whoever waited has left.
+    pub(super) fn pop(&self) -> Option<Task> {
+        self.state.lock().tasks.pop()
+    }
+
+    /// That thread is done. True if the caller is to ask for another one.
+    pub(super) fn goes_on(&self) -> bool {
+        let state = &mut *self.state.lock();
+        let goes_on = !state.tasks.is_empty();
+        state.running -= usize::from(!goes_on);
+        goes_on
+    }
+
+    /// One of its tasks is stuck. [`Lane::dismiss_if_blocked`] must follow.
+    pub(super) fn block(self: &Arc<Self>) -> Blockage {
+        self.state.lock().stuck += 1;
+        Blockage(Arc::clone(self))
+    }
+
+    /// Drops the tasks that wait, if all that run are stuck. What they hold may queue other tasks, so the caller has no lock.
+    ///
+    /// INVARIANT: nobody waits for a thread that may not come for days. Tested by `who_would_wait_behind_stuck_statements_is_refused`.
+    pub(super) fn dismiss_if_blocked(&self) {
+        let mut state = self.state.lock();
+        if state.stuck < self.running_max {
+            return;
+        }
+        let dismissed: Vec<Task> = std::iter::from_fn(|| state.tasks.pop()).collect();
+        drop(state);
+        for Task { run, waiter } in dismissed {
+            if let Some(waiter) = waiter {
+                // Before the task takes its answer's channel along.
+                let _ = waiter.send(Dismissal::Blocked);
+            }
+            drop(run);
+        }
+    }
+
+    /// True if no task runs or waits.
+    pub(super) fn is_idle(&self) -> bool {
+        self.state.lock().running == 0
+    }
+
+    /// Tasks that wait.
+    #[cfg(test)]
+    pub(super) fn waiting(&self) -> usize {
+        self.state.lock().tasks.len()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_line_is_dismissed_only_when_all_that_run_are_stuck() {
+        let lane = Lane::new(2, 10);
+        let join = || {
+            let (waiter, dismissal) = oneshot::channel();
+            let (run, waiter) = (Box::new(|| ()), Some(waiter));
+            lane.join(Task { run, waiter }).map(|_| dismissal)
+        };
+        let [_, _, mut third] = [(); 3].map(|()| join().expect("there is room"));
+        let _running = [lane.pop(), lane.pop()];
+        let _first = lane.block();
+        lane.dismiss_if_blocked();
+        assert_eq!(lane.waiting(), 1);
+        let second = lane.block();
+        lane.dismiss_if_blocked();
+        assert_eq!((third.try_recv(), lane.waiting()), (Ok(Dismissal::Blocked), 0));
+        assert_eq!(join().err(), Some(Dismissal::Blocked));
+        drop(second);
+        assert!(join().is_ok());
+    }
+}

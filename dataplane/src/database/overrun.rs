@@ -1,0 +1,259 @@
+//! Statements that go on long after their time.
+//!
+//! SQLite looks at its clock where its program jumps back, and the allocator does when it is called (`vfs/heap.rs`). Thousands of comparisons or
+//! LIKEs of one large value pass neither, and may take days. Nothing that SQLite offers ends them, so they are left to themselves:
+//!
+//! 1. What runs on an SQL thread is [`timed`]. Past its time the relief thread (`threads.rs`) [looks](Stopwatch::look) whether it still computes;
+//!    to wait for the object store is no overrun.
+//! 2. After [`LOOKS`] such looks it is *stuck*. Whoever waits for it is told, and so is whoever would wait behind it (`lane.rs`).
+//! 3. Its thread is written off: it has the lowest priority, another one takes its place for good, and what it uses crowds nobody ([`Usage`]).
+//!
+//! It keeps its place in its database's lane, its heap, and the writer's turn if it has that: only its own database pays.
+
+use super::lane::{Blockage, Dismissal, Lane};
+use orion_api::DatabaseId;
+use parking_lot::Mutex;
+use rustix::process::Pid;
+use std::cell::OnceCell;
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use tokio::sync::oneshot;
+
+/// The overrun is waited for in so many parts, so that a process that stood still is not taken for stuck.
+const LOOKS: u32 = 8;
+
+/// CPU time between two looks that is more than a thread needs to wait.
+const COMPUTES: Duration = Duration::from_millis(1);
+
+/// What stuck threads use is measured over so long.
+const WINDOW: Duration = Duration::from_secs(1);
+
+thread_local! {
+    /// On SQL threads only.
+    static OWN: OnceCell<Arc<Stopwatch>> = const { OnceCell::new() };
+}
+
+/// Of one SQL thread, which shares it with the relief thread.
+#[derive(Debug, Default)]
+pub(super) struct Stopwatch(Mutex<Option<Begun>>);
+
+/// The task that the thread is at.
+#[derive(Debug)]
+struct Begun {
+    lane: Arc<Lane>,
+    waiter: Option<oneshot::Sender<Dismissal>>,
+    /// Its waiter was told that it is stuck, or would have been.
+    is_dismissed: bool,
+    has_committed: bool,
+    run: Option<Run>,
+}
+
+/// What is [`timed`].
+#[derive(Debug)]
+struct Run {
+    database: DatabaseId,
+    look_at: Instant,
+    between_looks: Duration,
+    /// The thread's CPU time at the last look.
+    used: Option<Duration>,
+    /// Those that found it computing.
+    looks: u32,
+    stuck: Option<Blockage>,
+}
+
+/// As long as this lives, the thread's work has a time limit.
+pub(super) struct Timed(());
+
+/// What this thread does for `database` from now on is stuck if it computes for the `overrun` after its `time`.
+pub(super) fn timed(database: DatabaseId, time: Duration, overrun: Duration) -> Timed {
+    let run = Instant::now().checked_add(time).map(|look_at| Run {
+        database,
+        look_at,
+        between_looks: overrun / LOOKS,
+        used: None,
+        looks: 0,
+        stuck: None,
+    });
+    set_run(run);
+    Timed(())
+}
+
+impl Drop for Timed {
+    fn drop(&mut self) {
+        set_run(None);
+    }
+}
+
+fn set_run(run: Option<Run>) {
+    with_task(|task| {
+        if let Some(task) = task {
+            task.run = run;
+        }
+    });
+}
+
+/// Does `commit`, unless this thread's task was dismissed.
+///
+/// INVARIANT: what a client was told is not done does not commit days later. The lock makes the two exclude each other. Tested by
+/// `a_stuck_statement_of_a_stream_commits_nothing`.
+pub(super) fn unless_dismissed<T>(commit: impl FnOnce() -> T) -> Option<T> {
+    with_task(|task| {
+        if let Some(task) = task {
+            if task.is_dismissed {
+                return None;
+            }
+            task.has_committed = true;
+        }
+        Some(commit())
+    })
+}
+
+/// Without a task where connections are served.
+fn with_task<T>(work: impl FnOnce(Option<&mut Begun>) -> T) -> T {
+    OWN.with(|own| match own.get() {
+        Some(stopwatch) => work(stopwatch.0.lock().as_mut()),
+        None => work(None),
+    })
+}
+
+impl Stopwatch {
+    /// It is this thread's from now on.
+    pub(super) fn enlist(self: &Arc<Self>) {
+        OWN.with(|own| drop(own.set(Arc::clone(self))));
+    }
+
+    /// Does `work`, which is a task of `lane` and does not panic.
+    pub(super) fn during(
+        &self,
+        lane: &Arc<Lane>,
+        waiter: Option<oneshot::Sender<Dismissal>>,
+        work: impl FnOnce(),
+    ) {
+        *self.0.lock() = Some(Begun {
+            lane: Arc::clone(lane),
+            waiter,
+            is_dismissed: false,
+            has_committed: false,
+            run: None,
+        });
+        work();
+        *self.0.lock() = None;
+    }
+
+    /// The task's lane, if it is stuck. `used` is the thread's CPU time.
+    pub(super) fn look(&self, now: Instant, used: impl FnOnce() -> Option<Duration>) -> Option<Arc<Lane>> {
+        // The thread may have lost its core in the middle of a commit, and the caller has the lock of all threads.
+        let mut task = self.0.try_lock()?;
+        let task = task.as_mut()?;
+        let run = task.run.as_mut().filter(|run| now >= run.look_at)?;
+        if run.stuck.is_none() {
+            if !run.overruns(now, used()?) {
+                return None;
+            }
+            tracing::warn!(database = %run.database, "a statement is stuck within calls that SQLite cannot end; its thread is left to it");
+            run.stuck = Some(task.lane.block());
+            task.dismiss();
+        }
+        Some(Arc::clone(&task.lane))
+    }
+}
+
+impl Begun {
+    /// A driver of a commit queue has no waiter: there the request's own ticket decides (`request.rs`).
+    fn dismiss(&mut self) {
+        let Some(waiter) = self.waiter.take() else { return };
+        self.is_dismissed = true;
+        let _ = waiter.send(match self.has_committed {
+            true => Dismissal::StuckAfterCommit,
+            false => Dismissal::Stuck,
+        });
+    }
+}
+
+impl Run {
+    fn overruns(&mut self, now: Instant, used: Duration) -> bool {
+        let before = self.used.replace(used);
+        self.looks += u32::from(before.is_some_and(|before| used >= before + COMPUTES));
+        self.look_at = now + self.between_looks;
+        self.looks >= LOOKS
+    }
+}
+
+/// What threads that are written off take of the cores. They do not report it, as those do that rest.
+#[derive(Debug)]
+pub(super) struct Usage {
+    at: Instant,
+    used: HashMap<Pid, Duration>,
+}
+
+impl Usage {
+    pub(super) fn new(now: Instant) -> Usage {
+        Usage {
+            at: now,
+            used: HashMap::new(),
+        }
+    }
+
+    pub(super) fn is_due(&self, now: Instant) -> bool {
+        now >= self.at + WINDOW
+    }
+
+    /// Cores since the last time, by the CPU time that each thread has `used`.
+    pub(super) fn measure(&mut self, now: Instant, used: HashMap<Pid, Duration>) -> f64 {
+        let since = |(thread, used): (&Pid, &Duration)| used.checked_sub(*self.used.get(thread)?);
+        let all: Duration = used.iter().filter_map(since).sum();
+        let cores = all.div_duration_f64(now - self.at);
+        *self = Usage { at: now, used };
+        cores
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SECOND: Duration = Duration::from_secs(1);
+
+    /// At which of these looks a run of 30 s is found stuck: each has its second, and the thread's milliseconds of CPU until then.
+    fn stuck_at(looks: impl IntoIterator<Item = (u32, u64)> + Send + 'static) -> Option<u32> {
+        let find = move || {
+            let (stopwatch, mut found) = (Arc::new(Stopwatch::default()), None);
+            stopwatch.enlist();
+            stopwatch.during(&Lane::new(1, 1), None, || {
+                let _timed = timed(DatabaseId::from_bytes([1; 16]), 30 * SECOND, LOOKS * SECOND);
+                let began = Instant::now();
+                found = looks.into_iter().find(|(second, used)| {
+                    let used = || Some(Duration::from_millis(*used));
+                    stopwatch.look(began + *second * SECOND, used).is_some()
+                });
+            });
+            found.map(|(second, _)| second)
+        };
+        std::thread::spawn(find).join().expect("no panic")
+    }
+
+    #[test]
+    fn only_what_goes_on_computing_after_its_time_is_stuck() {
+        let busy = |second: u32| (second, u64::from(second) * 1000);
+        assert_eq!(stuck_at((0..100).map(busy)), Some(38));
+        let waits = |second: u32| (second, u64::from(second.min(35)) * 1000);
+        assert_eq!(stuck_at((0..100).map(waits)), None, "for the object store");
+        let stood_still = [0, 1, 5000, 5001, 5002];
+        assert_eq!(stuck_at(stood_still.map(busy)), None);
+    }
+
+    #[test]
+    fn a_thread_counts_from_its_second_measurement() {
+        let began = Instant::now();
+        let mut usage = Usage::new(began);
+        let mut measure = |second: u32, used: &[(i32, u64)]| {
+            let of = |(id, ms): &(i32, u64)| (Pid::from_raw(*id).expect("an id"), Duration::from_millis(*ms));
+            usage.measure(began + second * SECOND, used.iter().map(of).collect())
+        };
+        assert_eq!(measure(1, &[(1, 40_000)]), 0.0);
+        assert_eq!(measure(2, &[(1, 40_500), (2, 90_000)]), 0.5);
+        assert_eq!(measure(4, &[(1, 41_500), (2, 92_000)]), 1.5);
+        assert_eq!(measure(5, &[]), 0.0);
+    }
+}
