@@ -21,6 +21,7 @@ const GROUND: &[&str] = &[
     "port",
     "seed",
     "signals",
+    "tick",
 ];
 
 #[test]

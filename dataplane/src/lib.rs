@@ -52,5 +52,6 @@ pub mod server;
 mod signals;
 pub mod sql;
 pub mod store;
+mod tick;
 pub mod vfs;
 pub mod views;

@@ -1,6 +1,7 @@
 //! Defaults of the process, with their reasons. Those of parts are taken from the parts.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use super::{Http, Limits, Log, LogFormat, Materialize, Transactions, memory};
 use crate::hrana::StreamLimits;
@@ -57,7 +58,13 @@ pub(super) fn http() -> Http {
         idle: connections.idle,
         head: connections.head,
         pace: connections.reply,
+        tick: None,
     }
+}
+
+/// About twice what an entry takes to land, so that it has by the next tick, and the cores rest in between. Measured: docs/benchmarks.md.
+pub(super) fn tick(cluster: Option<&node::Cluster>) -> Duration {
+    Duration::from_millis(if cluster.is_some() { 2 } else { 1 })
 }
 
 pub(super) fn transactions() -> Transactions {

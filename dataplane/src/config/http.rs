@@ -8,6 +8,9 @@ use serde::Deserialize;
 use std::path::PathBuf;
 use std::time::Duration;
 
+/// Timers and requests of a loop are late by up to a tick.
+const TICK_MS_MAX: u64 = 10;
+
 /// What connects: its limits, and where this very node is reached.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Http {
@@ -19,6 +22,8 @@ pub struct Http {
     pub idle: Duration,
     /// Time for a request's head.
     pub head: Duration,
+    /// Between the rounds of an event loop that many writers keep busy, where the configuration says it.
+    pub tick: Option<Duration>,
     /// Streams with a connection of their own, of the node.
     pub streams_total: usize,
     /// Bytes of bodies that arrive or are being answered, of the node.
@@ -58,6 +63,7 @@ pub(super) struct RawHttp {
     idle_timeout_ms: Option<u64>,
     head_timeout_ms: Option<u64>,
     stall_timeout_ms: Option<u64>,
+    tick_ms: Option<u64>,
     bytes_per_second_min: Option<u64>,
     #[serde(deserialize_with = "written")]
     tls: Option<RawTls>,
@@ -92,6 +98,12 @@ impl RawHttp {
         }
         let streams_total = limits.streams_total.unwrap_or(default.streams_total);
         at_least("limits.streams_total", streams_total as u64, 1)?;
+        if self.tick_ms.is_some_and(|tick| tick > TICK_MS_MAX) {
+            return Err(Error::value(
+                "http.tick_ms",
+                format!("must be at most {TICK_MS_MAX}"),
+            ));
+        }
         let base_url = self.base_url.map(|text| http_url("http.base_url", &text));
         Ok(Http {
             base_url: base_url
@@ -113,6 +125,7 @@ impl RawHttp {
             )?,
             idle: time("http.idle_timeout_ms", self.idle_timeout_ms, default.idle)?,
             head: time("http.head_timeout_ms", self.head_timeout_ms, default.head)?,
+            tick: self.tick_ms.map(Duration::from_millis),
             pace: Pace {
                 stall: time("http.stall_timeout_ms", self.stall_timeout_ms, default.pace.stall)?,
                 bytes_per_second: at_least(

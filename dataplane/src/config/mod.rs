@@ -204,6 +204,12 @@ impl Config {
         format!("{scheme}://{address}")
     }
 
+    /// Between the rounds of an event loop that many writers keep busy; zero if it never waits for one.
+    pub fn tick(&self) -> Duration {
+        let default = || defaults::tick(self.cluster.as_ref());
+        self.http.tick.unwrap_or_else(default)
+    }
+
     /// How the node is run.
     pub fn node_options(&self) -> crate::node::Options {
         let (data_dir, store) = (self.data_dir.clone(), self.object_store.clone());

@@ -10,6 +10,19 @@ fn the_template_is_the_defaults() {
 }
 
 #[test]
+fn ticks_are_longer_in_a_cluster_unless_they_are_set() {
+    let cluster = "cluster: {listen: '127.0.0.1:1'}";
+    for (text, millis) in [
+        ("http: {}".to_owned(), 1),
+        (cluster.to_owned(), 2),
+        (format!("{cluster}\nhttp: {{tick_ms: 0}}"), 0),
+    ] {
+        let config = Config::parse(&text).expect("valid");
+        assert_eq!(config.tick(), Duration::from_millis(millis), "{text}");
+    }
+}
+
+#[test]
 fn the_examples_are_configurations() {
     let folder = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../examples");
     let files = std::fs::read_dir(folder).expect("the examples");
@@ -143,6 +156,7 @@ fn values_that_cannot_be_used_are_refused_with_their_key() {
         ("http:\n  tls:\n  # certificate: tls.crt\n", "http.tls"),
         ("http: {base_url: node1}", "http.base_url"),
         ("http: {base_url: 'ftp://node1/'}", "http.base_url"),
+        ("http: {tick_ms: 11}", "http.tick_ms"),
         ("http: {head_timeout_ms: 0}", "http.head_timeout_ms"),
         ("http: {bytes_per_second_min: 0}", "http.bytes_per_second_min"),
         (

@@ -185,6 +185,12 @@ impl Numbers {
         )?;
         counter(
             encoder,
+            "orion_http_tick_sleep_microseconds",
+            "Time for which event loops slept, to take up many writes at once",
+            crate::tick::slept_micros(),
+        )?;
+        counter(
+            encoder,
             "orion_sql_heavy_tasks",
             "Statements that used so much CPU that they had to give way to others",
             node.threads.gave_way(),

@@ -9,6 +9,7 @@
 //! others. A guess that was wrong costs [`AWAKE`] of one core; after several in a row more and more requests pass without one.
 
 use super::slot::{Phase, Stay};
+use crate::tick::{self, Haste};
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -42,6 +43,7 @@ pub(super) struct Linger {
     /// Requests without a guess after the last one that was wrong, and how many of them are left.
     pause: u32,
     left: u32,
+    haste: Haste,
 }
 
 impl Linger {
@@ -57,6 +59,7 @@ impl Linger {
             guesses: false,
             pause: 0,
             left: 0,
+            haste: Haste::default(),
         }
     }
 
@@ -83,6 +86,8 @@ impl Linger {
     fn stays_awake(&mut self, stay: Stay) -> bool {
         if self.stay != Some(stay) {
             let answered = self.answered.fetch_add(1, Relaxed) + 1;
+            let now = Instant::now();
+            tick::note_answer(&mut self.haste, self.waited, now - self.since);
             if self.guesses {
                 let was_wrong = self.waited >= AWAKE;
                 self.pause = if was_wrong {
@@ -97,7 +102,7 @@ impl Linger {
             self.left = self.left.saturating_sub(1);
             self.goes_on = self.guesses;
             (self.answered_then, self.stay) = (answered, Some(stay));
-            (self.since, self.waited) = (Instant::now(), Duration::ZERO);
+            (self.since, self.waited) = (now, Duration::ZERO);
         }
         // Not again in this stay.
         self.goes_on &= self.waited < AWAKE && self.answered.load(Relaxed) == self.answered_then;

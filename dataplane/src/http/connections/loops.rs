@@ -12,6 +12,7 @@
 use crate::clock::thread_time;
 use crate::cores;
 use crate::http::fair::Scheduler;
+use crate::tick;
 use std::cell::Cell;
 use std::future::Future;
 use std::io;
@@ -50,10 +51,10 @@ impl Drop for Guest {
 }
 
 impl Loops {
-    /// As many as the machine has cores.
-    pub fn start() -> io::Result<Loops> {
+    /// As many as the machine has cores. Beside many writers they work every `tick` (`tick.rs`), unless that is zero.
+    pub fn start(tick: Duration) -> io::Result<Loops> {
         (0..cores::count())
-            .map(Loop::start)
+            .map(|number| Loop::start(number, tick))
             .collect::<io::Result<_>>()
             .map(Loops)
     }
@@ -82,12 +83,15 @@ impl Loops {
 }
 
 impl Loop {
-    fn start(number: usize) -> io::Result<Loop> {
+    fn start(number: usize, tick: Duration) -> io::Result<Loop> {
         let connections = Arc::new(AtomicUsize::new(0));
         let guests = Arc::clone(&connections);
         let mut builder = cores::runtime("orion-http", 1, || ());
-        // Also where it cannot be bound now: a container's cores may become its own later.
-        builder.on_thread_park(move || settle(number, &guests));
+        builder.on_thread_park(move || {
+            // Also where it cannot be bound now: a container's cores may become its own later.
+            settle(number, &guests);
+            tick::rest(tick);
+        });
         Ok(Loop {
             runtime: Some(builder.build()?),
             connections,
