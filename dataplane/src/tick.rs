@@ -4,12 +4,14 @@
 //! all threads then stand still for a part of each period. A network card moderates its interrupts for the same reason.
 //! All loops have the same ticks, so that their writes share entries.
 //!
-//! A read waits for a tick, a write for two or three. So a loop ticks only while
-//! - it gets [`WRITES_A_MS`], and these are half of its requests or more, and
-//! - none of its clients is in [`Haste`].
+//! A request waits for a tick each time that it is woken: a short read once, a write twice. So a loop ticks only while
+//! - it gets [`WRITES_A_MS`], and these are half of its requests or more,
+//! - none of its clients is in [`Haste`], and
+//! - its first window of ticks had about as many writes as the one before. Else its clients wait for their answers to ask again, from
+//!   far away or on changing connections, and it tries again ever more rarely.
 //!
-//! INVARIANT: ticks cost no rate: a loop that is behind does not sleep, nor one whose clients wait to ask again. Tested by
-//! `a_loop_that_is_behind_does_not_sleep` and `a_client_that_asks_again_at_once_ends_the_ticks`.
+//! INVARIANT: a loop that is behind does not sleep. Tested by `a_loop_that_is_behind_does_not_sleep`.
+//! LIMIT: such clients are not noticed where they lose less than a fifth of the loop's writes, or come while it ticks.
 
 use std::cell::RefCell;
 use std::sync::LazyLock;
@@ -27,6 +29,12 @@ const SLOW_TICKS: u32 = 10;
 
 /// So many quick requests in a row are no chance.
 const HASTY_REQUESTS: u32 = 3;
+
+/// Share of its writes that a loop must keep when it begins to tick. A stall moves a tenth from one window into the next.
+const KEPT: f64 = 0.8;
+
+/// The most windows that pass without ticks after one in which they cost writes.
+const PAUSE_MAX: u32 = 64;
 
 /// Where all loops count their ticks from.
 static ORIGIN: LazyLock<Instant> = LazyLock::new(Instant::now);
@@ -46,6 +54,11 @@ struct Ticker {
     window: Window,
     /// The next tick, while it ticks.
     next: Option<Instant>,
+    /// During the first window of ticks: writes a second of the one before.
+    rate_before: Option<f64>,
+    /// Windows without ticks after the last that cost writes, and how many of them are left.
+    pause: u32,
+    left: u32,
 }
 
 #[derive(Debug, Default)]
@@ -98,11 +111,28 @@ impl Ticker {
         }
     }
 
+    /// Whether it ticks in the next one.
+    fn end_window(&mut self, length: Duration) -> bool {
+        let window = std::mem::take(&mut self.window);
+        let rate = window.writes as f64 / length.as_secs_f64();
+        if let Some(before) = self.rate_before.take() {
+            self.pause = match rate < KEPT * before {
+                true => (self.pause * 4).clamp(1, PAUSE_MAX),
+                false => 0,
+            };
+            self.left = self.pause;
+        }
+        let ticks = self.left == 0 && window.wants_ticks(length) && !self.period.is_zero();
+        self.left = self.left.saturating_sub(1);
+        self.rate_before = (ticks && self.next.is_none()).then_some(rate);
+        ticks
+    }
+
     fn sleep_at(&mut self, now: Instant, origin: Instant, period: Duration) -> Option<Duration> {
         self.period = period;
         let passed = now - *self.window.began.get_or_insert(now);
         if passed >= WINDOW {
-            let ticks = std::mem::take(&mut self.window).wants_ticks(passed) && !period.is_zero();
+            let ticks = self.end_window(passed);
             self.window.began = Some(now);
             self.next = ticks.then(|| self.next.unwrap_or(now));
         }
@@ -182,6 +212,22 @@ mod tests {
         let mut it = Loop::after(1000, 1000, MS);
         assert_eq!([199_100, 199_200].map(|at| it.sleeps(at)), [None, Some(800)]);
         assert_eq!([200_100, 200_200].map(|at| it.sleeps(at)), [None, None]);
+    }
+
+    #[test]
+    fn ticks_that_cost_writes_are_tried_ever_more_rarely() {
+        let ticking_windows = |writes_with_ticks: u64| {
+            let mut it = Loop::after(1000, 1000, MS);
+            let ticks = |window: &u64| {
+                let ticks = it.sleeps(window * 100_000 + 500).is_some();
+                it.ticker.window.writes = if ticks { writes_with_ticks } else { 1000 };
+                it.sleeps((window + 1) * 100_000);
+                ticks
+            };
+            Vec::from_iter((1..200).filter(ticks))
+        };
+        assert_eq!(ticking_windows(600), [1, 3, 8, 25, 90, 155]);
+        assert_eq!(ticking_windows(900).len(), 199);
     }
 
     #[test]
