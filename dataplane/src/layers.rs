@@ -5,11 +5,12 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-/// Used by all, and using nobody.
+/// Used by all, and using only each other.
 const GROUND: &[&str] = &[
     "alone",
     "authority",
     "away",
+    "backoff",
     "causes",
     "clock",
     "cores",

@@ -11,6 +11,7 @@ mod authority;
 #[path = "../tests/support/away.rs"]
 #[allow(dead_code, reason = "shared with other tests")]
 mod away;
+mod backoff;
 pub mod base;
 pub mod bench;
 pub(crate) mod causes;

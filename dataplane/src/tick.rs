@@ -13,6 +13,7 @@
 //! INVARIANT: a loop that is behind does not sleep. Tested by `a_loop_that_is_behind_does_not_sleep`.
 //! LIMIT: such clients are not noticed where they lose less than a fifth of the loop's writes, or come while it ticks.
 
+use crate::backoff::Backoff;
 use std::cell::RefCell;
 use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -56,9 +57,8 @@ struct Ticker {
     next: Option<Instant>,
     /// During the first window of ticks: writes a second of the one before.
     rate_before: Option<f64>,
-    /// Windows without ticks after the last that cost writes, and how many of them are left.
-    pause: u32,
-    left: u32,
+    /// In windows.
+    backoff: Backoff<4, PAUSE_MAX>,
 }
 
 #[derive(Debug, Default)]
@@ -73,7 +73,7 @@ struct Window {
 #[derive(Debug, Default)]
 pub(crate) struct Haste(u32);
 
-/// A request of this thread's loop joins a commit queue.
+/// A request of this thread's loop, or a stream that wants the turn, joins a commit queue.
 pub(crate) fn note_write() {
     TICKER.with_borrow_mut(|ticker| ticker.window.writes += 1);
 }
@@ -116,14 +116,9 @@ impl Ticker {
         let window = std::mem::take(&mut self.window);
         let rate = window.writes as f64 / length.as_secs_f64();
         if let Some(before) = self.rate_before.take() {
-            self.pause = match rate < KEPT * before {
-                true => (self.pause * 4).clamp(1, PAUSE_MAX),
-                false => 0,
-            };
-            self.left = self.pause;
+            self.backoff.tried(rate < KEPT * before);
         }
-        let ticks = self.left == 0 && window.wants_ticks(length) && !self.period.is_zero();
-        self.left = self.left.saturating_sub(1);
+        let ticks = self.backoff.allows() && window.wants_ticks(length) && !self.period.is_zero();
         self.rate_before = (ticks && self.next.is_none()).then_some(rate);
         ticks
     }

@@ -9,6 +9,7 @@
 //! others. A guess that was wrong costs [`AWAKE`] of one core; after several in a row more and more requests pass without one.
 
 use super::slot::{Phase, Stay};
+use crate::backoff::Backoff;
 use crate::tick::{self, Haste};
 use std::pin::pin;
 use std::sync::Arc;
@@ -40,9 +41,8 @@ pub(super) struct Linger {
     was_alone: bool,
     /// This stay began awake.
     guesses: bool,
-    /// Requests without a guess after the last one that was wrong, and how many of them are left.
-    pause: u32,
-    left: u32,
+    /// Of guesses that were wrong, in requests.
+    backoff: Backoff<2, PAUSE_MAX>,
     haste: Haste,
 }
 
@@ -57,8 +57,7 @@ impl Linger {
             goes_on: false,
             was_alone: false,
             guesses: false,
-            pause: 0,
-            left: 0,
+            backoff: Backoff::default(),
             haste: Haste::default(),
         }
     }
@@ -89,17 +88,10 @@ impl Linger {
             let now = Instant::now();
             tick::note_answer(&mut self.haste, self.waited, now - self.since);
             if self.guesses {
-                let was_wrong = self.waited >= AWAKE;
-                self.pause = if was_wrong {
-                    (self.pause * 2).clamp(1, PAUSE_MAX)
-                } else {
-                    0
-                };
-                self.left = self.pause;
+                self.backoff.tried(self.waited >= AWAKE);
             }
             self.was_alone = answered == self.answered_then + 1;
-            self.guesses = self.waited < QUICK && self.was_alone && self.left == 0;
-            self.left = self.left.saturating_sub(1);
+            self.guesses = self.backoff.allows() && self.waited < QUICK && self.was_alone;
             self.goes_on = self.guesses;
             (self.answered_then, self.stay) = (answered, Some(stay));
             (self.since, self.waited) = (now, Duration::ZERO);
