@@ -86,12 +86,16 @@ pub(crate) fn note_answer(haste: &mut Haste, idle: Duration, cycle: Duration) {
 /// This thread's loop has nothing to do: sleeps until its next tick, if it ticks. Never with a `period` of zero.
 pub(crate) fn rest(period: Duration) {
     let (origin, now) = (*ORIGIN, Instant::now());
-    let Some(sleep) = TICKER.with_borrow_mut(|ticker| ticker.sleep_at(now, origin, period)) else {
-        return;
-    };
-    SLEPT_MICROS.fetch_add(sleep.as_micros() as u64, Relaxed);
-    std::thread::sleep(sleep);
-    // With tasks that were woken meanwhile tokio would not look at the sockets before the next sleep. It does for one that yields.
+    if let Some(time) = TICKER.with_borrow_mut(|ticker| ticker.sleep_at(now, origin, period)) {
+        sleep(time);
+    }
+}
+
+/// INVARIANT: the loop looks at its sockets before it sleeps again. With tasks that were woken meanwhile tokio would not, but it does for
+/// one that yields. Tested by `a_loop_whose_tasks_are_woken_in_each_sleep_looks_at_its_sockets`.
+fn sleep(time: Duration) {
+    SLEPT_MICROS.fetch_add(time.as_micros() as u64, Relaxed);
+    std::thread::sleep(time);
     tokio::spawn(tokio::task::yield_now());
 }
 
@@ -156,6 +160,7 @@ mod tests {
     use crate::cores;
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     use tokio::net::UnixStream;
+    use tokio::sync::watch;
 
     const MS: Duration = Duration::from_millis(1);
 
@@ -276,5 +281,34 @@ mod tests {
             let in_time = tokio::time::timeout(Duration::from_secs(30), ask).await;
             in_time.expect("it ticks, and answers");
         });
+    }
+
+    #[test]
+    fn a_loop_whose_tasks_are_woken_in_each_sleep_looks_at_its_sockets() {
+        const SENT_IN: u64 = 10;
+        let (client, server) = std::os::unix::net::UnixStream::pair().expect("sockets");
+        server.set_nonblocking(true).expect("a socket");
+        let (sleeps, mut woken) = watch::channel(0);
+        let (slept, (begin, has_begun)) = (woken.clone(), watch::channel(false));
+        let mut builder = cores::runtime("loop", 1, || ());
+        builder.on_thread_park(move || {
+            if !*has_begun.borrow() {
+                return;
+            }
+            sleeps.send_modify(|sleeps| *sleeps += 1);
+            if *sleeps.borrow() == SENT_IN {
+                std::io::Write::write_all(&mut &client, &[7]).expect("it is open");
+            }
+            sleep(Duration::ZERO);
+        });
+        let runtime = builder.build().expect("a thread");
+        let heard = runtime.spawn(async move {
+            tokio::spawn(async move { while woken.changed().await.is_ok() {} });
+            let mut server = UnixStream::from_std(server).expect("a socket");
+            begin.send_replace(true);
+            server.read_u8().await.expect("it is open");
+            *slept.borrow()
+        });
+        assert_eq!(runtime.block_on(heard).expect("no panic"), SENT_IN);
     }
 }
