@@ -85,8 +85,10 @@ impl std::fmt::Debug for SqlThreads {
 
 struct Shared {
     state: Mutex<State>,
-    /// Wakes the relief thread out of its sleep; while it watches it needs no call.
+    /// Calls the relief thread where it is to [watch](Watch) more closely.
     relief: Condvar,
+    /// [`HEAVY_LOOK`].
+    look: Duration,
     busy: AtomicUsize,
     /// Is told of threads that are set aside, with the lock of `state`.
     crowd: Arc<Crowd>,
@@ -107,7 +109,7 @@ struct State {
     asleep: Vec<Arc<Condvar>>,
     /// Threads that are not asleep, those that were called and are not up yet included. Without those set aside.
     awake: usize,
-    relief_watches: bool,
+    watch: Watch,
     /// Every thread, by number.
     crew: BTreeMap<usize, Member>,
     /// Those that were in the crew, and are left to their statements.
@@ -118,6 +120,18 @@ struct State {
     long: usize,
     joins: HashMap<usize, JoinHandle<()>>,
     stopped: bool,
+}
+
+/// How often the relief thread looks.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+enum Watch {
+    /// Not before it is called.
+    Asleep,
+    /// For heavy tasks.
+    Seldom,
+    /// Every [`RELIEF`]: a task waits.
+    #[default]
+    Closely,
 }
 
 /// One thread.
@@ -151,9 +165,19 @@ impl SqlThreads {
         cores: usize,
         waiting: impl Fn() -> usize + Send + Sync + 'static,
     ) -> std::io::Result<Arc<SqlThreads>> {
+        SqlThreads::start_looking(HEAVY_LOOK, count, cores, waiting)
+    }
+
+    fn start_looking(
+        look: Duration,
+        count: usize,
+        cores: usize,
+        waiting: impl Fn() -> usize + Send + Sync + 'static,
+    ) -> std::io::Result<Arc<SqlThreads>> {
         let shared = Arc::new(Shared {
             state: Mutex::default(),
             relief: Condvar::new(),
+            look,
             busy: AtomicUsize::new(0),
             crowd: Arc::new(Crowd::new(cores)),
             gave_way: AtomicU64::new(0),
@@ -166,7 +190,6 @@ impl SqlThreads {
             for _ in 0..count {
                 Shared::hire(&shared, state)?;
             }
-            state.relief_watches = true;
             let relief = Arc::clone(&shared);
             let thread = std::thread::Builder::new()
                 .name("orion-sql-relief".to_owned())
@@ -291,15 +314,20 @@ impl SqlThreads {
 }
 
 impl Shared {
+    /// INVARIANT: a task behind long ones waits for [`RELIEF`], not for the next look for heavy ones. Tested by
+    /// `a_task_behind_long_ones_does_not_wait_for_the_next_look`.
     fn make_ready(&self, lane: Arc<Lane>) {
         let state = &mut *self.state.lock();
         state.ready.push_back(lane);
-        if self.may_wake(state) {
+        let needed = if self.may_wake(state) {
             Shared::call_one(state);
-        }
-        // Also for a task that begins at once: it may turn out to be heavy.
-        if !state.relief_watches {
-            state.relief_watches = true;
+            // It may turn out to be heavy.
+            Watch::Seldom
+        } else {
+            Watch::Closely
+        };
+        if state.watch < needed {
+            state.watch = needed;
             self.relief.notify_one();
         }
     }
@@ -336,25 +364,27 @@ impl Shared {
         let mut state = self.state.lock();
         let (mut last_busy, mut looked) = (Instant::now(), Instant::now());
         let mut usage = Usage::new(looked);
+        let mut was_called = false;
         while !state.stopped {
             let now = Instant::now();
             let is_busy = !state.ready.is_empty() || self.busy.load(Ordering::Relaxed) > 0;
             if is_busy || self.crowd.written_off_cores() > 0.0 {
                 last_busy = now;
             } else if now - last_busy >= LINGER {
-                state.relief_watches = false;
+                state.watch = Watch::Asleep;
                 self.relief.wait(&mut state);
                 last_busy = Instant::now();
                 continue;
             }
-            let pause = if state.ready.is_empty() {
-                HEAVY_LOOK
-            } else {
-                RELIEF
+            // Also after a call for a task that has begun by now: else each short one might call again.
+            let (watch, pause) = match was_called || !state.ready.is_empty() {
+                true => (Watch::Closely, RELIEF),
+                false => (Watch::Seldom, self.look),
             };
-            self.relief.wait_for(&mut state, pause);
+            state.watch = watch;
+            was_called = !self.relief.wait_for(&mut state, pause).timed_out();
             state.note_long();
-            if looked.elapsed() >= HEAVY_LOOK {
+            if looked.elapsed() >= self.look {
                 looked = Instant::now();
                 self.make_way(&mut state);
                 self.give_up_on_stuck(&mut state, looked);
@@ -620,6 +650,28 @@ mod tests {
         Ok(waits)
     }
 
+    /// Until no thread is awake, and the relief thread watches no more closely than this.
+    fn until_all_rest(threads: &SqlThreads, watch: Watch) {
+        let rest = |state: &State| state.awake == 0 && state.watch <= watch;
+        let until = Instant::now() + DEADLINE;
+        while !rest(&threads.shared.state.lock()) {
+            assert!(Instant::now() < until, "they never rest");
+            std::thread::yield_now();
+        }
+    }
+
+    #[test]
+    fn a_task_behind_long_ones_does_not_wait_for_the_next_look() {
+        let threads = SqlThreads::start_looking(100 * DEADLINE, 3, 2, || 0).expect("threads");
+        until_all_rest(&threads, Watch::Seldom);
+        let lane = Lane::new(3, 3);
+        let held = [occupy(&threads, &lane), occupy(&threads, &lane)];
+        let waits = submit_one(&threads, &lane).expect("queued");
+        waits.recv_timeout(DEADLINE).expect("the third thread is woken");
+        drop(held);
+        threads.stop();
+    }
+
     #[test]
     fn long_tasks_of_one_lane_leave_threads_for_another() {
         let threads = start(6);
@@ -696,11 +748,7 @@ mod tests {
     #[test]
     fn a_heavy_task_that_comes_alone_after_a_quiet_time_gives_way() {
         let threads = start(2);
-        let until = Instant::now() + DEADLINE;
-        while threads.shared.state.lock().relief_watches {
-            assert!(Instant::now() < until, "the relief thread never rests");
-            std::thread::yield_now();
-        }
+        until_all_rest(&threads, Watch::Asleep);
         let (own, (done, waits)) = (Arc::clone(&threads), mpsc::channel());
         let spins = move || {
             let until = Instant::now() + DEADLINE;
