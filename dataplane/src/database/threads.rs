@@ -315,11 +315,11 @@ impl SqlThreads {
 
 impl Shared {
     /// INVARIANT: a task behind long ones waits for [`RELIEF`], not for the next look for heavy ones. Tested by
-    /// `a_task_behind_long_ones_does_not_wait_for_the_next_look`.
+    /// `a_task_behind_long_ones_does_not_wait_for_the_next_look` and `a_task_that_needs_a_new_thread_does_not_wait_for_the_next_look`.
     fn make_ready(&self, lane: Arc<Lane>) {
         let state = &mut *self.state.lock();
         state.ready.push_back(lane);
-        let needed = if self.may_wake(state) {
+        let needed = if self.may_wake(state) && !state.asleep.is_empty() {
             Shared::call_one(state);
             // It may turn out to be heavy.
             Watch::Seldom
@@ -367,7 +367,8 @@ impl Shared {
         let mut was_called = false;
         while !state.stopped {
             let now = Instant::now();
-            let is_busy = !state.ready.is_empty() || self.busy.load(Ordering::Relaxed) > 0;
+            // A thread that has just taken a task is awake, and not yet busy. Nobody would call for that task again.
+            let is_busy = !state.ready.is_empty() || state.awake > 0 || self.busy.load(Ordering::Relaxed) > 0;
             if is_busy || self.crowd.written_off_cores() > 0.0 {
                 last_busy = now;
             } else if now - last_busy >= LINGER {
@@ -650,14 +651,19 @@ mod tests {
         Ok(waits)
     }
 
-    /// Until no thread is awake, and the relief thread watches no more closely than this.
-    fn until_all_rest(threads: &SqlThreads, watch: Watch) {
-        let rest = |state: &State| state.awake == 0 && state.watch <= watch;
+    fn until(threads: &SqlThreads, what: &str, holds: impl Fn(&mut State) -> bool) {
         let until = Instant::now() + DEADLINE;
-        while !rest(&threads.shared.state.lock()) {
-            assert!(Instant::now() < until, "they never rest");
+        while !holds(&mut threads.shared.state.lock()) {
+            assert!(Instant::now() < until, "never: {what}");
             std::thread::yield_now();
         }
+    }
+
+    /// Until no thread is awake, and the relief thread watches no more closely than this.
+    fn until_all_rest(threads: &SqlThreads, watch: Watch) {
+        until(threads, "all rest", |state| {
+            state.awake == 0 && state.watch <= watch
+        });
     }
 
     #[test]
@@ -668,6 +674,22 @@ mod tests {
         let held = [occupy(&threads, &lane), occupy(&threads, &lane)];
         let waits = submit_one(&threads, &lane).expect("queued");
         waits.recv_timeout(DEADLINE).expect("the third thread is woken");
+        drop(held);
+        threads.stop();
+    }
+
+    #[test]
+    fn a_task_that_needs_a_new_thread_does_not_wait_for_the_next_look() {
+        let threads = SqlThreads::start_looking(100 * DEADLINE, 1, 2, || 1).expect("threads");
+        until_all_rest(&threads, Watch::Seldom);
+        let lane = Lane::new(2, 2);
+        let held = occupy(&threads, &lane);
+        until(&threads, "the only thread is at something long", |state| {
+            state.note_long();
+            state.long == 1 && state.watch == Watch::Seldom
+        });
+        let waits = submit_one(&threads, &lane).expect("queued");
+        waits.recv_timeout(DEADLINE).expect("a second thread is started");
         drop(held);
         threads.stop();
     }
@@ -795,11 +817,7 @@ mod tests {
             };
             threads.submit(&lane, task).expect("queued");
             assert_eq!(hears.recv(), Ok((false, Ok(()))));
-            let until = Instant::now() + DEADLINE;
-            while threads.crowd().aside() > 0 {
-                assert!(Instant::now() < until, "it never comes back");
-                std::thread::yield_now();
-            }
+            until(&threads, "it comes back", |_| threads.crowd().aside() == 0);
         }
         assert_eq!(threads.shared.state.lock().next, 2);
         threads.stop();
