@@ -1,6 +1,7 @@
 //! Local snapshots, and the log that they make superfluous.
 
 use super::{Error, Group};
+use crate::backoff::Backoff;
 use crate::pause::Urgent;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -53,29 +54,24 @@ impl Default for Options {
     }
 }
 
-/// Ticks between two attempts at most.
+/// The most ticks that pass without an attempt.
 const ATTEMPTS_APART_MAX: u32 = 32;
 
 /// Of one local snapshot. One that has no room is written until the disk is full, and deleted: each second that was 77 MB/s.
 #[derive(Default)]
 struct Attempts {
-    apart: u32,
-    ticks: u32,
+    backoff: Backoff<2, ATTEMPTS_APART_MAX>,
     overlay_bytes: u64,
 }
 
 impl Attempts {
     /// Asked at each tick. They are further and further apart, unless the snapshot would be smaller by now.
     fn is_time(&mut self, overlay_bytes: u64) -> bool {
-        self.ticks += 1;
-        let is_time = self.ticks >= self.apart || overlay_bytes < self.overlay_bytes / 4 * 3;
+        let is_time = self.backoff.allows() || overlay_bytes < self.overlay_bytes / 4 * 3;
         if is_time {
-            let apart = (self.apart * 2).clamp(1, ATTEMPTS_APART_MAX);
-            *self = Attempts {
-                apart,
-                ticks: 0,
-                overlay_bytes,
-            };
+            // One that succeeds is the last of these.
+            self.backoff.tried(true);
+            self.overlay_bytes = overlay_bytes;
         }
         is_time
     }
@@ -250,7 +246,7 @@ mod tests {
     fn a_snapshot_that_does_not_come_is_asked_for_less_often_until_it_would_be_smaller() {
         let mut attempts = Attempts::default();
         let ticks = Vec::from_iter((0..100).filter(|_| attempts.is_time(1000)));
-        assert_eq!(ticks, [0, 1, 3, 7, 15, 31, 63, 95]);
+        assert_eq!(ticks, [0, 2, 5, 10, 19, 36, 69]);
         assert!(attempts.is_time(700));
     }
 }
