@@ -158,6 +158,8 @@ impl Window {
 mod tests {
     use super::*;
     use crate::cores;
+    use std::sync::Arc;
+    use std::sync::atomic::AtomicBool;
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     use tokio::net::UnixStream;
     use tokio::sync::watch;
@@ -289,10 +291,12 @@ mod tests {
         let (client, server) = std::os::unix::net::UnixStream::pair().expect("sockets");
         server.set_nonblocking(true).expect("a socket");
         let (sleeps, mut woken) = watch::channel(0);
-        let (slept, (begin, has_begun)) = (woken.clone(), watch::channel(false));
+        let (slept, begin) = (woken.clone(), Arc::new(AtomicBool::new(false)));
+        let has_begun = Arc::clone(&begin);
         let mut builder = cores::runtime("loop", 1, || ());
         builder.on_thread_park(move || {
-            if !*has_begun.borrow() {
+            // A loop that does not look goes on at last, too late.
+            if !has_begun.load(Relaxed) || *sleeps.borrow() == 100 * SENT_IN {
                 return;
             }
             sleeps.send_modify(|sleeps| *sleeps += 1);
@@ -305,7 +309,7 @@ mod tests {
         let heard = runtime.spawn(async move {
             tokio::spawn(async move { while woken.changed().await.is_ok() {} });
             let mut server = UnixStream::from_std(server).expect("a socket");
-            begin.send_replace(true);
+            begin.store(true, Relaxed);
             server.read_u8().await.expect("it is open");
             *slept.borrow()
         });
