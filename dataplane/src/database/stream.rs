@@ -454,16 +454,21 @@ impl Watched {
 impl Drop for Stream {
     fn drop(&mut self) {
         self.database.streams.fetch_sub(1, Ordering::AcqRel);
-        let session = {
+        let (session, is_answered) = {
             let mut slot = self.slot.lock();
             slot.closed = true;
+            let is_answered = slot.answered == slot.units;
             match slot.session.take() {
-                Some(session) if slot.answered == slot.units => session.rest(&self.database),
-                other => other,
+                Some(session) if is_answered => (session.rest(&self.database), true),
+                other => (other, is_answered),
             }
         };
-        if let Some(session) = session {
-            roll_back(&self.database, session);
+        match session {
+            Some(session) => roll_back(&self.database, session),
+            // INVARIANT: what a unit committed does not wait for a statement of it that is stuck: it would appear days after its client has
+            // looked for it. Tested by `what_a_stream_committed_does_not_wait_for_its_stuck_statement`.
+            None if !is_answered => self.database.queue.wake(),
+            None => {}
         }
     }
 }

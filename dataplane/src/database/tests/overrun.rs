@@ -187,6 +187,27 @@ async fn a_stuck_statement_of_a_stream_commits_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn what_a_stream_committed_does_not_wait_for_its_stuck_statement() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let setup = start(dir.path(), 1).await;
+    set_statement_time(&setup, 0);
+    let stream = setup.stream();
+    let results = on(&stream, &["BEGIN IMMEDIATE", INSERT]).await;
+    assert!(results.expect("it runs").iter().all(Result::is_ok));
+    set_statement_time(&setup, 200);
+    let before = setup.database.position().version;
+    let (stuck, hold) = Stuck::between(&["COMMIT"], &[]);
+    let ran = stream.run(stuck, &RequestOptions::default()).await;
+    assert_eq!(ran.err().map(|error| error.code), Some(Code::CommitUnknown));
+    // As after each error of a whole request, and when its client leaves.
+    stream.close();
+    until("it is applied", || setup.database.position().version > before).await;
+    release(&setup, hold).await;
+    assert_eq!(setup.number(COUNT).await, 1);
+    setup.node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_stuck_read_keeps_its_database_open() {
     let dir = tempfile::tempdir().expect("a folder");
     let setup = start(dir.path(), 1).await;
