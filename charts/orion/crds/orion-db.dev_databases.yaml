@@ -131,7 +131,7 @@ spec:
                     - message: write an amount as 10Gi, 500Mi, 500m or 1024
                       rule: "string(self).matches('^[+]?([0-9]+([.][0-9]*)?|[.][0-9]+)(([KMGTPE]i)|[numkMGTPE]|([eE][-+]?[0-9]+))?$')"
                   statementTimeout:
-                    description: Longest statement.
+                    description: Longest time of all statements of one request.
                     maxLength: 32
                     type: string
                     x-kubernetes-validations:
@@ -455,7 +455,7 @@ spec:
                     - message: write an amount as 10Gi, 500Mi, 500m or 1024
                       rule: "string(self).matches('^[+]?([0-9]+([.][0-9]*)?|[.][0-9]+)(([KMGTPE]i)|[numkMGTPE]|([eE][-+]?[0-9]+))?$')"
                   statementTimeout:
-                    description: Longest statement.
+                    description: Longest time of all statements of one request.
                     maxLength: 32
                     type: string
                     x-kubernetes-validations:

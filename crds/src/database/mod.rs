@@ -192,7 +192,7 @@ pub struct Limits {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 10000))]
     pub connections: Option<u32>,
-    /// Longest statement.
+    /// Longest time of all statements of one request.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub statement_timeout: Option<Duration>,
 }

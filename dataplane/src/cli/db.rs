@@ -233,7 +233,7 @@ struct LimitOptions {
     /// Changed pages of one transaction.
     #[arg(long)]
     transaction_bytes: Option<u64>,
-    /// Time of one statement.
+    /// Time of all statements of one request.
     #[arg(long)]
     statement_time_ms: Option<u64>,
     /// Result of one request.

@@ -99,7 +99,7 @@ pub struct Limits {
     pub size_bytes: u64,
     /// Changed pages of one transaction.
     pub transaction_bytes: u64,
-    /// Time of one statement.
+    /// Time of one request's statements.
     pub statement_time: Duration,
     /// Result of one request.
     pub result_bytes: u64,

@@ -60,7 +60,7 @@ waking_bytes: {waking}
 limits:
   size_bytes: {size}
   transaction_bytes: {transaction}           # changed pages of one transaction
-  statement_time_ms: {statement_ms}
+  statement_time_ms: {statement_ms}                # of all statements of one request together
   result_bytes: {result}
   streams: {streams}                           # with an open transaction, temporary tables or the like
   databases: {databases}                     # of a group; a further one is refused. Read again every few seconds

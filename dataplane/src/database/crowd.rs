@@ -36,7 +36,7 @@ pub(super) const STINT: Duration = Duration::from_micros(250);
 const PARTS: u32 = 16;
 
 /// LIMIT: of one rest, so that a statement's deadline and its interrupt are met soon.
-const REST_MOST: Duration = Duration::from_millis(100);
+pub(super) const REST_MOST: Duration = Duration::from_millis(100);
 
 thread_local! {
     /// On SQL threads only.

@@ -26,7 +26,7 @@ use orion_api::hrana::{
     BatchResult, Condition, DescribeResult, Error, Outcome, Response, StatementResult, write_outcomes,
 };
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// What a result costs besides what its statement gives: about its length as JSON, with a short error's text.
 pub(super) const RESULT_BYTES: u64 = 256;
@@ -50,6 +50,8 @@ pub struct Unit {
     access: Access,
     placement: Placement,
     budget: Option<Budget>,
+    /// While it waits to go on.
+    stopped_at: Option<Instant>,
     /// Of the tasks before the present one.
     outcomes: Vec<Outcome>,
     /// Of the present task, if it is a batch.
@@ -82,6 +84,7 @@ impl Unit {
             access,
             placement: Placement::Shared,
             budget: None,
+            stopped_at: None,
             outcomes,
             batch: BatchResult::default(),
             ran: 0,
@@ -334,7 +337,11 @@ impl Work for Unit {
         self.plan.texts(visit);
     }
 
+    /// INVARIANT: a wait for the writer's turn, or for a thread, is not of its statements' time. Tested by `a_wait_for_the_turn_takes_none_of_its_time`.
     fn resume(&mut self, connection: &mut Connection) -> Progress {
+        if let (Some(stopped_at), Some(budget)) = (self.stopped_at.take(), &mut self.budget) {
+            budget.postpone(stopped_at.elapsed());
+        }
         if self.budget.is_none() {
             let results = self.plan.results() as u64;
             let bytes = results.saturating_sub(RESULTS_FREE) * RESULT_BYTES;
@@ -350,6 +357,7 @@ impl Work for Unit {
             match self.task(connection) {
                 Ok(outcome) => self.outcomes.push(outcome),
                 Err(Stop(progress)) => {
+                    self.stopped_at = Some(Instant::now());
                     self.moves = progress == Progress::NeedsOwnConnection;
                     return progress;
                 }

@@ -5,14 +5,18 @@
 
 use crate::room::Share;
 use parking_lot::Mutex;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
+
+/// For so long after the first statement that came too late, a request's texts are still prepared: one may be its ROLLBACK.
+pub(super) const GRACE: Duration = Duration::from_secs(1);
 
 /// What is left for the statements of one request.
 #[derive(Debug)]
 pub struct Budget {
     deadline: Instant,
+    late_since: OnceLock<Instant>,
     result_bytes: u64,
     taken: u64,
     share: Option<Share>,
@@ -24,6 +28,7 @@ impl Budget {
     pub fn new(deadline: Instant, result_bytes: u64) -> Budget {
         Budget {
             deadline,
+            late_since: OnceLock::new(),
             result_bytes,
             taken: 0,
             share: None,
@@ -62,6 +67,17 @@ impl Budget {
     /// When it ends.
     pub fn deadline(&self) -> Instant {
         self.deadline
+    }
+
+    /// It ends so much later.
+    pub fn postpone(&mut self, time: Duration) {
+        self.deadline += time;
+        self.late_since.take();
+    }
+
+    /// A statement comes `now`: whether the [`GRACE`] is over too.
+    pub(super) fn is_past_grace(&self, now: Instant) -> bool {
+        now >= self.deadline && now >= *self.late_since.get_or_init(|| now) + GRACE
     }
 
     /// Bytes of results that may still come.

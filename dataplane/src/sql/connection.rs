@@ -37,6 +37,8 @@ pub struct Connection {
     pub(super) facts: RefCell<HashMap<Box<str>, Facts, RandomState>>,
     /// Its heap when its programs were last counted.
     pub(super) counted_at_bytes: Cell<u64>,
+    /// From then on the next statement tells the backend that work goes on.
+    pub(super) next_look: Cell<Instant>,
     pub(super) marked: Cell<bool>,
     /// A transaction was rolled back for no reason of the client's, which does not know yet that it is over.
     pub(super) lost_transaction: RefCell<Option<Error>>,
@@ -96,6 +98,7 @@ impl Connection {
             options,
             facts: RefCell::default(),
             counted_at_bytes: Cell::new(0),
+            next_look: Cell::new(Instant::now()),
             marked: Cell::new(false),
             lost_transaction: RefCell::default(),
             was_open: Cell::new(false),
@@ -205,7 +208,7 @@ impl Connection {
         more: Facts,
         began: Instant,
     ) -> Result<StatementResult, Error> {
-        self.arm(budget, began);
+        self.arm_to_prepare(budget, began, For::Running)?;
         let mut prepared = self.prepare(sql, For::Running)?;
         let mut facts = prepared.facts;
         facts.compares_polygons |= more.compares_polygons;
@@ -258,7 +261,7 @@ impl Connection {
             let mut batch = Batch::new(&connection.inner, &left);
             loop {
                 let began = Instant::now();
-                connection.arm(budget, began);
+                connection.arm_to_prepare(budget, began, For::Running)?;
                 let (mut next, mut seen) = connection.under_policy(For::Running, || batch.next());
                 if next.as_ref().is_err_and(schema::may_cause) {
                     connection.check_schema();
@@ -284,7 +287,10 @@ impl Connection {
                 if access == Access::Read && !statement.readonly() {
                     return Err(connection.failed_with(rusqlite::ffi::SQLITE_READONLY));
                 }
-                connection.run_prepared(&mut statement, facts, Wanted::Nothing, budget, began)?;
+                // What is left of the script may be a write.
+                connection
+                    .run_prepared(&mut statement, facts, Wanted::Nothing, budget, began)
+                    .map_err(|error| connection.not_prepared(error, For::Running))?;
                 *ran += text.len();
             }
         });
@@ -297,6 +303,16 @@ impl Connection {
         // None: it is longer than a value may be, or memory has run out.
         let text = statement.expanded_sql();
         text.ok_or_else(|| self.failed_with(rusqlite::ffi::SQLITE_TOOBIG))
+    }
+
+    /// INVARIANT: soon after its time a request prepares nothing more: a short text can take SQLite long, and a request has thousands. Tested by
+    /// `after_the_grace_no_text_is_looked_at`.
+    fn arm_to_prepare(&self, budget: &Budget, began: Instant, purpose: For) -> Result<(), Error> {
+        self.arm(budget, began);
+        match budget.is_past_grace(began) && self.watch.is_over() {
+            true => Err(self.not_prepared(self.ended_by_watch(), purpose)),
+            false => Ok(()),
+        }
     }
 
     /// INVARIANT: no long text is prepared where only what is brief may run. Tested by
@@ -356,7 +372,7 @@ impl Connection {
     /// What SQLite says of the statement, without running it.
     pub fn classify(&mut self, sql: &str, budget: &Budget) -> Result<Classification, Error> {
         self.enter(|connection| {
-            connection.arm(budget, Instant::now());
+            connection.arm_to_prepare(budget, Instant::now(), For::Looking)?;
             let prepared = connection.prepare(sql, For::Looking)?;
             Ok(Classification {
                 writes: !prepared.readonly(),

@@ -264,7 +264,7 @@ impl Error {
         let reason = match (extended & 0xff, around.ended) {
             (ffi::SQLITE_INTERRUPT, Some(Ended::Deadline)) => {
                 kind = Kind::Deadline;
-                Some("the statement took longer than its time limit".to_owned())
+                Some("the statements of this request took longer than their time limit".to_owned())
             }
             (ffi::SQLITE_INTERRUPT, Some(Ended::Pages)) => {
                 return Error {

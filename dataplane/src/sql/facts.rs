@@ -81,6 +81,11 @@ impl Facts {
         self.selects || self.is_pragma
     }
 
+    /// It begins also when its request's time is over: clients end their transaction, and set the connection's pragmas back, after an error too.
+    pub(super) fn may_be_late(&self) -> bool {
+        self.transaction.is_some() || (self.is_pragma && (self.touches_connection || self.asks_counters))
+    }
+
     /// It begins a transaction or undoes one, which takes no time: it is not to be ended half-way.
     pub(super) fn is_over_at_once(&self) -> bool {
         matches!(

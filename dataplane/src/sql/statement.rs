@@ -13,7 +13,10 @@ use bytes::Bytes;
 use rusqlite::types::ValueRef;
 use rusqlite::{Row, Statement, StatementStatus};
 use std::ffi::c_int;
-use std::time::Instant;
+use std::time::{Duration, Instant};
+
+/// The backend hears about this often that statements go on. SQLite counts its steps for each statement apart, so it is silent about short ones.
+const TIME_BETWEEN_LOOKS: Duration = Duration::from_micros(100);
 
 /// What a value, a column or a parameter costs in a result besides its bytes.
 const VALUE_OVERHEAD: u64 = size_of::<Value>() as u64;
@@ -70,6 +73,11 @@ impl Connection {
             self.link.set_wants_patience();
             return Err(Error::interrupted());
         }
+        // INVARIANT: many short statements rest for others as one long one does. Tested by `many_short_statements_rest_as_a_long_one_does`.
+        if !is_brief && began >= self.next_look.get() {
+            self.next_look.set(began + TIME_BETWEEN_LOOKS);
+            self.link.backend().goes_on();
+        }
         if facts.asks_auxiliaries {
             self.need_auxiliaries()?;
         }
@@ -108,7 +116,13 @@ impl Connection {
         if facts.compares_polygons {
             self.set_value_bytes(polygons::BYTES_MAX.min(value_bytes));
         }
-        let stepped = self.step_current(statement, wanted, budget);
+        // INVARIANT: no statement begins after its request's time: SQLite may never look at the clock in a short one. Tested by
+        // `short_statements_do_not_begin_after_their_time`.
+        let is_late = began >= budget.deadline() && !facts.may_be_late() && self.watch.is_over();
+        let stepped = match is_late {
+            true => Err(failure(rusqlite::ffi::SQLITE_INTERRUPT)),
+            false => self.step_current(statement, wanted, budget),
+        };
         if facts.compares_polygons {
             self.set_value_bytes(value_bytes);
         }

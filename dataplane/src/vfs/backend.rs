@@ -33,7 +33,7 @@ pub trait Backend: Send + Sync {
     /// The RESERVED lock is given back, committed or not.
     fn release(&self);
 
-    /// A statement goes on: called now and then while one runs, on its thread and outside of the other calls.
+    /// Statements go on: called now and then within and between them, on their thread and outside of the other calls.
     fn goes_on(&self) {}
 }
 

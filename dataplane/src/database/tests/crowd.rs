@@ -2,7 +2,7 @@
 
 use super::{Setup, on};
 use crate::database::backend::ConnectionBackend;
-use crate::database::crowd::Crowd;
+use crate::database::crowd::{Crowd, REST_MOST};
 use crate::entry::Limits;
 use crate::node;
 use crate::sql::Role;
@@ -78,6 +78,23 @@ async fn queries_that_are_not_heavy_rest_only_for_a_greedy_database_on_a_crowded
     assert!(!rests(LONG).await, "it is within its allowance");
     assert_eq!(allowance.runs(), 0);
     setup.node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn many_short_statements_rest_as_a_long_one_does() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let (setup, crowd) = crowded(dir.path(), |_| {}).await;
+    // More and more of them, until they have rested longer than the one rest at a task's end can be.
+    for count in (5..15).map(|power| 1 << power) {
+        let texts = Vec::from_iter((0..count).map(|number| format!("SELECT {count} + {number}")));
+        let before = crowd.rested_micros();
+        setup.database.queue.allowance.overdraw();
+        setup.run(&Vec::from_iter(texts.iter().map(String::as_str))).await;
+        if Duration::from_micros(crowd.rested_micros() - before) > REST_MOST {
+            return setup.node.stop().await;
+        }
+    }
+    panic!("they rest at their end only");
 }
 
 #[tokio::test(flavor = "multi_thread")]

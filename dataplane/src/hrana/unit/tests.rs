@@ -190,6 +190,19 @@ fn a_write_without_turn_stops_and_goes_on_where_it_was() {
 }
 
 #[test]
+fn a_wait_for_the_turn_takes_none_of_its_time() {
+    const WAIT: Duration = Duration::from_secs(20);
+    let memory = Memory::new();
+    let mut unit = own(&execute("CREATE TABLE t(a)"));
+    assert_eq!(unit.resume(&mut reader(&memory)), Progress::NeedsTurn);
+    // As if it had stopped so long ago, with half as much left.
+    unit.stopped_at = unit.stopped_at.map(|at| at - WAIT);
+    unit.budget = Some(Budget::new(Instant::now() - WAIT / 2, 1000));
+    assert_eq!(unit.resume(&mut writer(&memory)), Progress::Done);
+    assert!(matches!(unit.outcomes(), [Outcome::Ok(_)]));
+}
+
+#[test]
 fn a_batch_goes_on_at_the_step_that_needed_the_turn() {
     let memory = Memory::new();
     let batch = r#"{"type":"batch","batch":{"steps":[{"stmt":{"sql":"SELECT 1"}},{"condition":{"type":"ok","step":0},"stmt":{"sql":"CREATE TABLE t(a)"}},{"condition":{"type":"ok","step":1},"stmt":{"sql":"SELECT 3"}}]}},{"type":"close"}"#;

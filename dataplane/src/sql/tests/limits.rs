@@ -3,6 +3,7 @@
 use super::fixture::{
     assert_sound, budget, error, integer, open_reader, rows, run, script, writer, writer_with,
 };
+use crate::sql::budget::GRACE;
 use crate::sql::{Args, Budget, Code, Connection, Error, Kind, Value, compile_options};
 use rusqlite::ffi;
 use std::time::{Duration, Instant};
@@ -28,6 +29,60 @@ fn an_endless_statement_ends_at_its_deadline() {
     );
     assert!(began.elapsed() < Duration::from_secs(5));
     assert_eq!(integer(&mut connection, "SELECT 1"), 1);
+}
+
+#[test]
+fn short_statements_do_not_begin_after_their_time() {
+    let (_, mut connection) = writer();
+    script(&mut connection, "CREATE TABLE t (v); PRAGMA foreign_keys = OFF");
+    let mut late = |sql: &str| {
+        let over = &mut Budget::lasting(Duration::ZERO, 1000);
+        let ran = connection.execute(sql, &Args::NONE, true, over);
+        ran.err().map(|error| error.kind())
+    };
+    for sql in ["SELECT 1", "INSERT INTO t VALUES (1)", "PRAGMA user_version = 1"] {
+        assert_eq!(late(sql), Some(Kind::Deadline), "{sql}");
+    }
+    let pragmas = ["PRAGMA foreign_keys = ON", "PRAGMA busy_timeout = 5"];
+    for sql in ["BEGIN", "COMMIT", "BEGIN", "ROLLBACK"]
+        .into_iter()
+        .chain(pragmas)
+    {
+        assert_eq!(late(sql), None, "{sql}");
+    }
+    let over = &mut Budget::lasting(Duration::ZERO, 1000);
+    let ended = connection.sequence("SELECT 1; SELECT 2", over);
+    assert_eq!(ended.expect_err("its time is over").kind(), Kind::Deadline);
+    assert_eq!(integer(&mut connection, "SELECT count(*) FROM t"), 0);
+    assert_eq!(integer(&mut connection, "PRAGMA user_version"), 0);
+    assert_eq!(integer(&mut connection, "PRAGMA foreign_keys"), 1);
+}
+
+#[test]
+fn after_the_grace_no_text_is_looked_at() {
+    let (_, mut connection) = writer();
+    script(
+        &mut connection,
+        "CREATE TABLE t (v); BEGIN; INSERT INTO t VALUES (1)",
+    );
+    let now = Instant::now();
+    let over = &mut Budget::new(now - 60 * GRACE, 1000);
+    assert!(
+        !over.is_past_grace(now - GRACE),
+        "it counts from the first that is late"
+    );
+    for sql in ["SELEC", "SAVEPOINT s", "COMMIT"] {
+        let errors = [
+            connection.classify(sql, over).err(),
+            connection.execute(sql, &Args::NONE, true, over).err(),
+            connection.sequence(sql, over).err(),
+        ];
+        let kinds = errors.map(|error| error.map(|error| error.kind()));
+        assert_eq!(kinds, [Some(Kind::Deadline); 3], "{sql}");
+    }
+    error(&mut connection, "INSERT INTO t VALUES (2)");
+    error(&mut connection, "COMMIT");
+    assert_eq!(integer(&mut connection, "SELECT count(*) FROM t"), 0);
 }
 
 #[test]
@@ -363,16 +418,24 @@ fn what_fails_before_it_runs_has_its_time_too() {
 }
 
 #[test]
-fn a_long_write_whose_time_is_over_takes_its_transaction_along() {
+fn a_write_whose_time_is_over_takes_its_transaction_along() {
     let (_, mut connection) = writer();
     script(&mut connection, "CREATE TABLE t (v)");
     let padded = format!("{} INSERT INTO t VALUES (2)", " ".repeat(20_000));
-    for is_script in [false, true] {
+    let short = padded.trim();
+    let behind_a_read = format!("SELECT 1; {short}");
+    for (sql, is_script) in [
+        (&*padded, false),
+        (&*padded, true),
+        (short, false),
+        (short, true),
+        (&*behind_a_read, true),
+    ] {
         script(&mut connection, "BEGIN; INSERT INTO t VALUES (1)");
         let over = &mut Budget::lasting(Duration::ZERO, u64::MAX);
         let late = match is_script {
-            true => connection.sequence(&padded, over),
-            false => connection.execute(&padded, &Args::NONE, true, over).map(drop),
+            true => connection.sequence(sql, over),
+            false => connection.execute(sql, &Args::NONE, true, over).map(drop),
         };
         assert_eq!(late.expect_err("its time is over").kind(), Kind::Deadline);
         error(&mut connection, "INSERT INTO t VALUES (3)");

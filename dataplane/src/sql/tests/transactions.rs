@@ -5,11 +5,10 @@ use super::fixture::{
     writer_with,
 };
 use crate::page::PageNo;
-use crate::sql::{Access, Args, Budget, Code, Connection, Kind, Options, Role, TransactionStep, Value};
+use crate::sql::{Access, Code, Connection, Kind, Options, Role, TransactionStep, Value};
 use crate::vfs::memory::Memory;
 use crate::vfs::{ReadError, Refusal};
 use rusqlite::ffi;
-use std::time::Duration;
 
 fn count(connection: &mut Connection) -> i64 {
     integer(connection, "SELECT count(*) FROM t")
@@ -432,11 +431,9 @@ fn a_release_that_cannot_commit_ends_the_transaction() {
 fn what_is_said_to_have_failed_for_its_time_has_changed_nothing() {
     let (_, mut connection) = writer();
     script(&mut connection, "CREATE TABLE t(a)");
-    let mut over = Budget::lasting(Duration::ZERO, 1 << 20);
-    let mut works = |connection: &mut Connection, sql: &str| {
-        let result = connection.execute(sql, &Args::NONE, true, &mut over);
-        result.is_ok()
-    };
+    // Each begins, and has no time.
+    let time = std::mem::take(&mut connection.options.limits.statement_time);
+    let works = |connection: &mut Connection, sql: &str| run(connection, sql).is_ok();
     let mut inserted = 0;
     for _ in 0..2000 {
         inserted += i64::from(works(&mut connection, "INSERT INTO t VALUES (1)"));
@@ -444,6 +441,7 @@ fn what_is_said_to_have_failed_for_its_time_has_changed_nothing() {
         assert_eq!(has_begun, !connection.is_autocommit());
         connection.rollback();
     }
+    connection.options.limits.statement_time = time;
     assert!(inserted > 0);
     assert_eq!(count(&mut connection), inserted);
 }
