@@ -208,7 +208,7 @@ impl Connection {
         more: Facts,
         began: Instant,
     ) -> Result<StatementResult, Error> {
-        self.arm_to_prepare(budget, began, For::Running)?;
+        self.arm_within_grace(budget, began, For::Running)?;
         let mut prepared = self.prepare(sql, For::Running)?;
         let mut facts = prepared.facts;
         facts.compares_polygons |= more.compares_polygons;
@@ -251,7 +251,7 @@ impl Connection {
     ) -> Result<(), Error> {
         let began = Instant::now();
         let result = self.enter(|connection| {
-            connection.arm(budget, began);
+            connection.arm_within_grace(budget, began, For::Running)?;
             connection.admit_text(sql, For::Running)?;
             // A module's own statements may ask for them, and none of a script is tried twice.
             connection.internally(|_| connection.need_auxiliaries())?;
@@ -261,7 +261,7 @@ impl Connection {
             let mut batch = Batch::new(&connection.inner, &left);
             loop {
                 let began = Instant::now();
-                connection.arm_to_prepare(budget, began, For::Running)?;
+                connection.arm(budget, began);
                 let (mut next, mut seen) = connection.under_policy(For::Running, || batch.next());
                 if next.as_ref().is_err_and(schema::may_cause) {
                     connection.check_schema();
@@ -273,6 +273,8 @@ impl Connection {
                 let Some(mut statement) = next.map_err(failed)? else {
                     return Ok(());
                 };
+                // Not before it is known that one is left: a script whose COMMIT took long has succeeded.
+                connection.arm_within_grace(budget, began, For::Running)?;
                 if statement.parameter_count() > 0 {
                     return Err(Error::arguments("a script cannot have parameters"));
                 }
@@ -307,7 +309,7 @@ impl Connection {
 
     /// INVARIANT: soon after its time a request prepares nothing more: a short text can take SQLite long, and a request has thousands. Tested by
     /// `after_the_grace_no_text_is_looked_at`.
-    fn arm_to_prepare(&self, budget: &Budget, began: Instant, purpose: For) -> Result<(), Error> {
+    fn arm_within_grace(&self, budget: &Budget, began: Instant, purpose: For) -> Result<(), Error> {
         self.arm(budget, began);
         match budget.is_past_grace(began) && self.watch.is_over() {
             true => Err(self.not_prepared(self.ended_by_watch(), purpose)),
@@ -372,7 +374,7 @@ impl Connection {
     /// What SQLite says of the statement, without running it.
     pub fn classify(&mut self, sql: &str, budget: &Budget) -> Result<Classification, Error> {
         self.enter(|connection| {
-            connection.arm_to_prepare(budget, Instant::now(), For::Looking)?;
+            connection.arm_within_grace(budget, Instant::now(), For::Looking)?;
             let prepared = connection.prepare(sql, For::Looking)?;
             Ok(Classification {
                 writes: !prepared.readonly(),

@@ -137,7 +137,9 @@ impl Connection {
             Err(error) => Err(self.failed(error)),
         };
         let result = result.map_err(|error| {
-            let step = self.undo_after(&error, facts.transaction, writes, may_commit);
+            // A trigger's IF EXISTS that did not begin may have had something to do by now.
+            let may_write = writes || (is_late && !facts.asks());
+            let step = self.undo_after(&error, facts.transaction, may_write, may_commit);
             match was_open {
                 true => self.after_loss(step, error),
                 false => error,
