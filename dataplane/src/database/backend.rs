@@ -2,6 +2,7 @@
 //! the head.
 
 use super::Error;
+use super::brief::Stalls;
 use super::crowd::{self, Task};
 use super::overrun;
 use super::queue::Queue;
@@ -57,6 +58,11 @@ impl ConnectionBackend {
     /// What the connections to its database share.
     pub(super) fn quotas(&self) -> &Quotas {
         &self.queue.quotas
+    }
+
+    /// Those of its database.
+    pub(super) fn stalls(&self) -> &Stalls {
+        &self.queue.stalls
     }
 
     /// Gives or takes the writer's turn. Only while nothing runs on the connection.

@@ -1,24 +1,134 @@
 //! Running on a thread that serves connections: for a short while, and without waiting for the object store.
+//!
+//! SQLite cannot be stopped everywhere: a text of 4 KB with a thousand terms of ORDER BY takes it 30 ms to prepare, and a view can hide that
+//! behind a few bytes. Who is served on that thread stands still meanwhile. So a database pays for such [`Stalls`]: for a while none of its
+//! requests is tried there, and on SQL threads its allowance holds it back (`allowance.rs`).
 
+use super::Progress;
 use super::backend::ConnectionBackend;
+use crate::clock::thread_time;
 use crate::sql::Connection;
+use std::cell::Cell;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 /// How long a request may hold up the thread that serves its connection.
 pub(super) const BRIEF: Duration = Duration::from_micros(300);
 
-/// Runs `work` on the connection, which gives up at `until` and where a page is not in memory
-/// ([`super::Progress::NeedsPatience`]).
-pub(super) fn briefly<R>(
+/// CPU time of one try beyond which it is a stall. Cold caches and fresh pages of memory stay below.
+const STALLS_FROM: Duration = Duration::from_millis(1);
+
+/// A stall is forgiven after so many times its length, so that those of one database hold up well under a hundredth of others' requests.
+const FORGIVEN_AFTER: u32 = 256;
+
+/// So much of them costs nothing: an application's first statements, or a stop of the machine that was taken for CPU time.
+pub(super) const TOLERATED: Duration = Duration::from_millis(20);
+
+/// LIMIT: of what is held against a database. One that is idle for so long is closed, and forgets it anyway.
+const HELD_FOR_MOST: Duration = Duration::from_secs(60);
+
+/// A look at the clock of CPU time is a system call: one serves for all tries that begin within so long.
+const LOOK_SERVES: Duration = Duration::from_millis(1);
+
+thread_local! {
+    /// When this thread last looked, and its CPU time then.
+    static LOOKED: Cell<(Instant, Duration)> = Cell::new((Instant::now(), thread_time()));
+}
+
+/// Of one database, as a leaky bucket.
+#[derive(Debug)]
+pub(super) struct Stalls {
+    since: Instant,
+    /// When all are forgiven, in microseconds since then.
+    forgiven_at: AtomicU64,
+}
+
+impl Stalls {
+    pub(super) fn new() -> Stalls {
+        Stalls {
+            since: Instant::now(),
+            forgiven_at: AtomicU64::new(0),
+        }
+    }
+
+    /// Whether the database's requests may be tried where they are.
+    pub(super) fn are_tolerated(&self, now: Instant) -> bool {
+        let forgiven_at = self.since + Duration::from_micros(self.forgiven_at.load(Relaxed));
+        forgiven_at <= now + TOLERATED * FORGIVEN_AFTER
+    }
+
+    /// A try has `used` so much CPU time.
+    fn charge(&self, used: Duration, now: Instant) {
+        let (now, stall) = (now - self.since, used.saturating_sub(STALLS_FROM));
+        let later = |at: u64| {
+            let at = Duration::from_micros(at).max(now) + stall * FORGIVEN_AFTER;
+            Some(at.min(now + HELD_FOR_MOST).as_micros() as u64)
+        };
+        let _ = self.forgiven_at.fetch_update(Relaxed, Relaxed, later);
+    }
+
+    /// Does `work`, unless there were too many. A thread that loses its core does not stall by that.
+    fn try_work<T>(&self, work: impl FnOnce() -> T) -> Option<T> {
+        let began = Instant::now();
+        if !self.are_tolerated(began) {
+            return None;
+        }
+        if began > LOOKED.get().0 + LOOK_SERVES {
+            LOOKED.set((began, thread_time()));
+        }
+        let done = work();
+        let ended = Instant::now();
+        if ended - began > STALLS_FROM {
+            // As if it had worked from its look until the try.
+            let (at, used) = LOOKED.get();
+            self.charge(thread_time().saturating_sub(used + (began - at)), ended);
+        }
+        Some(done)
+    }
+}
+
+/// Runs `work` on the connection, which gives up at `until` and where a page is not in memory ([`Progress::NeedsPatience`]).
+///
+/// INVARIANT: a database that keeps stalling this thread is kept off it. Tested by `a_database_that_stalls_a_loop_is_kept_off_it`.
+pub(super) fn briefly(
     connection: &mut Connection,
     backend: &ConnectionBackend,
     until: Instant,
-    work: impl FnOnce(&mut Connection) -> R,
-) -> R {
+    work: impl FnOnce(&mut Connection) -> Progress,
+) -> Progress {
     backend.set_brief(true);
     connection.set_brief(Some(until));
-    let result = work(connection);
+    let progress = backend.stalls().try_work(|| work(connection));
     connection.set_brief(None);
     backend.set_brief(false);
-    result
+    progress.unwrap_or(Progress::NeedsPatience)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MS: Duration = Duration::from_millis(1);
+
+    #[test]
+    fn stalls_add_up_and_are_forgiven_in_time() {
+        let stalls = Stalls::new();
+        let tolerates_after = |time: Duration| stalls.are_tolerated(stalls.since + time);
+        for _ in 0..1000 {
+            stalls.charge(STALLS_FROM, stalls.since);
+        }
+        stalls.charge(STALLS_FROM + TOLERATED, stalls.since);
+        assert!(tolerates_after(Duration::ZERO));
+        stalls.charge(STALLS_FROM + 4 * MS, stalls.since);
+        assert_eq!([1023 * MS, 1024 * MS].map(tolerates_after), [false, true]);
+        stalls.charge(Duration::from_secs(3600), stalls.since);
+        assert!(tolerates_after(HELD_FOR_MOST));
+    }
+
+    #[test]
+    fn a_thread_that_waits_does_not_stall() {
+        let (stalls, (_sender, silent)) = (Stalls::new(), std::sync::mpsc::channel::<()>());
+        stalls.try_work(|| silent.recv_timeout(5 * TOLERATED));
+        assert!(stalls.are_tolerated(Instant::now()));
+    }
 }

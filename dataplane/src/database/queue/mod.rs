@@ -24,6 +24,7 @@ mod takeoff;
 mod writer;
 
 use super::allowance::Allowance;
+use super::brief::Stalls;
 use super::convoy::Abandonment;
 use super::counters::Counters;
 use super::handle::stopped;
@@ -59,6 +60,7 @@ pub(super) struct Queue {
     pub(super) options: Arc<Options>,
     pub(super) counters: Arc<Counters>,
     pub(super) allowance: Allowance,
+    pub(super) stalls: Stalls,
     pub(super) threads: Arc<SqlThreads>,
     lane: Arc<Lane>,
     state: Mutex<State>,
@@ -175,6 +177,7 @@ impl Queue {
             options,
             counters,
             allowance: Allowance::new(),
+            stalls: Stalls::new(),
             threads,
             lane: Lane::new(1, usize::MAX),
             state: Mutex::new(State {

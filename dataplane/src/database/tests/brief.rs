@@ -1,7 +1,13 @@
 //! Requests that begin where they are, and are not brief: they go on on an SQL thread, and nothing runs twice.
 
-use super::{Setup, run};
+use super::{Setup, run, until};
+use crate::clock::work_for;
+use crate::database::brief::TOLERATED;
+use crate::database::{Progress, RequestOptions, Work};
+use crate::sql::Connection;
 use std::sync::Arc;
+use std::thread::{ThreadId, current};
+use std::time::Instant;
 
 const INSERT: &str = "INSERT INTO t (v) VALUES (1)";
 /// Some milliseconds, and one row.
@@ -112,5 +118,48 @@ async fn many_short_writes_do_not_give_way_and_an_endless_read_does() {
     super::until("the endless read gives way", || threads.gave_way() == 1).await;
     endless.abort();
     assert_eq!(setup.number(COUNT).await, 4800);
+    setup.node.stop().await;
+}
+
+/// Cannot be stopped for a while, on the thread that it comes from.
+struct Stalling {
+    home: ThreadId,
+    has_stalled: bool,
+}
+
+impl Work for Stalling {
+    fn statements(&self, _: &mut dyn FnMut(&str)) {}
+
+    fn resume(&mut self, _: &mut Connection) -> Progress {
+        if current().id() == self.home {
+            work_for(10 * TOLERATED);
+            self.has_stalled = true;
+        }
+        Progress::Done
+    }
+
+    fn restart(&mut self) {}
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_database_that_stalls_a_loop_is_kept_off_it() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let setup = Setup::start(dir.path(), |_| {}).await;
+    // Now there is a connection to try with.
+    assert_eq!(setup.number(COUNT).await, 0);
+    let stalls = &setup.database.queue.stalls;
+    until("it begins unblamed", || stalls.are_tolerated(Instant::now())).await;
+    for is_first in [true, false, false] {
+        let work = Stalling {
+            home: current().id(),
+            has_stalled: false,
+        };
+        let ran = setup.database.run(work, &RequestOptions::default()).await;
+        assert_eq!(ran.expect("it runs").work.has_stalled, is_first);
+    }
+    for rows in 1..=3 {
+        setup.run(&[INSERT]).await.remove(0).expect("it runs");
+        assert_eq!(setup.number(COUNT).await, rows);
+    }
     setup.node.stop().await;
 }
