@@ -35,8 +35,10 @@ pub(super) const STINT: Duration = Duration::from_micros(250);
 /// Where nothing is spare it has one of so many parts of a core, and those of one database together no more than one of so many parts of all cores.
 const PARTS: u32 = 16;
 
-/// LIMIT: of one rest, so that a statement's deadline and its interrupt are met soon.
-pub(super) const REST_MOST: Duration = Duration::from_millis(100);
+/// LIMIT: of one rest, so that a statement's deadline and its interrupt are met soon. Only a stint that SQLite does not break off comes near it.
+///
+/// INVARIANT: it is enough for most of a stint that is nearly heavy, which has had its full priority. Tested by `a_stint_that_was_not_broken_off_is_paid_for`.
+pub(super) const REST_MOST: Duration = Duration::from_secs(1);
 
 thread_local! {
     /// On SQL threads only.
@@ -402,6 +404,7 @@ impl Crowd {
 mod tests {
     use super::*;
     use crate::clock::work_for;
+    use crate::database::threads::HEAVY;
 
     #[test]
     fn a_node_is_crowded_only_while_it_is_busy_and_serves_short_requests() {
@@ -486,13 +489,22 @@ mod tests {
             (2, 0.0, reads(1), 15),
             (2, 0.0, reads(8), 63),
             (16, 0.0, reads(8), 15),
-            (2, 0.0, reads(16), REST_MOST.as_millis()),
+            (2, 0.0, reads(16), 127),
             (2, 0.0, Task::Writes, 7),
             (32, 0.0, Task::Writes, 0),
         ] {
             let rest = Crowd::new(cores).rest_after(Duration::from_millis(1), spare, task);
             assert_eq!(rest.as_millis(), expected, "{spare} of {cores} cores, {task:?}");
         }
+    }
+
+    #[test]
+    fn a_stint_that_was_not_broken_off_is_paid_for() {
+        let (crowd, runs) = (Crowd::new(2), 8);
+        let rest_after = |worked| crowd.rest_after(worked, 0.0, Task::Reads { runs });
+        let cores = f64::from(runs) * HEAVY.div_duration_f64(HEAVY + rest_after(HEAVY));
+        assert!(cores < 1.5 * crowd.part(), "{cores}");
+        assert_eq!(rest_after(100 * HEAVY), REST_MOST);
     }
 
     #[test]

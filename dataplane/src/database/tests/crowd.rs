@@ -85,7 +85,7 @@ async fn many_short_statements_rest_as_a_long_one_does() {
     let dir = tempfile::tempdir().expect("a folder");
     let (setup, crowd) = crowded(dir.path(), |_| {}).await;
     // More and more of them, until they have rested longer than the one rest at a task's end can be.
-    for count in (5..15).map(|power| 1 << power) {
+    for count in (5..18).map(|power| 1 << power) {
         let texts = Vec::from_iter((0..count).map(|number| format!("SELECT {count} + {number}")));
         let before = crowd.rested_micros();
         setup.database.queue.allowance.overdraw();
