@@ -208,7 +208,7 @@ impl Connection {
         more: Facts,
         began: Instant,
     ) -> Result<StatementResult, Error> {
-        self.arm_within_grace(budget, began, For::Running)?;
+        self.admit(sql, For::Running, budget, began)?;
         let mut prepared = self.prepare(sql, For::Running)?;
         let mut facts = prepared.facts;
         facts.compares_polygons |= more.compares_polygons;
@@ -251,8 +251,7 @@ impl Connection {
     ) -> Result<(), Error> {
         let began = Instant::now();
         let result = self.enter(|connection| {
-            connection.arm_within_grace(budget, began, For::Running)?;
-            connection.admit_text(sql, For::Running)?;
+            connection.admit(sql, For::Running, budget, began)?;
             // A module's own statements may ask for them, and none of a script is tried twice.
             connection.internally(|_| connection.need_auxiliaries())?;
             // Behind a zero SQLite does not look: else it copies all that is left for each statement, and takes its length for the
@@ -262,19 +261,25 @@ impl Connection {
             loop {
                 let began = Instant::now();
                 connection.arm(budget, began);
-                let (mut next, mut seen) = connection.under_policy(For::Running, || batch.next());
+                // INVARIANT: past the grace it is only looked whether one is left: a script whose COMMIT took long has succeeded, and a
+                // pragma that is refused has not acted. Tested by `a_script_that_passes_the_grace_says_what_it_did`.
+                let is_refused = budget.is_past_grace(began);
+                let purpose = if is_refused { For::Looking } else { For::Running };
+                let (mut next, mut seen) = connection.under_policy(purpose, || batch.next());
                 if next.as_ref().is_err_and(schema::may_cause) {
                     connection.check_schema();
-                    (next, seen) = connection.under_policy(For::Running, || batch.next());
+                    (next, seen) = connection.under_policy(purpose, || batch.next());
                 }
                 let facts = seen.unwrap_or_default();
-                let failed =
-                    |error| connection.not_prepared(connection.failed(error).while_preparing(), For::Running);
+                // What is left of the script may be a write.
+                let ends = |error| connection.undo_if_late(error, For::Running);
+                let failed = |error| ends(connection.failed(error).while_preparing());
                 let Some(mut statement) = next.map_err(failed)? else {
                     return Ok(());
                 };
-                // Not before it is known that one is left: a script whose COMMIT took long has succeeded.
-                connection.arm_within_grace(budget, began, For::Running)?;
+                if is_refused && connection.watch.is_over() {
+                    return Err(ends(connection.ended_by_watch()));
+                }
                 if statement.parameter_count() > 0 {
                     return Err(Error::arguments("a script cannot have parameters"));
                 }
@@ -289,10 +294,9 @@ impl Connection {
                 if access == Access::Read && !statement.readonly() {
                     return Err(connection.failed_with(rusqlite::ffi::SQLITE_READONLY));
                 }
-                // What is left of the script may be a write.
                 connection
                     .run_prepared(&mut statement, facts, Wanted::Nothing, budget, began)
-                    .map_err(|error| connection.not_prepared(error, For::Running))?;
+                    .map_err(ends)?;
                 *ran += text.len();
             }
         });
@@ -307,34 +311,27 @@ impl Connection {
         text.ok_or_else(|| self.failed_with(rusqlite::ffi::SQLITE_TOOBIG))
     }
 
+    /// Arms the watch for a text that comes at `began`, and refuses one that is not to be prepared here, or any more.
+    ///
+    /// INVARIANT: no long text is prepared where only what is brief may run. Tested by `what_may_take_long_in_one_call_is_not_brief`.
     /// INVARIANT: soon after its time a request prepares nothing more: a short text can take SQLite long, and a request has thousands. Tested by
-    /// `after_the_grace_no_text_is_looked_at`.
-    fn arm_within_grace(&self, budget: &Budget, began: Instant, purpose: For) -> Result<(), Error> {
+    /// `what_fails_before_it_runs_has_its_time_too` and `after_the_grace_no_text_is_looked_at`.
+    fn admit(&self, sql: &str, purpose: For, budget: &Budget, began: Instant) -> Result<(), Error> {
         self.arm(budget, began);
-        match budget.is_past_grace(began) && self.watch.is_over() {
-            true => Err(self.not_prepared(self.ended_by_watch(), purpose)),
-            false => Ok(()),
-        }
-    }
-
-    /// INVARIANT: no long text is prepared where only what is brief may run. Tested by
-    /// `what_may_take_long_in_one_call_is_not_brief`.
-    /// INVARIANT: statements that fail before they run end with their time too. Tested by `what_fails_before_it_runs_has_its_time_too`.
-    pub(super) fn admit_text(&self, sql: &str, purpose: For) -> Result<(), Error> {
         let is_long = sql.len() > BRIEF_SQL_BYTES;
         if self.watch.is_brief_over() || (is_long && self.watch.is_brief()) {
             self.link.set_wants_patience();
             return Err(Error::interrupted());
         }
-        // Not a short one, which may be a ROLLBACK.
-        if !is_long || !self.watch.is_over() {
+        let may_roll_back = !is_long && purpose != For::Describing;
+        if (may_roll_back && !budget.is_past_grace(began)) || !self.watch.is_over() {
             return Ok(());
         }
-        Err(self.not_prepared(self.ended_by_watch(), purpose))
+        Err(self.undo_if_late(self.ended_by_watch(), purpose))
     }
 
     /// INVARIANT: what may be a write takes its transaction along when its time is over: else a COMMIT behind it would commit a part.
-    pub(super) fn not_prepared(&self, error: Error, purpose: For) -> Error {
+    pub(super) fn undo_if_late(&self, error: Error, purpose: For) -> Error {
         if error.kind() == Kind::Deadline && purpose == For::Running {
             self.undo_transaction();
         }
@@ -344,11 +341,7 @@ impl Connection {
     /// What the statement is and asks for, without running it.
     pub fn describe(&mut self, sql: &str, budget: &mut Budget) -> Result<Description, Error> {
         self.enter(|connection| {
-            connection.arm(budget, Instant::now());
-            // SQLite looks at its clock in long texts only, and a request may ask for many short ones.
-            if connection.watch.is_over() {
-                return Err(connection.ended_by_watch());
-            }
+            connection.admit(sql, For::Describing, budget, Instant::now())?;
             let statement = connection.prepare(sql, For::Describing)?;
             connection.check_reads()?;
             let mut params = Vec::new();
@@ -374,7 +367,7 @@ impl Connection {
     /// What SQLite says of the statement, without running it.
     pub fn classify(&mut self, sql: &str, budget: &Budget) -> Result<Classification, Error> {
         self.enter(|connection| {
-            connection.arm_within_grace(budget, Instant::now(), For::Looking)?;
+            connection.admit(sql, For::Looking, budget, Instant::now())?;
             let prepared = connection.prepare(sql, For::Looking)?;
             Ok(Classification {
                 writes: !prepared.readonly(),

@@ -81,6 +81,11 @@ impl Facts {
         self.selects || self.is_pragma
     }
 
+    /// Where SQLite says whether it `writes`. It denies that of a RELEASE, and of a trigger's IF EXISTS that had nothing to do when it was prepared.
+    pub(super) fn may_write(&self, writes: bool) -> bool {
+        writes || !self.asks()
+    }
+
     /// It begins also when its request's time is over: clients end their transaction, and set the connection's pragmas back, after an error too.
     pub(super) fn may_be_late(&self) -> bool {
         self.transaction.is_some() || (self.is_pragma && (self.touches_connection || self.asks_counters))

@@ -74,8 +74,8 @@ impl Drop for Prepared<'_> {
 }
 
 impl Connection {
+    /// Of a text that was admitted.
     pub(super) fn prepare(&self, sql: &str, purpose: For) -> Result<Prepared<'_>, Error> {
-        self.admit_text(sql, purpose)?;
         let text = match is_begin_read_only(sql) {
             true => BEGIN_READ_ONLY,
             false => sql.trim(),
@@ -83,7 +83,7 @@ impl Connection {
         let is_long = text.len() > KEPT_SQL_BYTES;
         let (prepared, seen) = self.prepare_current(text, purpose);
         let statement =
-            prepared.map_err(|error| self.not_prepared(self.prepare_failed(text, error), purpose))?;
+            prepared.map_err(|error| self.undo_if_late(self.prepare_failed(text, error), purpose))?;
         let facts = match seen {
             Some(facts) if is_long => facts,
             Some(facts) => self.remember(text, facts),

@@ -137,9 +137,7 @@ impl Connection {
             Err(error) => Err(self.failed(error)),
         };
         let result = result.map_err(|error| {
-            // A trigger's IF EXISTS that did not begin may have had something to do by now.
-            let may_write = writes || (is_late && !facts.asks());
-            let step = self.undo_after(&error, facts.transaction, may_write, may_commit);
+            let step = self.undo_after(&error, facts.transaction, facts.may_write(writes), may_commit);
             match was_open {
                 true => self.after_loss(step, error),
                 false => error,
@@ -187,12 +185,11 @@ impl Connection {
         Ok(())
     }
 
-    /// After a statement that succeeded. SQLite says of some pragmas that only answer, and of BEGIN IMMEDIATE, that they write; and of a
-    /// trigger's IF EXISTS with nothing to do that it does not.
+    /// After a statement that succeeded. SQLite says of some pragmas that only answer, and of BEGIN IMMEDIATE, that they write.
     fn note_write(&self, writes: bool, facts: Facts) {
         // Not a module's own, as FTS4 asks one when a write is the first to meet it.
         let is_pragma = facts.is_pragma && !facts.writes_rows;
-        let is_write = (writes || !facts.asks()) && facts.transaction.is_none() && !is_pragma;
+        let is_write = facts.may_write(writes) && facts.transaction.is_none() && !is_pragma;
         self.is_to_write.update(|is| is || is_write);
         if self.is_to_write.get()
             && self.is_autocommit()
@@ -207,7 +204,7 @@ impl Connection {
         &self,
         error: &Error,
         step: Option<TransactionStep>,
-        writes: bool,
+        may_write: bool,
         may_commit: bool,
     ) -> Option<TransactionStep> {
         // INVARIANT: a RELEASE that could not commit ends its transaction, as a COMMIT does. SQLite has rolled back and still calls it
@@ -218,7 +215,7 @@ impl Connection {
         }
         // SQLite has done so, unless it was still preparing the statement anew, or a module was half-way through what it writes at a RELEASE.
         // Tested by `an_end_whose_time_is_over_takes_its_transaction_along`.
-        if error.kind() == Kind::Deadline && (writes || step == Some(TransactionStep::Release)) {
+        if error.kind() == Kind::Deadline && may_write {
             self.undo_transaction();
         }
         step

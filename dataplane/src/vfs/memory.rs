@@ -3,7 +3,7 @@
 
 use super::{Backend, Batch, ReadError, Refusal, View};
 use crate::page::{Extent, Image, PageNo};
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -28,7 +28,7 @@ struct State {
     reserved: bool,
     keep_pending: bool,
     refuse_commit: Option<Refusal>,
-    panic_at_commit: bool,
+    before_commit: Option<fn()>,
     refuse_reserve: Option<Refusal>,
     fail_begin: Option<ReadError>,
     batches: Vec<Batch>,
@@ -56,7 +56,7 @@ impl Memory {
                 reserved: false,
                 keep_pending: false,
                 refuse_commit: None,
-                panic_at_commit: false,
+                before_commit: None,
                 refuse_reserve: None,
                 fail_begin: None,
                 batches: Vec::new(),
@@ -108,9 +108,9 @@ impl Memory {
         self.state.lock().refuse_commit.take().is_some()
     }
 
-    /// The next commit panics, holding no lock.
-    pub(crate) fn panic_at_next_commit(&self) {
-        self.state.lock().panic_at_commit = true;
+    /// The next commit does `work` first, holding no lock.
+    pub(crate) fn before_next_commit(&self, work: fn()) {
+        self.state.lock().before_commit = Some(work);
     }
 
     /// The next reservation is refused.
@@ -222,9 +222,8 @@ impl Backend for MemoryBackend {
     fn commit(&self, batch: Batch) -> Result<Arc<dyn View>, Refusal> {
         let mut state = self.state.lock();
         assert!(state.reserved, "a commit without a reservation");
-        if std::mem::take(&mut state.panic_at_commit) {
-            drop(state);
-            panic!("the test asks for it");
+        if let Some(work) = state.before_commit.take() {
+            MutexGuard::unlocked(&mut state, work);
         }
         if let Some(refusal) = state.refuse_commit.take() {
             return Err(refusal);

@@ -3,6 +3,7 @@
 use super::fixture::{
     assert_sound, budget, error, integer, open_reader, rows, run, script, writer, writer_with,
 };
+use crate::clock::work_for;
 use crate::sql::budget::GRACE;
 use crate::sql::{Args, Budget, Code, Connection, Error, Kind, Value, compile_options};
 use rusqlite::ffi;
@@ -83,6 +84,26 @@ fn after_the_grace_no_text_is_looked_at() {
     error(&mut connection, "INSERT INTO t VALUES (2)");
     error(&mut connection, "COMMIT");
     assert_eq!(integer(&mut connection, "SELECT count(*) FROM t"), 0);
+}
+
+#[test]
+fn a_script_that_passes_the_grace_says_what_it_did() {
+    for (rest, expected) in [
+        ("-- no more", None),
+        ("PRAGMA foreign_keys = OFF", Some(Kind::Deadline)),
+    ] {
+        let (memory, mut connection) = writer();
+        script(
+            &mut connection,
+            "CREATE TABLE t (v); BEGIN; INSERT INTO t VALUES (1)",
+        );
+        memory.before_next_commit(|| work_for(GRACE));
+        let over = &mut Budget::lasting(Duration::ZERO, 1000);
+        let ran = connection.sequence(&format!("COMMIT; {rest}"), over);
+        assert_eq!(ran.err().map(|error| error.kind()), expected, "{rest}");
+        assert_eq!(integer(&mut connection, "SELECT count(*) FROM t"), 1, "{rest}");
+        assert_eq!(integer(&mut connection, "PRAGMA foreign_keys"), 1, "{rest}");
+    }
 }
 
 #[test]

@@ -327,7 +327,7 @@ fn a_panic_in_the_backend_poisons_the_connection_and_nothing_else() {
         &mut connection,
         "CREATE TABLE t(a); BEGIN; INSERT INTO t VALUES (1)",
     );
-    memory.panic_at_next_commit();
+    memory.before_next_commit(|| panic!("the test asks for it"));
     assert_eq!(error(&mut connection, "COMMIT").kind(), Kind::Internal);
     assert!(connection.is_poisoned());
     assert_eq!(error(&mut connection, "SELECT 1").kind(), Kind::Internal);
