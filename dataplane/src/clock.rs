@@ -8,7 +8,13 @@
 //! process gives each its own [`Clock`].
 
 use rustix::time::{ClockId, clock_gettime};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::cell::Cell;
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+
+thread_local! {
+    /// When [`thread_time_about`] last looked, and what it saw.
+    static LOOKED: Cell<Option<(Instant, Duration)>> = const { Cell::new(None) };
+}
 
 /// Milliseconds since 1970; 0 where the clock says earlier.
 pub(crate) fn now_ms() -> u64 {
@@ -30,7 +36,15 @@ pub(crate) fn thread_time() -> Duration {
     cpu_time(ClockId::ThreadCPUTime)
 }
 
-/// The same of all threads of this process.
+/// The same at `now`, or up to `error` more. A look is a system call of a microsecond: for so long after one the thread is taken to have worked.
+pub(crate) fn thread_time_about(now: Instant, error: Duration) -> Duration {
+    let recent = LOOKED.get().filter(|(at, _)| now < *at + error);
+    let (at, used) = recent.unwrap_or_else(|| (now, thread_time()));
+    LOOKED.set(Some((at, used)));
+    used + (now - at)
+}
+
+/// What all threads of this process have had of the cores, so far.
 pub(crate) fn process_time() -> Duration {
     cpu_time(ClockId::ProcessCPUTime)
 }

@@ -8,9 +8,10 @@
 //! What is short is not counted: such requests take turns where they are served (`http/fair.rs`).
 
 use super::crowd::{self, Crowd};
+use super::moment::Moment;
 use super::threads::HEAVY;
 use crate::pause;
-use std::sync::atomic::{AtomicU32, AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 /// CPU time that a database may have at once. In the long run it has its [part](Crowd::part) of the cores.
@@ -55,10 +56,6 @@ struct Bucket {
 struct Pace {
     next_at: Moment,
 }
-
-/// Nanoseconds since the allowance was made.
-#[derive(Debug, Default)]
-struct Moment(AtomicU64);
 
 /// Until this is dropped, what the thread uses is charged to the database, and it may have to rest.
 pub(super) struct Spending<'a> {
@@ -204,19 +201,6 @@ fn cost(bytes: u64, of_mib: Duration) -> Duration {
 /// A bucket that is not empty by then holds more than a burst.
 fn edge_of_greed(now: Duration, part: f64) -> Duration {
     now + BURST.div_f64(part)
-}
-
-impl Moment {
-    fn get(&self) -> Duration {
-        Duration::from_nanos(self.0.load(Relaxed))
-    }
-
-    /// Answers what it was.
-    fn replace(&self, new: impl Fn(Duration) -> Duration) -> Duration {
-        let new = |nanos| u64::try_from(new(Duration::from_nanos(nanos)).as_nanos()).ok();
-        let (Ok(was) | Err(was)) = self.0.fetch_update(Relaxed, Relaxed, new);
-        Duration::from_nanos(was)
-    }
 }
 
 #[cfg(test)]

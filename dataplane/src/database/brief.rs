@@ -6,10 +6,9 @@
 
 use super::Progress;
 use super::backend::ConnectionBackend;
-use crate::clock::thread_time;
+use super::moment::Moment;
+use crate::clock::{thread_time, thread_time_about};
 use crate::sql::Connection;
-use std::cell::Cell;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 /// How long a request may hold up the thread that serves its connection.
@@ -27,69 +26,48 @@ pub(super) const TOLERATED: Duration = Duration::from_millis(20);
 /// LIMIT: of what is held against a database. One that is idle for so long is closed, and forgets it anyway.
 const HELD_FOR_MOST: Duration = Duration::from_secs(60);
 
-/// A look at the clock of CPU time is a system call: one serves for all tries that begin within so long.
-const LOOK_SERVES: Duration = Duration::from_millis(1);
-
-thread_local! {
-    /// When this thread last looked, and its CPU time then.
-    static LOOKED: Cell<(Instant, Duration)> = Cell::new((Instant::now(), thread_time()));
-}
-
 /// Of one database, as a leaky bucket.
 #[derive(Debug)]
 pub(super) struct Stalls {
     since: Instant,
-    /// When all are forgiven, in microseconds since then.
-    forgiven_at: AtomicU64,
+    /// When all are forgiven.
+    forgiven_at: Moment,
 }
 
 impl Stalls {
     pub(super) fn new() -> Stalls {
         Stalls {
             since: Instant::now(),
-            forgiven_at: AtomicU64::new(0),
+            forgiven_at: Moment::default(),
         }
     }
 
     /// Whether the database's requests may be tried where they are.
     pub(super) fn are_tolerated(&self, now: Instant) -> bool {
-        let forgiven_at = self.since + Duration::from_micros(self.forgiven_at.load(Relaxed));
-        forgiven_at <= now + TOLERATED * FORGIVEN_AFTER
+        self.since + self.forgiven_at.get() <= now + TOLERATED * FORGIVEN_AFTER
     }
 
     /// A try has `used` so much CPU time.
     fn charge(&self, used: Duration, now: Instant) {
         let (now, stall) = (now - self.since, used.saturating_sub(STALLS_FROM));
-        let later = |at: u64| {
-            let at = Duration::from_micros(at).max(now) + stall * FORGIVEN_AFTER;
-            Some(at.min(now + HELD_FOR_MOST).as_micros() as u64)
-        };
-        let _ = self.forgiven_at.fetch_update(Relaxed, Relaxed, later);
+        self.forgiven_at
+            .replace(|at| (at.max(now) + stall * FORGIVEN_AFTER).min(now + HELD_FOR_MOST));
     }
 
-    /// Does `work`, unless there were too many. A thread that loses its core does not stall by that.
-    fn try_work<T>(&self, work: impl FnOnce() -> T) -> Option<T> {
+    /// Does `work`, and charges for it. A thread that loses its core does not stall by that.
+    fn measure<T>(&self, work: impl FnOnce() -> T) -> T {
         let began = Instant::now();
-        if !self.are_tolerated(began) {
-            return None;
-        }
-        if began > LOOKED.get().0 + LOOK_SERVES {
-            LOOKED.set((began, thread_time()));
-        }
+        let before = thread_time_about(began, STALLS_FROM);
         let done = work();
         let ended = Instant::now();
         if ended - began > STALLS_FROM {
-            // As if it had worked from its look until the try.
-            let (at, used) = LOOKED.get();
-            self.charge(thread_time().saturating_sub(used + (began - at)), ended);
+            self.charge(thread_time().saturating_sub(before), ended);
         }
-        Some(done)
+        done
     }
 }
 
 /// Runs `work` on the connection, which gives up at `until` and where a page is not in memory ([`Progress::NeedsPatience`]).
-///
-/// INVARIANT: a database that keeps stalling this thread is kept off it. Tested by `a_database_that_stalls_a_loop_is_kept_off_it`.
 pub(super) fn briefly(
     connection: &mut Connection,
     backend: &ConnectionBackend,
@@ -98,10 +76,10 @@ pub(super) fn briefly(
 ) -> Progress {
     backend.set_brief(true);
     connection.set_brief(Some(until));
-    let progress = backend.stalls().try_work(|| work(connection));
+    let progress = backend.stalls().measure(|| work(connection));
     connection.set_brief(None);
     backend.set_brief(false);
-    progress.unwrap_or(Progress::NeedsPatience)
+    progress
 }
 
 #[cfg(test)]
@@ -128,7 +106,7 @@ mod tests {
     #[test]
     fn a_thread_that_waits_does_not_stall() {
         let (stalls, (_sender, silent)) = (Stalls::new(), std::sync::mpsc::channel::<()>());
-        stalls.try_work(|| silent.recv_timeout(5 * TOLERATED));
+        assert!(stalls.measure(|| silent.recv_timeout(5 * TOLERATED)).is_err());
         assert!(stalls.are_tolerated(Instant::now()));
     }
 }

@@ -27,6 +27,8 @@ pub struct Counters {
     pub reads: AtomicU64,
     /// Units that were undone on a writer, because their client left or they took too long.
     pub given_up: AtomicU64,
+    /// Times that work went to an SQL thread because its database had stalled those that serve connections.
+    pub kept_off: AtomicU64,
     /// Small commits: what large ones leave the disk to.
     pub small: AtomicU64,
     /// Microseconds for which databases that write much left the disk to others.
@@ -109,6 +111,7 @@ impl Counters {
             units: AtomicU64::new(0),
             reads: AtomicU64::new(0),
             given_up: AtomicU64::new(0),
+            kept_off: AtomicU64::new(0),
             small: AtomicU64::new(0),
             pauses_micros: AtomicU64::new(0),
             crowd,

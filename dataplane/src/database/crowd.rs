@@ -5,7 +5,7 @@
 //! all threads stand still until the next period; and threads of one core share its execution units. So statements that were set aside (`threads.rs`)
 //! and large writes (`queue/pauses.rs`) sleep, but only here: with cores to spare, or nobody to spare them for, they run at full speed.
 
-use crate::clock::{process_time, thread_time};
+use crate::clock::{process_time, thread_time_about};
 use parking_lot::Mutex;
 use std::cell::RefCell;
 use std::sync::Arc;
@@ -116,8 +116,6 @@ pub(super) enum Task {
 /// A thread that may come to be set aside.
 struct Worker {
     standing: Arc<Standing>,
-    /// The last look at its clock of CPU time, which is a system call of a microsecond.
-    looked: (Instant, Duration),
     /// None outside of a task that may rest.
     stints: Option<Stints>,
 }
@@ -135,7 +133,6 @@ struct Stints {
 pub(super) fn enlist(standing: Arc<Standing>) {
     WORKER.set(Some(Worker {
         standing,
-        looked: (Instant::now(), thread_time()),
         stints: None,
     }));
 }
@@ -144,13 +141,9 @@ pub(super) fn enlist(standing: Arc<Standing>) {
 pub(super) fn begin_stints() {
     with_worker(|worker| {
         let now = Instant::now();
-        if now > worker.looked.0 + STINT / 4 {
-            worker.looked = (now, thread_time());
-        }
-        // Short tasks follow each other closely: as if it had worked since.
-        let (at, used) = worker.looked;
         worker.stints = Some(Stints {
-            began: (now, used + (now - at)),
+            // Short tasks follow each other closely.
+            began: (now, thread_time_about(now, STINT / 4)),
             worked: Duration::ZERO,
         });
         Some(())
@@ -172,12 +165,12 @@ pub(super) fn end_stint(is_last: bool) -> Option<Duration> {
         if now < at + least {
             return None;
         }
-        worker.looked = (now, thread_time());
-        let worked = worker.looked.1.saturating_sub(before);
+        let used = thread_time_about(now, Duration::ZERO);
+        let worked = used.saturating_sub(before);
         if worked < least {
             return None;
         }
-        (stints.began, stints.worked) = (worker.looked, stints.worked + worked);
+        (stints.began, stints.worked) = ((now, used), stints.worked + worked);
         Some(worked)
     })
 }
@@ -403,7 +396,7 @@ impl Crowd {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::clock::work_for;
+    use crate::clock::{thread_time, work_for};
     use crate::database::threads::HEAVY;
 
     #[test]

@@ -20,6 +20,7 @@ mod idempotency;
 mod interrupt;
 mod lane;
 mod line;
+mod moment;
 mod options;
 mod overrun;
 mod pins;

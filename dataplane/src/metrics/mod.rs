@@ -191,6 +191,12 @@ impl Numbers {
         )?;
         counter(
             encoder,
+            "orion_sql_kept_off_loops",
+            "Times that short work went to an SQL thread because its database had stalled the event loops",
+            counters.kept_off.load(Relaxed),
+        )?;
+        counter(
+            encoder,
             "orion_sql_heavy_tasks",
             "Statements that used so much CPU that they had to give way to others",
             node.threads.gave_way(),

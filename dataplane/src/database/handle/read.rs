@@ -1,7 +1,7 @@
 //! Reads: a unit's run on one of the database's `readers`.
 
 use super::{Database, stopped};
-use crate::database::brief::{BRIEF, briefly};
+use crate::database::brief::briefly;
 use crate::database::hints::Unit;
 use crate::database::interrupt::interruptible;
 use crate::database::{Elsewhere, Error, Progress, Work};
@@ -10,7 +10,7 @@ use orion_api::{Code, Version};
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 use std::thread::ThreadId;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tokio::sync::oneshot;
 
 /// How often a member that does not lead looks whether its read is worth waiting for.
@@ -27,22 +27,18 @@ impl Database {
     /// SQL thread.
     ///
     /// A point query takes a few microseconds, a hand-over to another thread and back more than ten times
-    /// that. So it is tried where the request is, for at most [`BRIEF`] and without waiting for the object
+    /// that. So it is tried where the request is, for at most `BRIEF` and without waiting for the object
     /// store; what takes longer begins anew on a thread that may wait.
     ///
     /// INVARIANT: what is read in one transaction is of one version. Where a page cannot be read SQLite ends the transaction, and
     /// what came next would run outside of it. Tested by `a_transaction_that_needs_a_page_of_the_base_reads_one_version`.
     pub(super) async fn read<W: Work>(&self, mut work: W, unit: Unit) -> Result<Read<W>, Error> {
         if self.hints.is_brief(unit)
+            && let Some(until) = self.queue.brief_until()
             && let Some(mut reader) = self.readers.take()
         {
             let run = |connection: &mut Connection| resume(connection, &mut work);
-            let progress = briefly(
-                &mut reader.connection,
-                &reader.backend,
-                Instant::now() + BRIEF,
-                run,
-            );
+            let progress = briefly(&mut reader.connection, &reader.backend, until, run);
             let version = reader.backend.read_version();
             self.readers.give_back(reader);
             if progress != Progress::NeedsPatience {

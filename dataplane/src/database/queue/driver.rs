@@ -11,6 +11,7 @@ use crate::database::request::Erased;
 use orion_api::Code;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
 
@@ -55,9 +56,25 @@ impl Queue {
 
     /// The same, on this thread as long as that is brief.
     pub(super) fn drive_briefly(self: &Arc<Self>) {
-        if self.begin_driving() {
-            Arc::clone(self).drive(None, Pace::Brief(Instant::now() + BRIEF));
+        if !self.begin_driving() {
+            return;
         }
+        match self.brief_until() {
+            Some(until) => Arc::clone(self).drive(None, Pace::Brief(until)),
+            None => Arc::clone(self).hand_over(None),
+        }
+    }
+
+    /// Until when the database may have this thread, which serves connections, if at all.
+    ///
+    /// INVARIANT: a database that keeps stalling such threads is kept off them. Tested by `a_database_that_stalls_a_loop_is_kept_off_it`.
+    pub(in crate::database) fn brief_until(&self) -> Option<Instant> {
+        let now = Instant::now();
+        if !self.stalls.are_tolerated(now) {
+            self.counters.kept_off.fetch_add(1, Relaxed);
+            return None;
+        }
+        Some(now + BRIEF)
     }
 
     /// True if there is something to do and nobody is at it: then the caller is to see to it.

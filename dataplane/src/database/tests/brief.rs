@@ -4,8 +4,9 @@ use super::{Setup, run, until};
 use crate::clock::work_for;
 use crate::database::brief::TOLERATED;
 use crate::database::{Progress, RequestOptions, Work};
-use crate::sql::Connection;
+use crate::sql::{Connection, Role};
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::thread::{ThreadId, current};
 use std::time::Instant;
 
@@ -124,13 +125,17 @@ async fn many_short_writes_do_not_give_way_and_an_endless_read_does() {
 /// Cannot be stopped for a while, on the thread that it comes from.
 struct Stalling {
     home: ThreadId,
+    writes: bool,
     has_stalled: bool,
 }
 
 impl Work for Stalling {
     fn statements(&self, _: &mut dyn FnMut(&str)) {}
 
-    fn resume(&mut self, _: &mut Connection) -> Progress {
+    fn resume(&mut self, connection: &mut Connection) -> Progress {
+        if self.writes && connection.options().role != Role::Writer {
+            return Progress::NeedsTurn;
+        }
         if current().id() == self.home {
             work_for(10 * TOLERATED);
             self.has_stalled = true;
@@ -149,14 +154,16 @@ async fn a_database_that_stalls_a_loop_is_kept_off_it() {
     assert_eq!(setup.number(COUNT).await, 0);
     let stalls = &setup.database.queue.stalls;
     until("it begins unblamed", || stalls.are_tolerated(Instant::now())).await;
-    for is_first in [true, false, false] {
+    for (number, writes) in [false, false, false, true, true].into_iter().enumerate() {
         let work = Stalling {
             home: current().id(),
+            writes,
             has_stalled: false,
         };
         let ran = setup.database.run(work, &RequestOptions::default()).await;
-        assert_eq!(ran.expect("it runs").work.has_stalled, is_first);
+        assert_eq!(ran.expect("it runs").work.has_stalled, number == 0, "{number}");
     }
+    assert!(setup.database.counters.kept_off.load(Relaxed) >= 4);
     for rows in 1..=3 {
         setup.run(&[INSERT]).await.remove(0).expect("it runs");
         assert_eq!(setup.number(COUNT).await, rows);
