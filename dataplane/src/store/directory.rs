@@ -12,6 +12,7 @@ use super::pieces::{self, CALL, PIECE, Unnamed, Upload};
 use crate::pause;
 use async_trait::async_trait;
 use bytes::Bytes;
+use futures::TryFutureExt;
 use futures::stream::BoxStream;
 use object_store::local::LocalFileSystem;
 use object_store::path::Path;
@@ -25,6 +26,11 @@ use std::fs::File;
 use std::io;
 use std::ops::Range;
 use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+
+/// A folder that is there from the beginning of the first group on.
+const LASTING: &str = "groups";
 
 #[derive(Debug)]
 pub(super) struct Directory {
@@ -32,6 +38,8 @@ pub(super) struct Directory {
     root: PathBuf,
     /// Held by upkeep while it reads much: one part at a time.
     reads: tokio::sync::Mutex<()>,
+    /// [`LASTING`] was there.
+    was_there: Arc<AtomicBool>,
 }
 
 impl Directory {
@@ -41,9 +49,51 @@ impl Directory {
         tidy(root.clone());
         Ok(Directory {
             inner,
+            was_there: Arc::new(root.join(LASTING).exists().into()),
             root,
             reads: Default::default(),
         })
+    }
+
+    /// INVARIANT: a folder that was unmounted or moved is a store that is away, not an empty one. What is written in its place would be
+    /// taken for stored, and be hidden when it is back. Tested by `a_directory_that_is_gone_is_away_and_not_empty`.
+    ///
+    /// LIMIT: not where it goes between this look and the beginning of the request.
+    fn must_be_there(&self) -> impl Future<Output = Result<()>> + use<> {
+        let (lasting, was_there) = (self.root.join(LASTING), Arc::clone(&self.was_there));
+        pieces::aside(move || {
+            // In this order: another request may make it meanwhile.
+            let (was, is) = (was_there.load(Relaxed), lasting.try_exists()?);
+            was_there.fetch_or(is, Relaxed);
+            match was && !is {
+                true => Err(io::Error::other(format!(
+                    "{} is gone: is its file system mounted?",
+                    lasting.display()
+                ))),
+                false => Ok(()),
+            }
+        })
+    }
+
+    /// What was read, unless it was not found because nothing is.
+    async fn unless_away<T>(&self, read: Result<T>) -> Result<T> {
+        if matches!(read, Err(object_store::Error::NotFound { .. })) {
+            self.must_be_there().await?;
+        }
+        read
+    }
+
+    /// A list that does not begin unless the store is there.
+    fn listed(
+        &self,
+        list: impl FnOnce(&LocalFileSystem) -> BoxStream<'static, Result<ObjectMeta>> + Send + 'static,
+    ) -> BoxStream<'static, Result<ObjectMeta>> {
+        let inner = self.inner.clone();
+        Box::pin(
+            self.must_be_there()
+                .map_ok(move |()| list(&inner))
+                .try_flatten_stream(),
+        )
     }
 
     async fn replace(&self, path: &Path, payload: PutPayload, expected: UpdateVersion) -> Result<PutResult> {
@@ -126,6 +176,7 @@ impl fmt::Display for Directory {
 #[async_trait]
 impl ObjectStore for Directory {
     async fn put_opts(&self, path: &Path, payload: PutPayload, options: PutOptions) -> Result<PutResult> {
+        self.must_be_there().await?;
         match options.mode {
             PutMode::Update(expected) => self.replace(path, payload, expected).await,
             // Attributes are refused there, as SlateDB expects of stores that keep none.
@@ -141,6 +192,7 @@ impl ObjectStore for Directory {
         path: &Path,
         options: PutMultipartOptions,
     ) -> Result<Box<dyn MultipartUpload>> {
+        self.must_be_there().await?;
         if !options.attributes.is_empty() {
             return self.inner.put_multipart_opts(path, options).await;
         }
@@ -152,7 +204,7 @@ impl ObjectStore for Directory {
     async fn get_opts(&self, path: &Path, options: GetOptions) -> Result<GetResult> {
         // A whole object may be larger than memory.
         let is_paced = pause::is_upkeep() && !pause::is_urgent() && options.range.is_some() && !options.head;
-        let mut found = self.inner.get_opts(path, options).await?;
+        let mut found = self.unless_away(self.inner.get_opts(path, options).await).await?;
         let range = found.range.clone();
         found.payload = match found.payload {
             GetResultPayload::File(file, _) if is_paced && range.end - range.start > CALL as u64 => {
@@ -166,7 +218,7 @@ impl ObjectStore for Directory {
     }
 
     async fn get_ranges(&self, path: &Path, ranges: &[Range<u64>]) -> Result<Vec<Bytes>> {
-        self.inner.get_ranges(path, ranges).await
+        self.unless_away(self.inner.get_ranges(path, ranges).await).await
     }
 
     fn delete_stream(&self, paths: BoxStream<'static, Result<Path>>) -> BoxStream<'static, Result<Path>> {
@@ -174,7 +226,8 @@ impl ObjectStore for Directory {
     }
 
     fn list(&self, prefix: Option<&Path>) -> BoxStream<'static, Result<ObjectMeta>> {
-        self.inner.list(prefix)
+        let prefix = prefix.cloned();
+        self.listed(move |inner| inner.list(prefix.as_ref()))
     }
 
     fn list_with_offset(
@@ -182,10 +235,12 @@ impl ObjectStore for Directory {
         prefix: Option<&Path>,
         offset: &Path,
     ) -> BoxStream<'static, Result<ObjectMeta>> {
-        self.inner.list_with_offset(prefix, offset)
+        let (prefix, offset) = (prefix.cloned(), offset.clone());
+        self.listed(move |inner| inner.list_with_offset(prefix.as_ref(), &offset))
     }
 
     async fn list_with_delimiter(&self, prefix: Option<&Path>) -> Result<ListResult> {
+        self.must_be_there().await?;
         self.inner.list_with_delimiter(prefix).await
     }
 

@@ -183,12 +183,13 @@ impl Drop for Unnamed {
 /// Deletes what killed processes left below `root`, and the empty folders of deleted objects; answers how many files. What cannot be
 /// read or deleted stays until the next time.
 pub(super) fn delete_abandoned(root: PathBuf) -> usize {
-    let (mut folders, mut old, mut deleted) = (vec![root], Vec::new(), 0);
+    let (mut folders, mut old, mut deleted) = (vec![root.clone()], Vec::new(), 0);
     while let Some(folder) = folders.pop() {
-        for entry in std::fs::read_dir(folder).into_iter().flatten().flatten() {
+        for entry in std::fs::read_dir(&folder).into_iter().flatten().flatten() {
             if entry.file_type().is_ok_and(|kind| kind.is_dir()) {
                 folders.push(entry.path());
-                old.extend(is_abandoned(&entry).then(|| entry.path()));
+                // By one of the uppermost the store is known to be there.
+                old.extend((folder != root && is_abandoned(&entry)).then(|| entry.path()));
             } else if is_unnamed(&entry.file_name()) && is_abandoned(&entry) {
                 deleted += usize::from(std::fs::remove_file(entry.path()).is_ok());
             }

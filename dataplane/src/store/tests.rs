@@ -337,3 +337,29 @@ fn a_bundle_without_a_certificate_is_refused() {
     config.ca_bundle = Some(empty.path().to_owned());
     assert!(matches!(Store::open(&config), Err(ConfigError::CaBundle { .. })));
 }
+
+#[tokio::test]
+async fn a_directory_that_is_gone_is_away_and_not_empty() {
+    let (store, directory) = directory();
+    let (root, aside) = (directory.path(), tempfile::tempdir().expect("a folder"));
+    let (begun, next) = (
+        Path::from("groups/default/begun/1"),
+        Path::from("archive/default/1"),
+    );
+    store.put_if_absent(&begun, "x".into()).await.expect("put");
+    assert_eq!(store.get(&next).await.expect("it answers"), None);
+    std::fs::rename(root, aside.path()).expect("moved");
+    // As a mount point stays.
+    for has_root in [false, true] {
+        let errors = [
+            store.put_if_absent(&next, "x".into()).await.err(),
+            store.get(&begun).await.err(),
+            store.list(&"groups".into()).await.err(),
+        ];
+        let kinds = errors.map(|error| error.map(|error| error.kind()));
+        assert_eq!(kinds, [Some(Kind::Unavailable); 3], "{has_root}");
+        std::fs::create_dir_all(root).expect("made");
+    }
+    std::fs::rename(aside.path(), root).expect("nothing was written in its place");
+    store.put_if_absent(&next, "x".into()).await.expect("it is back");
+}
