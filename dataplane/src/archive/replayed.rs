@@ -311,9 +311,8 @@ pub(super) mod tests {
         let chain = archived(&store, dir.path()).await;
         for path in store.list(&chain.life.path()).await.expect("listed") {
             let garbled = Garbled {
-                overwrites: false,
-                inner: store.objects(),
                 next: Mutex::new(vec![path.clone()]),
+                ..Garbled::new(store.objects())
             };
             let chain = Chain {
                 store: Store::wrap(Arc::new(garbled)),

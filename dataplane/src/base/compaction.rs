@@ -22,9 +22,8 @@ use slatedb::config::{
     CompactionWorkerOptions, CompactorOptions, CompressionCodec, SizeTieredCompactionSchedulerOptions,
 };
 use slatedb::{BlockTransformer, CompactorBuilder};
-use std::collections::HashMap;
+use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::Instant;
@@ -57,10 +56,10 @@ pub(super) async fn compact(
     (database, epoch): (DatabaseId, Epoch),
     tables: Tables,
 ) -> Result<(), Error> {
-    let progress = Arc::new(Progress {
-        wants_all: AtomicBool::new(tables == Tables::All),
-        ..Progress::default()
-    });
+    let progress = Arc::<Progress>::default();
+    if tables == Tables::All {
+        progress.steps.lock().extend(OF_ALL);
+    }
     let clock = Clock::new(bases.0.wall);
     clock.follow_merges(super::garbage::merges(bases, database, epoch).await?.as_ref());
     let compactor = CompactorBuilder::new(Bases::path(database, epoch), bases.0.objects.clone())
@@ -113,7 +112,8 @@ fn options(options: &Options) -> CompactorOptions {
 /// What one run is to do, and how far it is.
 #[derive(Default)]
 struct Progress {
-    wants_all: AtomicBool,
+    /// What is merged one after the other, each when nothing else is under way.
+    steps: Mutex<VecDeque<Step>>,
     /// Of each merge that has not ended, how often it was found waiting.
     waits: Mutex<HashMap<u128, usize>>,
     idle: Notify,
@@ -171,14 +171,28 @@ struct Scheduler {
     progress: Arc<Progress>,
 }
 
-/// The merge of all tables into the oldest run, if there are several.
-fn of_all(state: &CompactorStateView) -> Option<CompactionSpec> {
+/// A merge, if there is anything to do for it.
+type Step = fn(&CompactorStateView) -> Option<CompactionSpec>;
+
+/// INVARIANT: the long merge has no new table. SlateDB merges those in one compaction at a time: the next ones would pile up for hours,
+/// and stop the writer. Tested by `a_writer_goes_on_beside_the_merge_of_all_tables`.
+///
+/// LIMIT: where the first step does not end, the next leader knows nothing of the second.
+const OF_ALL: [Step; 2] = [of_new_tables, of_runs];
+
+/// Into a run of their own.
+fn of_new_tables(state: &CompactorStateView) -> Option<CompactionSpec> {
     let (new, runs) = (state.manifest().l0(), state.manifest().compacted());
-    let new = new.iter().map(|table| SourceId::SstView(table.id));
-    let sources: Vec<SourceId> = new
-        .chain(runs.iter().map(|run| SourceId::SortedRun(run.id)))
-        .collect();
-    let oldest = runs.last().map_or(0, |run| run.id);
+    let sources = Vec::from_iter(new.iter().map(|table| SourceId::SstView(table.id)));
+    let next = runs.first().map_or(0, |run| run.id + 1);
+    (!sources.is_empty()).then(|| CompactionSpec::new(sources, next))
+}
+
+/// Into the oldest one.
+fn of_runs(state: &CompactorStateView) -> Option<CompactionSpec> {
+    let runs = state.manifest().compacted();
+    let sources = Vec::from_iter(runs.iter().map(|run| SourceId::SortedRun(run.id)));
+    let oldest = runs.last()?.id;
     (sources.len() > 1).then(|| CompactionSpec::new(sources, oldest))
 }
 
@@ -199,11 +213,12 @@ impl CompactionScheduler for Scheduler {
                 progress.fails.notify_one();
             }
         }
-        if active.is_empty()
-            && progress.wants_all.swap(false, Ordering::Relaxed)
-            && let Some(merge) = of_all(state)
+        while active.is_empty()
+            && let Some(step) = progress.steps.lock().pop_front()
         {
-            return vec![merge];
+            if let Some(merge) = step(state) {
+                return vec![merge];
+            }
         }
         let proposed = self.choice.propose(state);
         if proposed.is_empty() && active.is_empty() {

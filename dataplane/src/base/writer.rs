@@ -34,7 +34,7 @@ use std::time::Duration;
 const TABLES_LIMIT: usize = 256;
 
 /// New tables at which a writer merges by itself before it goes on, whatever the caller does.
-const TABLES_HIGH: usize = 64;
+pub(super) const TABLES_HIGH: usize = 64;
 
 /// How often a writer that waits for a merge looks whether there is room.
 const LOOK: Duration = Duration::from_secs(1);

@@ -193,9 +193,8 @@ async fn any_flipped_bit_in_an_entry_is_found() {
 #[tokio::test]
 async fn no_group_begins_on_a_store_without_conditions() {
     let careless = crate::store::Garbled {
-        inner: Store::memory().objects(),
-        next: Default::default(),
         overwrites: true,
+        ..crate::store::Garbled::new(Store::memory().objects())
     };
     let chains = Chains::new(Store::wrap(std::sync::Arc::new(careless)));
     let first = Founding::first("default".parse().expect("a name"), orion_api::NodeId(1));

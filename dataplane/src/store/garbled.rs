@@ -1,4 +1,4 @@
-//! For tests: an object store whose answers are garbled on their way.
+//! For tests: an object store whose answers are garbled on their way, or held.
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -12,6 +12,7 @@ use object_store::{
 use parking_lot::Mutex;
 use std::fmt;
 use std::sync::Arc;
+use tokio::sync::watch;
 
 /// What it gives is what `inner` has, but for a flipped bit in the next answer for each of `next`.
 #[derive(Debug)]
@@ -20,9 +21,21 @@ pub(crate) struct Garbled {
     pub(crate) next: Mutex<Vec<Path>>,
     /// Conditions of writes get lost.
     pub(crate) overwrites: bool,
+    /// Reads of these wait, each with a receiver.
+    pub(crate) held: watch::Sender<Vec<Path>>,
 }
 
 impl Garbled {
+    /// With no fault yet.
+    pub(crate) fn new(inner: Arc<dyn ObjectStore>) -> Garbled {
+        Garbled {
+            inner,
+            next: Mutex::default(),
+            overwrites: false,
+            held: watch::Sender::default(),
+        }
+    }
+
     fn is_next(&self, path: &Path) -> bool {
         let mut next = self.next.lock();
         let found = next.iter().position(|one| one == path);
@@ -56,6 +69,7 @@ impl ObjectStore for Garbled {
     }
 
     async fn get_opts(&self, path: &Path, options: GetOptions) -> Result<GetResult> {
+        drop(self.held.subscribe().wait_for(|held| !held.contains(path)).await);
         let found = self.inner.get_opts(path, options).await?;
         if !self.is_next(path) {
             return Ok(found);

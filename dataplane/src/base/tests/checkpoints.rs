@@ -1,7 +1,11 @@
 //! Checkpoints stay exact, writers fence each other, and what is given up goes.
 
 use super::*;
+use crate::base::writer::TABLES_HIGH;
 use crate::base::{Error, Kind};
+use crate::node::tests::until;
+use crate::store::Garbled;
+use std::sync::Arc;
 
 #[tokio::test]
 async fn a_checkpoint_is_exact_while_newer_ones_are_written_merged_and_collected() {
@@ -225,5 +229,40 @@ async fn epochs_do_not_see_each_other_and_a_purge_takes_all_of_one_database() {
             left.iter().all(|path| path.as_ref().contains(&kept.to_string())),
             "{left:?}"
         );
+    }
+}
+
+#[tokio::test]
+async fn a_writer_goes_on_beside_the_merge_of_all_tables() {
+    let objects = Arc::new(Garbled::new(Store::memory().objects()));
+    let (store, database) = (Store::wrap(objects.clone()), DatabaseId::random());
+    let bases = Bases::new(store.clone(), options());
+    let mut writer = bases.writer(database, EPOCH).await.expect("open");
+    materialize(&mut writer, 1, 1..=40).await;
+    materialize(&mut writer, 2, 1..=30).await;
+    bases.merge(database, EPOCH, Tables::All).await.expect("merged");
+    // The run is as slow to read as one of many GB.
+    let all = store.list(&"db".into()).await.expect("listed").into_iter();
+    let tables = all.filter(|path| path.extension() == Some("sst"));
+    objects.held.send_replace(tables.collect());
+    materialize(&mut writer, 3, 1..=20).await;
+    let write = async {
+        until("the run is read", || objects.held.receiver_count() > 0).await;
+        for version in 4..4 + TABLES_HIGH as u64 {
+            materialize(&mut writer, version, 1..=1).await;
+        }
+        let at = materialize(&mut writer, 100, 1..=1).await;
+        objects.held.send_replace(Vec::new());
+        at
+    };
+    let both = futures::future::join(bases.merge(database, EPOCH, Tables::All), write);
+    let (merged, at) = tokio::time::timeout(Duration::from_secs(60), both)
+        .await
+        .expect("it writes");
+    merged.expect("it merges");
+    let after = materialize(&mut writer, 101, 2..=2).await;
+    for (number, version) in [(1, 100), (20, 3), (30, 2), (40, 1)] {
+        assert_page(&bases, &at, number, version).await;
+        assert_page(&bases, &after, number, version).await;
     }
 }

@@ -154,11 +154,7 @@ async fn a_base_that_wakes_is_read_without_requests_for_a_while() {
 
 #[tokio::test(start_paused = true)]
 async fn a_table_that_was_garbled_when_its_base_woke_is_read_again() {
-    let garbled = Arc::new(crate::store::Garbled {
-        inner: Arc::new(InMemory::new()),
-        next: Default::default(),
-        overwrites: false,
-    });
+    let garbled = Arc::new(crate::store::Garbled::new(Arc::new(InMemory::new())));
     let store = Store::wrap(garbled.clone());
     let bases = waking(&store);
     let mut writer = bases.writer(DatabaseId::random(), EPOCH).await.expect("open");

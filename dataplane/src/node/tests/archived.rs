@@ -1163,9 +1163,8 @@ async fn nothing_is_recovered_on_a_store_without_conditions() {
     let node = Node::start(options(dir.path())).await.expect("starts");
     create_with(&node, "app", &["CREATE TABLE t (v)"]).await;
     let careless = Store::wrap(Arc::new(crate::store::Garbled {
-        inner: node.store().objects(),
-        next: Default::default(),
         overwrites: true,
+        ..crate::store::Garbled::new(node.store().objects())
     }));
     node.stop().await;
     let recovery = recovery(&careless, dir.path());
