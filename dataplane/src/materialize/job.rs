@@ -151,8 +151,8 @@ fn has_halved(database: &group::Database, snapshot: &Snapshot) -> bool {
     has_halved
 }
 
-/// INVARIANT: a base that is gone is not opened, which would make an empty one. Its manifests, two more with each attempt, would hide
-/// those that are brought back. Tested by `nothing_takes_the_place_of_a_base_that_is_gone`.
+/// INVARIANT: a base that is gone, or lacks its newest manifests, is not opened. The two more of each attempt would hide those that are
+/// brought back. Tested by `nothing_takes_the_place_of_a_base_that_is_gone` and `nothing_takes_the_place_of_a_manifest_that_is_gone`.
 ///
 /// INVARIANT: nor does a leader that no majority answers open one. It would fence the one that was elected meanwhile, again and again, until
 /// that one's overlay is full. Tested by `a_leader_that_nobody_confirms_opens_no_base_and_archives_no_snapshot`.
@@ -160,13 +160,15 @@ async fn writer(group: &Group, database: &group::Database) -> Result<Writer, Err
     group.check_is_confirmed().await?;
     let bases = &group.pages.bases;
     let named = database.published.load().checkpoint.as_deref().copied();
-    if let Some(named) = named
-        && bases.checkpoints(named.database, named.epoch).await?.is_empty()
-    {
+    let there = match named {
+        Some(named) => bases.checkpoints(named.database, named.epoch).await?,
+        None => Vec::new(),
+    };
+    // That may have taken long, and a successor have given the checkpoint up.
+    group.check_is_confirmed().await?;
+    if let Some(named) = named.filter(|named| !there.contains(named)) {
         return Err(lost(&named).into());
     }
-    // That may have taken long.
-    group.check_is_confirmed().await?;
     Ok(bases.writer(database.id, database.epoch).await?)
 }
 
@@ -202,10 +204,12 @@ pub(crate) async fn store(
     writer: &mut Writer,
     now_ms: u64,
 ) -> Result<Checkpoint, Error> {
-    write_pages(pages, snapshot, writer).await?;
+    // INVARIANT: before the pages: where records cannot be read, each attempt would leave those in the object store. Tested by
+    // `an_attempt_that_cannot_read_records_writes_no_page`.
     if let Some(earliest_ms) = snapshot.expiries.earliest().filter(|at| *at <= now_ms) {
         writer.delete_expired_records(earliest_ms, now_ms).await?;
     }
+    write_pages(pages, snapshot, writer).await?;
     write_records(snapshot, writer, now_ms).await?;
     let header = Header {
         database: snapshot.database,

@@ -394,6 +394,29 @@ fn every_page_of_every_pinned_version_is_what_was_committed() {
     }
 }
 
+#[test]
+fn an_attempt_that_cannot_read_records_writes_no_page() {
+    let runtime = Runtime::new().expect("a runtime");
+    let mut run = with_cache(&runtime, 1);
+    run.commit();
+    run.store();
+    run.materialized();
+    run.writer = None;
+    (0..20).for_each(|_| run.commit());
+    let store = run.bases.store();
+    runtime.block_on(async {
+        let objects = store.list(&"db".into()).await.expect("listed");
+        let tables = objects.into_iter().filter(|path| path.extension() == Some("sst"));
+        store.delete_all(tables.collect()).await.expect("deleted");
+        let bases = Bases::new(store.clone(), Options::default());
+        let mut writer = bases.writer(run.database, EPOCH).await.expect("it opens");
+        let looked_up = run.pages.cache.counts();
+        let stored = crate::materialize::store(&run.pages, &run.current, &mut writer, run.now + 1000).await;
+        stored.expect_err("its records are gone");
+        assert_eq!(run.pages.cache.counts(), looked_up);
+    });
+}
+
 /// What a page was in older checkpoints than the last would fill the cache in minutes, with many databases.
 #[test]
 fn the_cache_has_two_images_of_a_page_that_is_materialized_again_and_again() {

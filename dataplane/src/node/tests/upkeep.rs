@@ -128,6 +128,34 @@ async fn nothing_takes_the_place_of_a_base_that_is_gone() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn nothing_takes_the_place_of_a_manifest_that_is_gone() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let node = Node::start(options(dir.path())).await.expect("starts");
+    with_table(&node, "app").await;
+    for _ in 0..2 {
+        stored(&node).await;
+        insert(&node, "app", 1).await;
+    }
+    let (group, database) = node.groups.find("app").expect("there");
+    drop(database.writing_base.lock().await);
+    let all = objects(&node).await.into_iter().map(|object| object.location);
+    let newest = all.filter(|path| path.extension() == Some("manifest")).max();
+    let newest = dir
+        .path()
+        .join("objects")
+        .join(newest.expect("there is one").as_ref());
+    std::fs::rename(&newest, dir.path().join("aside")).expect("lost");
+    let failed = materialize(&group, &database, &mut None).await;
+    assert!(failed.expect_err("it lacks its checkpoint").is_of_damage());
+    assert!(!newest.exists());
+    std::fs::rename(dir.path().join("aside"), &newest).expect("brought back");
+    materialize(&group, &database, &mut None)
+        .await
+        .expect("it goes on");
+    node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_database_that_shrank_gives_its_room_back() {
     let dir = tempfile::tempdir().expect("a folder");
     let mut options = options(dir.path());
