@@ -229,13 +229,24 @@ impl Bases {
         super::garbage::collect(self, database, epoch).await
     }
 
+    /// Before a purge: waits for something that may itself wait for a merge of the database, and ends those meanwhile.
+    pub(crate) async fn without_merges<T>(&self, database: DatabaseId, wait: impl Future<Output = T>) -> T {
+        self.0.merging.ended_for(database, wait).await
+    }
+
+    /// Waits until a merge of the database would be ended.
+    #[cfg(test)]
+    pub(crate) async fn merge_is_unwanted(&self, database: DatabaseId) {
+        self.0.merging.unwanted(database).await;
+    }
+
     /// Deletes everything of a dropped database, the owner chain last. May be repeated after a crash.
     ///
     /// The caller knows that no branch or clone needs its objects.
     pub async fn purge(&self, database: DatabaseId) -> Result<(), Error> {
         self.0.readers.lock().retain(|at, _| at.database != database);
         // A merge would go on to write, and nobody would delete that.
-        let _turn = self.0.merging.last_turn(database).await;
+        let _turn = self.without_merges(database, self.0.merging.turn(database)).await;
         super::purge::purge(&self.0.store, database).await
     }
 

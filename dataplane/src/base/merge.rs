@@ -40,12 +40,12 @@ impl Merging {
         self.stop.run_until_cancelled(is_purged).await;
     }
 
-    /// The turn of a database that is purged: a merge may last for hours, and is ended.
-    pub(super) async fn last_turn(&self, database: DatabaseId) -> OwnedMutexGuard<()> {
+    /// Waits for what a merge of a database that is purged may hold up: that may last for hours, and is ended.
+    pub(super) async fn ended_for<T>(&self, database: DatabaseId, wait: impl Future<Output = T>) -> T {
         self.purged.send_if_modified(|all| all.insert(database));
-        let turn = self.turn(database).await;
+        let waited = wait.await;
         self.purged.send_if_modified(|all| all.remove(&database));
-        turn
+        waited
     }
 
     /// Waits until nobody merges the tables of this database.
@@ -94,7 +94,7 @@ mod tests {
     async fn a_purge_ends_the_merge_of_its_database_only() {
         let (merging, database) = (Merging::default(), DatabaseId::random());
         let turn = merging.turn(database).await;
-        let mut purge = Box::pin(merging.last_turn(database));
+        let mut purge = Box::pin(merging.ended_for(database, merging.turn(database)));
         assert!(poll!(&mut purge).is_pending());
         assert!(poll!(Box::pin(merging.unwanted(database))).is_ready());
         assert!(poll!(Box::pin(merging.unwanted(DatabaseId::random()))).is_pending());

@@ -697,8 +697,14 @@ impl Hosted {
     pub(crate) async fn purge(&self, database: &group::Database) -> Result<(), Box<dyn Error + Send + Sync>> {
         // INVARIANT: only what is this group's: one that was recovered meanwhile has its objects in the same place.
         self.finish_drop(database).await?;
-        drop(database.writing_base.lock().await);
-        self.group.pages.bases.purge(database.id).await?;
+        let bases = &self.group.pages.bases;
+        // A materialization may wait for a merge. Tested by `a_purge_ends_the_merge_that_a_materialization_waits_for`.
+        drop(
+            bases
+                .without_merges(database.id, database.writing_base.lock())
+                .await,
+        );
+        bases.purge(database.id).await?;
         let purged = entry::Purged {
             database: Bytes::copy_from_slice(database.id.as_bytes()),
             purged_at_ms: now_ms(),

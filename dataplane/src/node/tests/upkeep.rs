@@ -366,3 +366,21 @@ async fn a_local_snapshot_without_room_is_a_trouble_until_there_is_one() {
     until("it is said no more", || !is_said()).await;
     node.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_purge_ends_the_merge_that_a_materialization_waits_for() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let node = Node::start(options(dir.path())).await.expect("starts");
+    with_table(&node, "app").await;
+    let (group, database) = node.groups.find("app").expect("there");
+    let writing = database.writing_base.lock().await;
+    node.drop_database("app").await.expect("dropped");
+    let materializes = async {
+        group.pages.bases.merge_is_unwanted(database.id).await;
+        drop(writing);
+    };
+    let both = futures::future::join(node.home.purge(&database), materializes);
+    let (purged, ()) = tokio::time::timeout(PATIENCE, both).await.expect("it ends");
+    purged.expect("purged");
+    node.stop().await;
+}
