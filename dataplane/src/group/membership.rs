@@ -112,7 +112,8 @@ impl Group {
         if had.is_none() {
             self.receive_newcomer().await;
         }
-        let (_one, metrics) = self.begin_change().await?;
+        let _one = self.changing_members.begin().await;
+        let metrics = self.whole_members().await?;
         let membership = metrics.membership_config.membership();
         let Some(known) = self.admit(&join, &metrics)? else {
             self.add_learner(join, &metrics).await?;
@@ -224,14 +225,31 @@ impl Group {
             .await
     }
 
-    /// The turn to change members, and who they are.
+    /// With the turn to change members: who they are.
     ///
     /// INVARIANT: a change is judged by one set of voters. Half-way through an earlier one those who are about to go would count too. Tested
     /// by `a_voter_that_is_half_way_out_counts_for_no_later_quorum`.
-    async fn begin_change(&self) -> Result<(super::Change, Metrics), Error> {
-        let one = self.changing_members.begin().await;
+    async fn whole_members(&self) -> Result<Metrics, Error> {
         self.end_half().await?;
-        Ok((one, self.metrics()))
+        Ok(self.metrics())
+    }
+
+    /// As the leader: waits for the turn, and then does `change` to its end.
+    ///
+    /// INVARIANT: not for who has left before its turn. Without a quorum his attempts would pile up, and all be made when it is back, however
+    /// old. Tested by `a_change_of_members_whose_client_left_before_its_turn_is_not_made`.
+    async fn in_turn<F: Future<Output = Result<(), Error>> + Send>(
+        self: &Arc<Group>,
+        change: impl FnOnce(Arc<Group>, Metrics) -> F + Send + 'static,
+    ) -> Result<(), Error> {
+        self.check_leads()?;
+        let (one, group) = (self.changing_members.begin().await, Arc::clone(self));
+        to_its_end(async move {
+            let _one = one;
+            let metrics = group.whole_members().await?;
+            change(group, metrics).await
+        })
+        .await
     }
 
     /// Leaves a change of voters half-way, as a leader does that dies in it.
@@ -288,14 +306,17 @@ impl Group {
     /// INVARIANT: it goes to its end, also where whoever asked for it has left: half-way both the old and the new voters must
     /// agree to everything. Tested by `a_change_of_members_that_nobody_waits_for_goes_to_its_end`.
     pub(crate) async fn set_roles(self: &Arc<Group>, roles: &BTreeMap<NodeId, Role>) -> Result<(), Error> {
-        let (group, roles) = (Arc::clone(self), roles.clone());
-        to_its_end(async move { group.set_all_roles(&roles).await }).await
+        let roles = roles.clone();
+        self.in_turn(async move |group, metrics| group.set_all_roles(&roles, &metrics).await)
+            .await
     }
 
-    async fn set_all_roles(self: &Arc<Group>, roles: &BTreeMap<NodeId, Role>) -> Result<(), Error> {
-        self.check_leads()?;
-        let (_one, metrics) = self.begin_change().await?;
-        let Wish { places, voters } = self.judge(roles, &metrics).await?;
+    async fn set_all_roles(
+        self: &Arc<Group>,
+        roles: &BTreeMap<NodeId, Role>,
+        metrics: &Metrics,
+    ) -> Result<(), Error> {
+        let Wish { places, voters } = self.judge(roles, metrics).await?;
         match places.is_empty() {
             // It may be so only for a leader that was replaced.
             true => self.barrier().await?,
@@ -309,13 +330,9 @@ impl Group {
 
     /// As the leader: refuses what [`Group::set_roles`] would refuse now. Goes to its end, because it ends a change that was left half-way.
     pub(crate) async fn check_roles(self: &Arc<Group>, roles: &BTreeMap<NodeId, Role>) -> Result<(), Error> {
-        let (group, roles) = (Arc::clone(self), roles.clone());
-        to_its_end(async move {
-            group.check_leads()?;
-            let (_one, metrics) = group.begin_change().await?;
-            group.judge(&roles, &metrics).await.map(drop)
-        })
-        .await
+        let roles = roles.clone();
+        self.in_turn(async move |group, metrics| group.judge(&roles, &metrics).await.map(drop))
+            .await
     }
 
     async fn judge(&self, roles: &BTreeMap<NodeId, Role>, metrics: &Metrics) -> Result<Wish, Error> {
@@ -452,18 +469,16 @@ impl Group {
     /// As the leader: a member leaves for good. That it is not there is as good. Goes to its end, as
     /// [`Group::set_roles`] does.
     pub(crate) async fn remove_member(self: &Arc<Group>, node: NodeId) -> Result<(), Error> {
-        let group = Arc::clone(self);
-        to_its_end(async move { group.remove(node).await }).await
+        self.in_turn(async move |group, metrics| group.remove(node, &metrics).await)
+            .await
     }
 
-    async fn remove(&self, node: NodeId) -> Result<(), Error> {
-        self.check_leads()?;
-        let (_one, metrics) = self.begin_change().await?;
+    async fn remove(&self, node: NodeId, metrics: &Metrics) -> Result<(), Error> {
         if metrics.membership_config.membership().get_node(&node.0).is_none() {
             // Another leader may have taken it in.
             return self.barrier().await;
         }
-        self.exchange(BTreeSet::new(), &BTreeSet::from([node.0]), &voters(&metrics))
+        self.exchange(BTreeSet::new(), &BTreeSet::from([node.0]), &voters(metrics))
             .await
     }
 

@@ -12,6 +12,7 @@ use crate::raft::{LEASE, Vote};
 use futures::FutureExt;
 use object_store::ObjectStoreExt;
 use openraft::raft::VoteRequest;
+use orion_api::NodeId;
 use orion_api::admin::Role;
 use orion_api::hrana::ReadPolicy;
 use std::collections::BTreeMap;
@@ -644,10 +645,12 @@ async fn a_change_of_members_that_nobody_waits_for_goes_to_its_end() {
     writes(&first, crate::entry::FORMAT_LEVEL).await;
     first.home.group.catch_up(true).await.expect("it leads");
     let roles = BTreeMap::from([(first.id(), Role::Learner)]);
-    let mut asked = Box::pin(first.home.group.set_roles(&roles));
-    assert!(futures::poll!(asked.as_mut()).is_pending(), "it takes its time");
-    // An operator who gave up, or a client that closed its connection.
-    drop(asked);
+    // An operator who gave up after its first entry, or a client that closed its connection.
+    tokio::select! {
+        biased;
+        () = first.home.group.members_changed() => {}
+        ended = first.home.group.set_roles(&roles) => panic!("{ended:?}"),
+    }
     // A leader that became a learner does not lead on.
     let others = nodes.iter().filter(|node| node.id() != first.id());
     let serving = others.map(|node| Box::pin(node.home.group.wait_until_serving()));
@@ -1291,4 +1294,44 @@ async fn until_it_says(node: &Node, words: &str) {
     tokio::time::timeout(Duration::from_secs(30), said)
         .await
         .expect(words);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_change_of_members_whose_client_left_before_its_turn_is_not_made() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let mut options = options_of(dir.path(), &[free_address()], 0);
+    (options.format_level, options.raise_format) = (6, false);
+    let node = Node::start(options).await.expect("starts");
+    let group = &node.home.group;
+    until_first_entries_are_written(&node).await;
+    let learner = Join {
+        founder: None,
+        node: 1,
+        address: free_address().to_string(),
+        votes: false,
+        format_level: 6,
+    };
+    group.take_in(learner).await.expect("it learns");
+    let stalls = crate::failpoints::Fault::inject("log::sync_error", "pause", dir.path());
+    // It has the turn until its entry is written.
+    tokio::select! {
+        biased;
+        raised = group.raise_format(6) => panic!("{raised:?}"),
+        () = until("it is on its way", || group.on_their_way() > 0) => {}
+    }
+    assert!(group.remove_member(NodeId(1)).now_or_never().is_none());
+    drop(stalls);
+    group
+        .check_roles(&BTreeMap::new())
+        .await
+        .expect("the next one's turn");
+    assert!(
+        group
+            .metrics()
+            .membership_config
+            .membership()
+            .get_node(&1)
+            .is_some()
+    );
+    node.stop().await;
 }
