@@ -3,7 +3,7 @@
 
 use crate::causes;
 use crate::entry::{Kind, SetSigningKey};
-use crate::group::Group;
+use crate::group::{Error, Group};
 use bytes::Bytes;
 use std::sync::Arc;
 use std::time::Duration;
@@ -37,49 +37,48 @@ pub(super) async fn keep_secret(group: Arc<Group>, stop: CancellationToken) {
 /// As the leader, ends changes of members that were left half-way: by a leader that did not live to end it, or because openraft
 /// refused the second step to one that had not heard from a quorum for a moment. A leader without a vote hands over.
 pub(super) async fn end_changes(group: Arc<Group>, stop: CancellationToken) {
-    let mut serving = group.leadership_changes();
-    let mut step = async || {
-        let change = group.members_changed();
-        let ended = group.end_change().await;
-        if let Err(error) = &ended {
-            let error = causes::text(error);
-            tracing::info!(group = %group.name, error, "a change of members is not at its end");
-        }
-        tokio::select! {
-            biased;
-            changed = serving.changed() => changed.is_ok(),
-            () = change => true,
-            () = tokio::time::sleep(AGAIN), if ended.is_err() => true,
-        }
-    };
-    while stop.run_until_cancelled(step()).await == Some(true) {}
+    let unmet = "a change of members is not at its end";
+    after_each_change(&group, || group.end_change(), unmet, stop).await;
 }
 
 /// As the leader, notes which formats this node reads, and with `raises` raises the group's level to what all members read.
 pub(super) async fn keep_format_level(group: Arc<Group>, raises: bool, stop: CancellationToken) {
-    let mut serving = group.leadership_changes();
-    loop {
-        let change = group.members_changed();
-        if group.serves()
-            && let Err(error) = keep(&group, raises).await
-        {
-            let error = causes::text(&error);
-            tracing::info!(group = %group.name, error, "the format level stays as it is");
-        }
-        let either = async {
-            tokio::select! {
-                biased;
-                changed = serving.changed() => changed.is_ok(),
-                () = change => true,
-            }
-        };
-        if stop.run_until_cancelled(either).await != Some(true) {
-            return;
-        }
-    }
+    let unmet = "the format level stays as it is";
+    after_each_change(&group, || keep(&group, raises), unmet, stop).await;
 }
 
-async fn keep(group: &Group, raises: bool) -> Result<(), crate::group::Error> {
+/// Does `work` now, and whenever the members change, or whether this node leads.
+///
+/// INVARIANT: what failed is tried again though nothing changes. Tested by `what_a_leader_could_not_write_is_tried_again`.
+async fn after_each_change<W: Future<Output = Result<(), Error>>>(
+    group: &Group,
+    mut work: impl FnMut() -> W,
+    unmet: &str,
+    stop: CancellationToken,
+) {
+    let mut serving = group.leadership_changes();
+    let keeps_on = async {
+        loop {
+            let change = group.members_changed();
+            let done = work().await;
+            if let Err(error) = &done {
+                tracing::info!(group = %group.name, error = causes::text(error), "{unmet}");
+            }
+            tokio::select! {
+                biased;
+                changed = serving.changed() => if changed.is_err() { return },
+                () = change => {}
+                () = tokio::time::sleep(AGAIN), if done.is_err() => {}
+            }
+        }
+    };
+    stop.run_until_cancelled(keeps_on).await;
+}
+
+async fn keep(group: &Group, raises: bool) -> Result<(), Error> {
+    if !group.serves() {
+        return Ok(());
+    }
     group.note_own_format().await?;
     let level = group.readable_format();
     if raises && level > group.catalog.format_level() {
@@ -87,4 +86,31 @@ async fn keep(group: &Group, raises: bool) -> Result<(), crate::group::Error> {
         tracing::info!(group = %group.name, level, "all members read this format level: it is the group's from now on");
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::node::Node;
+    use crate::node::tests::{options, until_first_entries_are_written};
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn what_a_leader_could_not_write_is_tried_again() {
+        let dir = tempfile::tempdir().expect("a folder");
+        let node = Node::start(options(dir.path())).await.expect("starts");
+        until_first_entries_are_written(&node).await;
+        let (stop, mut attempts) = (CancellationToken::new(), 0);
+        let work = || {
+            attempts += 1;
+            if attempts == 3 {
+                stop.cancel();
+            }
+            std::future::ready(Err(Error::NotLeader))
+        };
+        let tries = after_each_change(&node.home.group, work, "it fails", stop.clone());
+        tokio::time::timeout(30 * AGAIN, tries)
+            .await
+            .expect("three attempts");
+        node.stop().await;
+    }
 }
