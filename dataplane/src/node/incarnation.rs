@@ -68,7 +68,8 @@ impl Start<'_> {
             Life::First => {}
             Life::Again(recovered) => self.begin(recovered, &dir).await?,
         }
-        if own != Incarnation(1) {
+        // One that is there is of a start on another object store. Tested by `a_start_on_a_wrong_store_leaves_no_incarnation_behind`.
+        if own != Incarnation(1) || path.exists() {
             file.write(own.0).map_err(io("write", &path))?;
         }
         Ok((own, Witness::default()))

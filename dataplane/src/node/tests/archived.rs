@@ -50,7 +50,7 @@ async fn create_with(node: &Node, name: &str, statements: &[&str]) {
 }
 
 /// Nobody has begun the recovered group after this.
-async fn stop_and_recover(node: Arc<Node>, dir: &Path) {
+pub(super) async fn stop_and_recover(node: Arc<Node>, dir: &Path) {
     let store = node.store().clone();
     node.stop().await;
     drop(node);

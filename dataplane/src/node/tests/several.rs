@@ -5,6 +5,7 @@ use crate::archive;
 use crate::database::{Access, Elsewhere, RequestOptions};
 use crate::group::Group;
 use crate::node::{Cluster, Node, Options};
+use crate::owner::Incarnation;
 use crate::peer::Member;
 use crate::peer::wire::{Join, ReadIndex};
 use crate::port::free_address;
@@ -1294,6 +1295,31 @@ async fn until_it_says(node: &Node, words: &str) {
     tokio::time::timeout(Duration::from_secs(30), said)
         .await
         .expect(words);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_start_on_a_wrong_store_leaves_no_incarnation_behind() {
+    let [ours, theirs] = [(); 2].map(|()| tempfile::tempdir().expect("a folder"));
+    let other = super::started(options(theirs.path())).await;
+    super::archived::stop_and_recover(other, theirs.path()).await;
+    let addresses = [free_address(), free_address()];
+    let right = options_of_replica(ours.path(), &addresses, 1);
+    let mistaken = Options {
+        store: options(theirs.path()).store,
+        ..right.clone()
+    };
+    let node = Node::start(mistaken).await.expect("starts");
+    assert_eq!(node.home.group.incarnation, Incarnation(2));
+    node.stop().await;
+    drop(node);
+    let first = start(ours.path(), &addresses, 0).await;
+    for _ in 0..2 {
+        let node = Node::start(right.clone()).await.expect("starts");
+        assert_eq!(node.home.group.incarnation, Incarnation(1));
+        wait(&node, "it learns", || node.home.group.catalog.secret().is_known()).await;
+        node.stop().await;
+    }
+    first.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
