@@ -20,7 +20,7 @@ impl Group {
         recent.chain([self.node]).collect()
     }
 
-    /// A leader that a quorum answered recently, or a member that a leader called.
+    /// A leader that a quorum answered recently, or a member that was `called`.
     pub(crate) fn is_in_touch(&self) -> bool {
         let metrics = self.metrics();
         if !metrics.state.is_leader() {

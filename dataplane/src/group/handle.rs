@@ -110,7 +110,7 @@ pub(crate) struct Group {
     pub(super) read_indexes: ReadIndexes,
     /// When somebody last had to wait for an entry to be applied.
     pub(super) awaited: parking_lot::Mutex<Option<Instant>>,
-    /// When a leader last called.
+    /// When a leader last called, unless it said that it has no quorum.
     pub(super) called: Arc<parking_lot::Mutex<Option<Instant>>>,
     /// Told of each write that is refused because the disk is full.
     pub(super) refused_for_room: Notify,

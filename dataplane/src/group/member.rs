@@ -87,6 +87,10 @@ impl Member for Group {
         Group::retire(self, why);
     }
 
+    fn note_call(&self) {
+        *self.called.lock() = Some(Instant::now());
+    }
+
     fn is_patient(&self) -> bool {
         self.awaited.lock().is_none_or(|at| at.elapsed() > EAGER)
     }
@@ -97,7 +101,6 @@ impl Member for Group {
     ///
     /// LIMIT: it waits for a snapshot that is being installed. No write could count on this member meanwhile either.
     async fn heartbeat(&self, request: AppendEntriesRequest<Types>) -> Result<AppendResult<Types>, Gone> {
-        *self.called.lock() = Some(Instant::now());
         self.raft
             .append_entries(request)
             .await

@@ -171,7 +171,7 @@ impl Group {
         if let Some(founder) = join
             .founder
             .map(NodeId)
-            .filter(|founder| self.never_had(*founder))
+            .filter(|founder| self.ever_had(*founder) == Some(false))
         {
             return Err(Error::Membership(format!(
                 "the newcomer's object store has another group of this name, begun by node {founder}; give it the object_store.url of the members"
@@ -482,14 +482,33 @@ impl Group {
             .await
     }
 
-    /// True if the node certainly never was a member. Of one that is on its way out nobody knows until that is applied.
-    pub(crate) fn never_had(&self, node: NodeId) -> bool {
+    /// Whether the node is a member, or was. Of one that is on its way out nobody knows until that is applied.
+    pub(crate) fn ever_had(&self, node: NodeId) -> Option<bool> {
         let metrics = self.metrics();
         let members = &metrics.membership_config;
         let is_applied = members
             .log_id()
             .is_some_and(|id| id.index <= self.applied_index().0);
-        is_applied && members.membership().get_node(&node.0).is_none() && !self.catalog.has_left(node.0)
+        let had = members.membership().get_node(&node.0).is_some() || self.catalog.has_left(node.0);
+        (had || is_applied).then_some(had)
+    }
+
+    /// As far as this member knows.
+    pub(crate) fn is_voter(&self, node: NodeId) -> bool {
+        voters(&self.metrics()).contains(&node.0)
+    }
+
+    /// This node is a member, and votes if it is to: not only among those who are to come.
+    pub(crate) fn has_its_role(&self) -> bool {
+        let metrics = self.metrics();
+        let (membership, own) = (metrics.membership_config.membership(), self.node.0);
+        let votes = membership
+            .get_joint_config()
+            .iter()
+            .all(|voters| voters.contains(&own));
+        membership
+            .get_node(&own)
+            .is_some_and(|place| votes || place.role != Role::Voter)
     }
 
     /// Only the leader may go on.

@@ -370,7 +370,7 @@ impl Hosted {
             .chains
             .founder(&self.group.name, self.group.incarnation)
             .await?;
-        Ok(founder.is_some_and(|founder| !self.group.never_had(founder)))
+        Ok(founder.is_some_and(|founder| self.group.ever_had(founder) != Some(false)))
     }
 
     /// Ends a database that an earlier incarnation of this group made, and that was lost with it before the archive had it. Its base

@@ -333,7 +333,7 @@ impl Node {
         Error::Group(future::select_all(waits).await.0)
     }
 
-    /// True while strong reads and writes of all groups are served, here or by passing them on.
+    /// True while strong reads and writes of all groups are served, here or by passing them on, and this node does its part in each.
     pub fn is_ready(&self) -> bool {
         self.groups.all().iter().all(|group| self.is_ready_for(group))
     }
@@ -343,8 +343,9 @@ impl Node {
         // Who cannot write down a vote does not learn of a new leader, and would pass requests on to the old one.
         let follows = self.peers().is_some() && !self.disk().waits_for_room();
         let serves = group.serves() || (follows && group.leader().is_some() && group.retired().is_none());
-        // Who restarts the next member when this one is ready counts on its log.
-        let is_up = group.is_in_touch() && !group.is_behind();
+        // INVARIANT: who restarts or replaces the next member when this one is ready can count on its log and its vote. Tested by
+        // `a_node_with_a_new_disk_is_ready_only_when_it_votes`.
+        let is_up = group.is_in_touch() && !group.is_behind() && group.has_its_role();
         serves && is_up && group.catalog.secret().is_known() && !self.disk().is_poisoned()
     }
 

@@ -62,7 +62,9 @@ impl Node {
 
     /// All that is known to be wrong here with a group.
     pub(crate) fn troubles(&self, hosted: &Hosted) -> Vec<Trouble> {
-        let unanswered = (!hosted.trusted.initialized()).then_some(Kind::Unavailable);
+        // Without a leader it may be the log that has not said enough.
+        let is_asked = !hosted.trusted.initialized() && hosted.group.leader().is_some();
+        let unanswered = is_asked.then_some(Kind::Unavailable);
         let of_store = self
             .store()
             .metrics()

@@ -61,6 +61,8 @@ pub(super) struct Witness {
     reach: Option<u64>,
     /// Databases of which it may lack something, and has not said yet.
     in_doubt: HashSet<DatabaseId>,
+    /// Whether the founder is this group's depends on entries that are not applied yet.
+    is_undecided: bool,
 }
 
 impl Witness {
@@ -84,7 +86,7 @@ impl Witness {
         Witness {
             founder,
             reach,
-            in_doubt: HashSet::new(),
+            ..Witness::default()
         }
     }
 
@@ -95,7 +97,7 @@ impl Witness {
 
     /// Whether all is known that [`Witness::hear`] asks.
     pub(super) fn has_answered(&self) -> bool {
-        !matches!(self.founder, Founder::Unanswered) && self.in_doubt.is_empty()
+        !matches!(self.founder, Founder::Unanswered) && !self.is_undecided && self.in_doubt.is_empty()
     }
 
     /// Holds the store against a member that has begun, as far as it answers in time.
@@ -106,17 +108,19 @@ impl Witness {
         heard.unwrap_or(Ok(()))
     }
 
-    /// Asks until the store answers. Then `trusted` is set, or the group stops.
+    /// Asks until the store answers, and the log says whose it is. Then `trusted` is set, or the group stops.
     pub(super) async fn insist(mut self, group: Arc<Group>, chains: Chains, trusted: Arc<SetOnce<()>>) {
         let is_right = async {
             let mut rounds = 0;
             while !self.has_answered() {
-                tokio::time::sleep(LOOK).await;
+                let is_decided =
+                    group.wait_applied(|| self.is_undecided && self.is_foreign(&group).is_some());
+                let _ = timeout(LOOK, is_decided).await;
                 self.founder = Founder::of(&chains, &group.name, group.incarnation).await;
-                if matches!(self.founder, Founder::Unanswered) {
+                self.must_know(&group)?;
+                if self.is_undecided || matches!(self.founder, Founder::Unanswered) {
                     continue;
                 }
-                self.must_know(&group)?;
                 self.must_have_all(&group, &chains).await?;
                 rounds += 1;
                 if rounds >= ROUNDS_IN_DOUBT
@@ -138,16 +142,30 @@ impl Witness {
     /// INVARIANT: a member with databases starts only on the store in which its group was begun, or on a copy, and none on that of another
     /// group of its name, whose archive it would go on with. Tested by `an_empty_group_does_not_start_on_the_store_of_another_one`,
     /// `a_node_does_not_start_on_another_object_store` and `a_store_that_answers_late_is_written_to_only_if_it_is_the_right_one`.
-    fn must_know(&self, group: &Group) -> Result<(), Error> {
-        // A group that has ended has no databases, and has left nothing in its store, where another one may have begun since.
-        let is_foreign = match self.founder {
-            Founder::Unknown | Founder::Unanswered => false,
-            Founder::Nobody => group.catalog.served() > 0,
-            Founder::Node(node) => group.never_had(node) && !group.catalog.has_ended(),
-        };
+    fn must_know(&mut self, group: &Group) -> Result<(), Error> {
+        let is_foreign = self.is_foreign(group);
+        self.is_undecided = is_foreign.is_none();
         match is_foreign {
-            true => Err(Error::OtherStore(group.name.clone())),
-            false => Ok(()),
+            Some(true) => Err(Error::OtherStore(group.name.clone())),
+            Some(false) | None => Ok(()),
+        }
+    }
+
+    /// INVARIANT: no store is trusted for what a member does not know yet: after a start it has not applied the last entry of its log. Tested
+    /// by `a_store_is_not_trusted_before_the_members_are_known`.
+    fn is_foreign(&self, group: &Group) -> Option<bool> {
+        // A group that has ended has no databases, and has left nothing in its store, where another one may have begun since.
+        if group.catalog.has_ended() {
+            return Some(false);
+        }
+        match self.founder {
+            Founder::Unknown | Founder::Unanswered => Some(false),
+            Founder::Nobody => {
+                let has_applied_all = group.metrics().last_log_index <= Some(group.applied_index().0);
+                let has_databases = group.catalog.served() > 0;
+                (has_databases || has_applied_all).then_some(has_databases)
+            }
+            Founder::Node(node) => group.ever_had(node).map(|had| !had),
         }
     }
 
@@ -216,11 +234,42 @@ async fn lacks(group: &Group, chains: &Chains, database: &Database) -> Result<bo
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::node::Node;
+    use crate::node::tests::several;
+    use crate::owner::Founding;
+    use crate::port::free_address;
     use crate::store::Store;
     use object_store::ObjectStoreExt;
     use object_store::memory::InMemory;
     use object_store::throttle::{ThrottleConfig, ThrottledStore};
     use tokio::time::Instant;
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_store_is_not_trusted_before_the_members_are_known() {
+        let dir = tempfile::tempdir().expect("a folder");
+        let addresses = [free_address(), free_address()];
+        let replica = several::options_of_replica(dir.path(), &addresses, 1);
+        let replica = Node::start(replica).await.expect("starts");
+        let (group, chains) = (&replica.home.group, Chains::new(Store::memory()));
+        let stranger = Founding::first(group.name.clone(), NodeId(7));
+        chains.begin(&stranger).await.expect("another group");
+        let mut witness = Witness {
+            founder: Founder::Node(stranger.founder),
+            ..Witness::default()
+        };
+        witness
+            .hear(group, &chains)
+            .await
+            .expect("nothing speaks against it");
+        assert!(!witness.has_answered());
+        let first = Node::start(several::options_of(dir.path(), &addresses, 0)).await;
+        let trusted = Arc::new(SetOnce::new());
+        let insists = witness.insist(Arc::clone(group), chains, Arc::clone(&trusted));
+        timeout(LISTING, insists).await.expect("it finds out");
+        assert!(!trusted.initialized());
+        replica.stop().await;
+        first.expect("starts").stop().await;
+    }
 
     #[tokio::test(start_paused = true)]
     async fn a_long_archive_is_looked_at_to_its_end() {

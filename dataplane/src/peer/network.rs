@@ -238,6 +238,7 @@ impl RaftNetworkV2<Types> for Connection {
         tells(&self.network.lease, &request);
         let mut heartbeat = Append::from(request);
         heartbeat.retired = self.network.retired.get().cloned();
+        heartbeat.lacks_quorum = self.network.lease.is_unconfirmed_for(CALL);
         let message = self.request(&link, heartbeat);
         let sent = self.network.lease.now();
         let appended: Appended = in_time(&option, link.control.clone().heartbeat(message)).await?;

@@ -196,6 +196,10 @@ impl Peer for Service {
         if let Some(why) = heartbeat.retired.take() {
             member.retire(why);
         }
+        // INVARIANT: heartbeats of a leader that has lost its quorum keep no member ready. Tested by `no_member_is_ready_without_a_quorum`.
+        if !heartbeat.lacks_quorum {
+            member.note_call();
+        }
         let request = AppendEntriesRequest::try_from(heartbeat).map_err(malformed)?;
         let mut appended = Appended::from(member.heartbeat(request).await.map_err(gone)?);
         appended.is_full = member.is_full();

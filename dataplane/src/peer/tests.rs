@@ -478,6 +478,8 @@ impl Member for InIncarnation {
 
     fn retire(&self, _: String) {}
 
+    fn note_call(&self) {}
+
     fn is_patient(&self) -> bool {
         false
     }

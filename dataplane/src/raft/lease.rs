@@ -98,6 +98,12 @@ impl Lease {
         until == u64::MAX || self.clock.now().0 < until
     }
 
+    /// Whether a quorum has accepted this leader, but nothing that it sent within `time`.
+    pub(crate) fn is_unconfirmed_for(&self, time: Duration) -> bool {
+        let state = self.state.lock();
+        since(self.own, &state.voters, &state.accepted).is_some_and(|since| self.clock.since(since) > time)
+    }
+
     /// `member` accepted, in `term`, what was sent to it at `sent`.
     pub(crate) fn accepted(&self, term: u64, member: u64, sent: Boottime) {
         let sent = match lapse::made(Lapse::LeaseFromTheAnswer) {

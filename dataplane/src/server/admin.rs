@@ -431,6 +431,13 @@ impl Admin for NodeAdmin {
             return Ok(self.group(&hosted));
         }
         group.check_leads().map_err(|why| membership(&name, why))?;
+        if !group.is_voter(change.node) {
+            let message = format!(
+                "node {} does not vote in this group, and so cannot lead it",
+                change.node
+            );
+            return Err(Error::new(Code::MembershipConflict, message));
+        }
         // Somebody else may have been elected instead.
         let handed = group.hand_over_to(move |node| node == change.node).await;
         match handed && group.leader() == Some(change.node) {
@@ -438,7 +445,7 @@ impl Admin for NodeAdmin {
             false => Err(Error::new(
                 Code::Unavailable,
                 format!(
-                    "node {} did not take over; it must vote, and have caught up",
+                    "node {} did not take over; it must answer, and have caught up",
                     change.node
                 ),
             )),

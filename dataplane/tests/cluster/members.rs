@@ -348,6 +348,8 @@ async fn a_wrong_wish_moves_no_leader_and_a_dead_one_is_not_said_to_lead() {
         let refused = client.change_members(&name, &wrong).await.expect_err(why);
         assert_eq!(refused.code(), Some(Code::MembershipConflict), "{refused}");
         assert!(refused.to_string().contains(why), "{refused}");
+        let refused = client.change_leader(&name, successor).await.expect_err(why);
+        assert_eq!(refused.code(), Some(Code::MembershipConflict), "{refused}");
         let after = client.get_group(&name).await.expect("its group");
         assert_eq!(after.term, before.term, "{why}");
     }

@@ -316,6 +316,7 @@ async fn remove_member(State(admin): Server, NamePair(name, node): NamePair) -> 
 #[utoipa::path(put, path = "/_orion/v1/groups/{name}/leader", tag = "groups", params(("name" = String, Path)), request_body = ChangeLeader, responses(
     (status = 200, body = Group, description = "the group, with that leader"),
     (status = 404, body = ErrorBody, description = "no such group here"),
+    (status = 409, body = ErrorBody, description = "it does not vote"),
     (status = 503, body = ErrorBody, description = "it did not take over")
 ))]
 async fn change_leader(

@@ -3,7 +3,7 @@
 mod archived;
 mod groups;
 mod policies;
-mod several;
+pub(super) mod several;
 mod tidied;
 mod token_keys;
 mod upkeep;

@@ -16,7 +16,7 @@ use openraft::raft::VoteRequest;
 use orion_api::NodeId;
 use orion_api::admin::Role;
 use orion_api::hrana::ReadPolicy;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
@@ -28,7 +28,7 @@ async fn start(dir: &Path, addresses: &[SocketAddr], number: usize) -> Arc<Node>
     Node::start(options).await.expect("starts")
 }
 
-pub(super) fn options_of(dir: &Path, addresses: &[SocketAddr], number: usize) -> Options {
+pub(crate) fn options_of(dir: &Path, addresses: &[SocketAddr], number: usize) -> Options {
     let mut options = options(dir);
     options.data_dir = dir.join(format!("node{number}"));
     options.database.temp_dir = options.data_dir.join("tmp");
@@ -43,7 +43,7 @@ pub(super) fn options_of(dir: &Path, addresses: &[SocketAddr], number: usize) ->
     options
 }
 
-fn options_of_replica(dir: &Path, addresses: &[SocketAddr], number: usize) -> Options {
+pub(crate) fn options_of_replica(dir: &Path, addresses: &[SocketAddr], number: usize) -> Options {
     let mut options = options_of(dir, addresses, number);
     options.cluster.as_mut().expect("one of several").votes = false;
     options
@@ -1360,4 +1360,39 @@ async fn a_change_of_members_whose_client_left_before_its_turn_is_not_made() {
             .is_some()
     );
     node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_with_a_new_disk_is_ready_only_when_it_votes() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let addresses = [free_address(), free_address(), free_address()];
+    let mut nodes = group(dir.path(), &addresses).await;
+    let lost = nodes.pop().expect("the third");
+    lost.stop().await;
+    std::fs::remove_dir_all(&lost.options().data_dir).expect("its disk is lost");
+    drop(lost);
+    let new = start(dir.path(), &addresses, 2).await;
+    until("it is ready", || new.is_ready()).await;
+    let metrics = new.home.group.metrics();
+    nodes.push(new);
+    let all = BTreeSet::from_iter(nodes.iter().map(|node| node.id().0));
+    assert_eq!(*metrics.membership_config.membership().get_joint_config(), [all]);
+    stop(nodes).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn no_member_is_ready_without_a_quorum() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let addresses = [free_address(), free_address(), free_address()];
+    let mut nodes = group(dir.path(), &addresses[..2]).await;
+    let replica = Node::start(options_of_replica(dir.path(), &addresses, 2)).await;
+    let replica = replica.expect("starts");
+    until("it is ready", || replica.is_ready()).await;
+    let follower = usize::from(leader(&nodes).await.id() == nodes[0].id());
+    nodes.remove(follower).stop().await;
+    until("it is ready no more", || !replica.is_ready()).await;
+    nodes.push(start(dir.path(), &addresses, follower).await);
+    until("it is ready again", || replica.is_ready()).await;
+    nodes.push(replica);
+    stop(nodes).await;
 }

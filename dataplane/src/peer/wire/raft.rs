@@ -31,6 +31,9 @@ pub(crate) struct Append {
     /// In a heartbeat: why the group serves no more.
     #[prost(string, optional, tag = "5")]
     pub(crate) retired: Option<String>,
+    /// In a heartbeat: no quorum has answered the leader for a while.
+    #[prost(bool, tag = "6")]
+    pub(crate) lacks_quorum: bool,
 }
 
 /// One entry. The checksum goes from the leader's memory to the follower's: TCP's own is weak.
@@ -120,6 +123,7 @@ impl From<AppendEntriesRequest<Types>> for Append {
             committed: request.leader_commit.map(Into::into),
             entries: request.entries.into_iter().map(Into::into).collect(),
             retired: None,
+            lacks_quorum: false,
         }
     }
 }
