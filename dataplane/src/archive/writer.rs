@@ -269,9 +269,8 @@ impl Archiver {
                 }
                 true
             }
-            Err(error @ Error::Sealed) => {
-                let advice = "stop its members, and start them with empty data directories";
-                self.group.retire(format!("{error}; {advice}"));
+            Err(Error::Sealed) => {
+                self.group.retire_as_recovered();
                 false
             }
             // INVARIANT: of two histories only the archive's goes on: both would put their pages into the same bases. Tested by

@@ -71,6 +71,12 @@ impl Group {
         }
     }
 
+    /// The same, because there is a later incarnation.
+    pub(crate) fn retire_as_recovered(&self) {
+        let why = "the group was recovered: this incarnation of it is over; stop its members, and start them with empty data directories";
+        self.retire(why.to_owned());
+    }
+
     /// Why it [serves no more](Group::retire), and what to do.
     pub(crate) fn retired(&self) -> Option<&str> {
         self.leadership.retired()

@@ -610,6 +610,10 @@ impl Hosted {
         match self.chains.current(database.id).await? {
             Some(owner) if owner.is_dropped() => Ok(true),
             Some(owner) if owner.epoch > database.epoch => {
+                // INVARIANT: who finds that its group was recovered acknowledges nothing more. Tested by `a_leader_that_meets_the_recovered_group_serves_no_more`.
+                if owner.group == self.group.name && owner.incarnation > self.group.incarnation {
+                    self.group.retire_as_recovered();
+                }
                 Err(LifecycleError::NotOwner(database.name.clone()))
             }
             Some(owner) => Ok(owner.epoch < database.epoch),

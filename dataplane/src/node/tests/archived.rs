@@ -687,6 +687,20 @@ async fn a_forgotten_member_takes_no_database_of_the_recovered_group() {
     new.stop().await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_leader_that_meets_the_recovered_group_serves_no_more() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let forgotten = node(dir.path()).await;
+    create_with(&forgotten, "app", &["CREATE TABLE t (v)"]).await;
+    Writer::new(&forgotten, Options::default()).tick().await;
+    let recovered = recovery(forgotten.store(), dir.path()).run().await;
+    recovered.expect("recovered");
+    let refused = forgotten.drop_database("app").await;
+    assert_eq!(refused.expect_err("it is the other's").code(), Code::Fenced);
+    assert!(!forgotten.home.group.serves() && !forgotten.is_ready());
+    forgotten.stop().await;
+}
+
 fn copy_folder(from: &Path, to: &Path) {
     let copied = std::process::Command::new("cp")
         .arg("-a")
