@@ -224,9 +224,7 @@ pub(crate) async fn fetch_seed(
     recovered: &Recovered,
     file: &std::path::Path,
 ) -> Result<(), Error> {
-    let folder = Path::from(recovered.seed.as_str());
-    let stored = snapshots::Stored::at(folder.clone()).filter(|stored| stored.index == recovered.index);
-    let stored = stored.ok_or_else(|| Error::damaged(&folder, "it is no snapshot's folder"))?;
+    let stored = snapshots::Stored::seed_of(recovered)?;
     let damage = match snapshots::download(store, &stored, file).await {
         Err(damage @ Error::Damaged { .. }) => damage,
         fetched => return fetched.map(drop),
@@ -234,10 +232,9 @@ pub(crate) async fn fetch_seed(
     let (group, incarnation) = (recovered.group.clone(), recovered.incarnation);
     let all = snapshots::list(store, &object::Life { group, incarnation }).await?;
     // Not the seed of another attempt, which may have given up other databases. Tested by `the_seed_of_another_attempt_is_no_copy`.
-    let of = |one: &snapshots::Stored| (one.index, one.taken_at_ms);
     let Some(copy) = all
         .iter()
-        .find(|other| **other != stored && of(other) == of(&stored))
+        .find(|other| **other != stored && other.is_same(&stored))
     else {
         return Err(damage);
     };

@@ -83,6 +83,8 @@ pub(crate) struct Outcome {
     pub(crate) replayed: Option<Replayed>,
     /// The databases in it, tombstones included.
     pub(crate) databases: Vec<Arc<Database>>,
+    /// Those that became tombstones because their pages are lost.
+    pub(crate) given_up: Vec<DatabaseName>,
 }
 
 impl Recovery {
@@ -119,16 +121,23 @@ impl Recovery {
 
     /// The incarnation that is to be over when the wish of `id` is carried out: the one that was lost when it was said first.
     pub(crate) async fn wish(&self, id: Uuid) -> Result<Incarnation, Error> {
+        let lost = self.last_begun().await?;
+        Ok(self.chains.wish(&self.group, Wish { id, lost }).await?.lost)
+    }
+
+    /// The incarnation that is meant by who says now that the group is lost.
+    pub(crate) async fn last_begun(&self) -> Result<Incarnation, Error> {
         let life = self.life().await?;
         let newest = life.incarnation();
         let is_begun = self.chains.founder(&self.group, newest).await?.is_some();
-        let lost = match life {
+        match life {
             // Lost only when it was there: such a one can begin, or be gone on with.
-            owner::Life::Again(_) | owner::Life::BeingRecovered(_) if !is_begun => Incarnation(newest.0 - 1),
-            owner::Life::First if !is_begun => return Err(Error::NeverBegun(self.group.clone())),
-            _ => newest,
-        };
-        Ok(self.chains.wish(&self.group, Wish { id, lost }).await?.lost)
+            owner::Life::Again(_) | owner::Life::BeingRecovered(_) if !is_begun => {
+                Ok(Incarnation(newest.0 - 1))
+            }
+            owner::Life::First if !is_begun => Err(Error::NeverBegun(self.group.clone())),
+            _ => Ok(newest),
+        }
     }
 
     /// Recovers the newest incarnation. The caller knows that it is lost.
@@ -177,8 +186,17 @@ impl Recovery {
         let databases = self.carry_all(&replayed, &plan, new).await?;
         let recovered = self.seed(&replayed, &databases, new, taking.operation).await?;
         fail::fail_point!("recover::after_recovered");
+        let is_given_up = |(before, after): &(Arc<Database>, &Arc<Database>)| {
+            let was_lost = plan.dropped.contains(&before.id) || self.may_drop.contains(&before.name);
+            was_lost && before.is_active() && !after.is_active()
+        };
+        let pairs = replayed.state.databases().into_iter().zip(&databases);
         Ok(Outcome {
             recovered,
+            given_up: pairs
+                .filter(is_given_up)
+                .map(|(before, _)| before.name.clone())
+                .collect(),
             replayed: Some(replayed),
             databases,
         })
@@ -684,6 +702,7 @@ fn done(recovered: Recovered) -> Outcome {
         recovered,
         replayed: None,
         databases: Vec::new(),
+        given_up: Vec::new(),
     }
 }
 

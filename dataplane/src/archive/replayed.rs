@@ -7,6 +7,7 @@ use super::{Error, object};
 use crate::causes;
 use crate::group::{self, Replay};
 use crate::overlay::Pages;
+use crate::owner::Chains;
 use futures::{StreamExt, stream};
 use openraft::entry::RaftEntry;
 use orion_api::DatabaseId;
@@ -86,9 +87,20 @@ pub(crate) async fn replay(
 }
 
 /// The snapshots that have nothing that is left out.
+///
+/// INVARIANT: not the seed of an attempt that did not count, which may have given up databases that were served. Tested by
+/// `a_replay_begins_with_the_seed_that_counted`.
 async fn list(chain: &Chain, upto: u64) -> Result<Vec<Stored>, Error> {
     let mut stored = snapshots::list(&chain.store, &chain.life).await?;
     stored.retain(|stored| stored.index < upto);
+    let chains = Chains::new(chain.store.clone());
+    if let Some(recovered) = chains
+        .recovered(&chain.life.group, chain.life.incarnation)
+        .await?
+    {
+        let seed = Stored::seed_of(&recovered)?;
+        stored.retain(|stored| stored.index != seed.index || stored.is_same(&seed));
+    }
     Ok(stored)
 }
 
@@ -265,6 +277,7 @@ pub(super) mod tests {
     use crate::base::{self, Bases};
     use crate::log;
     use crate::overlay::PageCache;
+    use crate::owner::Recovered;
     use crate::raft::Entry;
     use crate::store::{Garbled, Store};
     use bytes::Bytes;
@@ -324,6 +337,32 @@ pub(super) mod tests {
             let begun_with = replayed.snapshot.map(|snapshot| snapshot.index);
             assert_eq!(begun_with, Some(4), "{path}");
         }
+    }
+
+    #[tokio::test]
+    async fn a_replay_begins_with_the_seed_that_counted() {
+        let (store, dir) = (Store::memory(), tempfile::tempdir().expect("a folder"));
+        let chain = archived(&store, dir.path()).await;
+        let seed = snapshots::list(&store, &chain.life)
+            .await
+            .expect("listed")
+            .remove(0);
+        let file = std::fs::File::open(dir.path().join("state")).expect("there");
+        let later = snapshots::upload(&store, &chain.life, file, seed.index, seed.taken_at_ms + 1).await;
+        later.expect("of another attempt");
+        let recovered = Recovered {
+            group: chain.life.group.clone(),
+            incarnation: chain.life.incarnation,
+            operation: Uuid::new_v4(),
+            seed: seed.folder.to_string(),
+            index: seed.index,
+        };
+        Chains::new(store.clone())
+            .recover(&recovered)
+            .await
+            .expect("it counts");
+        let replayed = replay(&chain, pages(&store), dir.path(), u64::MAX).await;
+        assert_eq!(replayed.expect("replayed").snapshot, Some(seed));
     }
 
     #[tokio::test]

@@ -12,6 +12,7 @@
 use super::Error;
 use super::object::Life;
 use crate::durable;
+use crate::owner::Recovered;
 use crate::store::{Store, read_in_pieces};
 use bytes::{BufMut, Bytes, BytesMut};
 use object_store::path::Path;
@@ -141,6 +142,18 @@ fn head_of(path: &Path) -> Option<Stored> {
 }
 
 impl Stored {
+    /// The one that an incarnation began with.
+    pub(super) fn seed_of(recovered: &Recovered) -> Result<Stored, Error> {
+        let folder = Path::from(recovered.seed.as_str());
+        let stored = Stored::at(folder.clone()).filter(|stored| stored.index == recovered.index);
+        stored.ok_or_else(|| Error::damaged(&folder, "it is no snapshot's folder"))
+    }
+
+    /// It is that one, or a copy of it.
+    pub(super) fn is_same(&self, other: &Stored) -> bool {
+        (self.index, self.taken_at_ms) == (other.index, other.taken_at_ms)
+    }
+
     /// The snapshot of this folder, by its name.
     pub(super) fn at(folder: Path) -> Option<Stored> {
         let mut numbers = folder.filename()?.split('-');

@@ -173,9 +173,11 @@ async fn recover(config: &Config, options: &Options) -> anyhow::Result<Report> {
         may_drop: options.drop_lost.iter().cloned().collect(),
         lost: None,
     };
-    if let Some(operation) = options.operation {
-        recovery.lost = Some(recovery.wish(operation).await?);
-    }
+    // Now, and not after the checks below: another attempt may end meanwhile, and the next incarnation begin to serve.
+    recovery.lost = Some(match options.operation {
+        Some(operation) => recovery.wish(operation).await?,
+        None => recovery.last_begun().await?,
+    });
     let life = recovery.life().await?;
     let newest = match &life {
         // An earlier attempt died: what there is, is still of the one that it takes.
@@ -211,6 +213,7 @@ async fn recover(config: &Config, options: &Options) -> anyhow::Result<Report> {
     let replayed = outcome.replayed.as_ref();
     let mut report = report(&recovery, replayed, &outcome.databases, old, options).await?;
     report.incarnation = Some(new);
+    report.lost = outcome.given_up.iter().map(ToString::to_string).collect();
     Ok(report)
 }
 

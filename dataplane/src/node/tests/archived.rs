@@ -961,7 +961,11 @@ async fn a_database_that_lost_its_base_is_given_up_only_by_wish() {
     #[cfg(not(feature = "failpoints"))]
     told.run().await.map(drop).expect("recovered");
     // What was planned holds for whoever goes on with it.
-    cautious.run().await.expect("the same");
+    let outcome = cautious.run().await.expect("the same");
+    let mut given_up = Vec::from_iter(outcome.given_up.iter().map(|name| name.as_str()));
+    given_up.sort_unstable();
+    // Without the death the first attempt has said it.
+    assert!(given_up == names || !cfg!(feature = "failpoints"), "{given_up:?}");
     let node = node_without_data(dir.path()).await.expect("begins");
     let names: Vec<_> = node
         .list(false)
