@@ -166,12 +166,17 @@ impl Chains {
     /// INVARIANT: a chain of the archive is of one group. A member that was cut off may have written into it after the end of a group of
     /// this name (`node/ending.rs`), and whoever begins would go on behind that. Tested by
     /// `a_group_ends_without_databases_and_gets_none_after_that`.
+    /// INVARIANT: nor before the end of a recovered one is over: while its own beginning is there it deletes all under its name. Tested by
+    /// `no_group_begins_before_the_end_of_a_recovered_one_is_over`.
     pub async fn begin(&self, first: &Founding) -> Result<Founded, Error> {
         let is_begun =
             async || Ok::<_, Error>(self.founder(&first.group, first.incarnation).await?.is_some());
         if !is_begun().await? {
             let archive = Path::from_iter(["archive", first.group.as_str()]);
-            let left = self.store().list(&archive).await?.into_iter().next();
+            let begun = self.group::<Founding>(&first.group, "begun");
+            let (archived, later) =
+                tokio::try_join!(self.store().list(&archive), self.store().list(begun.path()))?;
+            let left = archived.into_iter().chain(later).next();
             // Another node may have begun it in between.
             if let Some(path) = left
                 && !is_begun().await?

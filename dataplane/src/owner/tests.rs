@@ -209,3 +209,16 @@ async fn no_group_begins_on_a_store_without_conditions() {
         "{begun:?}"
     );
 }
+
+#[tokio::test]
+async fn no_group_begins_before_the_end_of_a_recovered_one_is_over() {
+    let chains = Chains::new(Store::memory());
+    let next = Founding::first("default".parse().expect("a name"), orion_api::NodeId(1));
+    let ending = Founding {
+        incarnation: Incarnation(2),
+        ..next.clone()
+    };
+    chains.found(&ending).await.expect("the last of it");
+    let refused = chains.begin(&next).await;
+    assert!(matches!(refused, Err(Error::Leftover { .. })), "{refused:?}");
+}
