@@ -247,6 +247,7 @@ impl Hosted {
         name: &str,
         limits: Limits,
         operation: Option<Uuid>,
+        of_node: &[Arc<Hosted>],
     ) -> Result<DatabaseInfo, LifecycleError> {
         let name: DatabaseName = name
             .parse()
@@ -275,7 +276,7 @@ impl Hosted {
         if served >= self.databases_max.load(Ordering::Relaxed) {
             return Err(LifecycleError::Full(served));
         }
-        if operation.is_some() && self.is_spent(&name, id).await? {
+        if operation.is_some() && self.is_spent(&name, id, of_node).await? {
             return Err(LifecycleError::NotFound(name.to_string()));
         }
         // INVARIANT: without databases a member starts on any store (`witness.rs`). With one it would never start there again, nor could it be
@@ -312,6 +313,13 @@ impl Hosted {
         {
             created = self.chains.create(&name, &first).await?;
         }
+        // Not with a key: a twin of this request may win the name, and count on the object. Tested by `a_refused_create_leaves_no_object`.
+        if !is_keyed
+            && created.name != NameClaim::Won
+            && let Err(error) = self.group.pages.bases.purge(id).await
+        {
+            tracing::warn!(database = %id, error = causes::text(&error), "a small object of a database that never was is left");
+        }
         fail::fail_point!("lifecycle::before_create");
         let made = match created.name {
             NameClaim::Won => id,
@@ -345,13 +353,20 @@ impl Hosted {
         }
     }
 
-    /// Whether a database of this id was dropped, here or in another group.
+    /// Whether a database of this id was dropped, in one of the node's groups or in another.
     ///
-    /// LIMIT: of other groups only the last databases of the name: each costs two requests, and a name that each test run takes has thousands.
-    async fn is_spent(&self, name: &DatabaseName, id: DatabaseId) -> Result<bool, LifecycleError> {
+    /// INVARIANT: no id comes again on one node, whose cache would give it the pages that it had. Tested by `no_group_of_a_node_takes_an_id_that_another_has_had`.
+    /// LIMIT: of other nodes' groups only the last databases of the name: each costs two requests, and a name that each test run takes has thousands.
+    async fn is_spent(
+        &self,
+        name: &DatabaseName,
+        id: DatabaseId,
+        of_node: &[Arc<Hosted>],
+    ) -> Result<bool, LifecycleError> {
+        let here = future::try_join_all(of_node.iter().map(|hosted| hosted.has_dropped(id)));
         let anywhere = async { Ok(self.chains.was_released_lately(name, id).await?) };
-        let (here, anywhere) = tokio::try_join!(self.has_dropped(id), anywhere)?;
-        Ok(here || anywhere)
+        let (here, anywhere) = tokio::try_join!(here, anywhere)?;
+        Ok(here.contains(&true) || anywhere)
     }
 
     /// Whether an owner is this group in this incarnation.

@@ -466,7 +466,7 @@ impl Node {
                 "\"{name}\" is the id of another database; choose another name"
             )));
         }
-        hosted.create(name, limits, operation).await
+        hosted.create(name, limits, operation, &self.hosted).await
     }
 
     /// The checksum of a database's pages as this node has them, at the newest version that is applied here. `None` if

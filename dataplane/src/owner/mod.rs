@@ -20,7 +20,7 @@
 //!
 //! ## Creating a database
 //! Its name and its first epoch are two objects, and both are put at once ([`Chains::create`]). The name decides. If it is
-//! taken, the epoch of the fresh random id is an orphan: no name and no log leads to it, and a purge of that id removes
+//! taken, the epoch of the fresh id is an orphan: no name and no log leads to it, and a create without a key purges
 //! it. If only the name arrived (a crash), resolving it finds no owner: the same create, retried, completes it, and
 //! releasing the name undoes it.
 

@@ -217,3 +217,35 @@ async fn log_shrinks(node: &Node, most: u64) {
     let shrunk = tokio::time::timeout(Duration::from_secs(30), shrinks).await;
     assert!(shrunk.is_ok(), "{} bytes of log", node.disk().disk_bytes());
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn no_group_of_a_node_takes_an_id_that_another_has_had() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let node = Node::start(of_two(dir.path())).await.expect("starts");
+    let operation = Some(Uuid::new_v4());
+    node.create(None, "app", Limits::default(), operation)
+        .await
+        .expect("created");
+    drop_and_purge(&node, "app").await;
+    // The chain of another name says as little as one that has grown by thousands since.
+    let again = node
+        .create(Some(&second()), "other", Limits::default(), operation)
+        .await;
+    assert!(matches!(again, Err(LifecycleError::NotFound(_))), "{again:?}");
+    node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_refused_create_leaves_no_object() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let node = Node::start(of_two(dir.path())).await.expect("starts");
+    let of_databases = async || node.store().list(&"db".into()).await.expect("listed");
+    node.create(None, "app", Limits::default(), None)
+        .await
+        .expect("created");
+    let (before, second) = (of_databases().await, second());
+    let refused = node.create(Some(&second), "app", Limits::default(), None).await;
+    assert_eq!(refused.expect_err("it is taken").code(), Code::DatabaseExists);
+    assert_eq!(of_databases().await, before);
+    node.stop().await;
+}
