@@ -17,7 +17,7 @@ use crate::hrana::{Service, StreamLimits};
 use crate::http::admin::Admin;
 use crate::http::connections::{self, Connections, Loops};
 use crate::http::{Encrypted, Front, Http, HttpSettings};
-use crate::node::{self, Node};
+use crate::node::{self, LifecycleError, Node};
 use crate::room::{GRAIN, Room};
 use crate::signals::Signals;
 use crate::store::{ConfigError, Kind};
@@ -184,20 +184,11 @@ impl Server {
         options.database.temp_files = descriptors::temp_files(descriptors);
         let node = Node::start(options).await?;
         let default = config.default_database.as_ref().map(ToString::to_string);
-        if node.peers().is_some() {
-            // Whoever leads then makes it; the others have nothing to wait for.
-            if let Some(name) = default {
-                tokio::spawn(
-                    stop.clone()
-                        .run_until_cancelled_owned(make_default(Arc::clone(&node), name)),
-                );
-            }
-        } else {
+        if node.peers().is_none() {
             node.wait_for_secrets().await;
-            if let Some(name) = default.filter(|name| !node.databases.exists(name)) {
-                node.create(None, &name, crate::entry::Limits::default(), None)
-                    .await?;
-            }
+        }
+        if let Some(name) = default {
+            begin_with_default(&node, name, &stop).await?;
         }
         let url = match config.public_url {
             Some(_) => config.client_url(),
@@ -416,6 +407,32 @@ fn front(
 
 /// How often the default database is tried again.
 const DEFAULT_AGAIN: Duration = Duration::from_secs(5);
+
+/// How long the start of a single node with other databases waits for it.
+const DEFAULT_WAIT: Duration = Duration::from_secs(1);
+
+/// INVARIANT: a default database that cannot be made keeps no other from being served. Tested by
+/// `a_node_starts_though_its_default_database_cannot_be_made_again`.
+async fn begin_with_default(
+    node: &Arc<Node>,
+    name: String,
+    stop: &CancellationToken,
+) -> Result<(), LifecycleError> {
+    let (is_alone, catalog) = (node.peers().is_none(), &node.home.group.catalog);
+    if is_alone && catalog.served() == 0 && !catalog.has_ended() && !node.databases.exists(&name) {
+        let made = node.create(None, &name, crate::entry::Limits::default(), None);
+        return made.await.map(drop);
+    }
+    let making = tokio::spawn(
+        stop.clone()
+            .run_until_cancelled_owned(make_default(Arc::clone(node), name)),
+    );
+    // Of several whoever leads then makes it; the others have nothing to wait for.
+    if is_alone {
+        let _ = tokio::time::timeout(DEFAULT_WAIT, making).await;
+    }
+    Ok(())
+}
 
 /// Makes the default database when this node first leads, if it is not there.
 async fn make_default(node: Arc<Node>, name: String) {

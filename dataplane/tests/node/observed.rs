@@ -74,3 +74,20 @@ async fn a_node_stays_ready_when_its_default_database_is_dropped() {
     node.client.text("/readyz").await.expect("the others are served");
     node.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_starts_though_its_default_database_cannot_be_made_again() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let name = "main".parse().expect("a name");
+    let mut config = config(dir.path(), "limits:\n  databases: 1\n");
+    config.default_database = Some("main".parse().expect("a name"));
+    let node = Running::start(config.clone()).await.expect("starts");
+    node.client.drop_database(&name).await.expect("dropped");
+    node.create("appdb").await;
+    node.stop().await;
+    let node = Running::start(config).await.expect("starts again");
+    node.run("appdb", "CREATE TABLE t (x)")
+        .await
+        .expect("it is served");
+    node.stop().await;
+}
