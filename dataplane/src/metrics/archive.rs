@@ -1,5 +1,4 @@
-//! Numbers of the log archive, of all groups together; of the time, the longest. All are 0 on a node that does not lead, or has no
-//! archive.
+//! Numbers of the log archive, of all groups together; of the time, the longest. All are 0 on a node that does not lead.
 
 use super::{counter, gauge};
 use crate::archive::Counters;
@@ -13,6 +12,10 @@ use std::sync::atomic::Ordering::Relaxed;
 type Read = fn(&Counters) -> &AtomicU64;
 
 pub(super) fn encode(node: &Node, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
+    // A loss window of 0 would say that all is safe. Tested by `a_node_without_an_archive_claims_no_loss_window`.
+    if node.options().archive.is_none() {
+        return Ok(());
+    }
     let hosted = node.hosted();
     let windows = hosted.iter().map(|hosted| hosted.archived.loss_window());
     gauge(

@@ -357,3 +357,17 @@ async fn an_idle_node_that_is_watched_says_an_outage_and_its_end() {
     says(&node, &[]).await;
     node.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_without_an_archive_claims_no_loss_window() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let server = S3Server::start(0).await.expect("a store");
+    for has_archive in [false, true] {
+        let settings = format!("archive:\n  enabled: {has_archive}\n");
+        let config = crate::outage::on_s3(dir.path(), &server, &settings);
+        let node = Running::start(config).await.expect("starts");
+        let metrics = node.client.text("/metrics").await.expect("metrics");
+        assert_eq!(metrics.contains("orion_archive_loss_window"), has_archive);
+        node.stop().await;
+    }
+}
