@@ -21,6 +21,7 @@ use crate::database::{
 };
 use crate::room::{Room, Share};
 use bytes::Bytes;
+use futures::TryFutureExt;
 use orion_api::hrana::{self, Batch, Outcome, PipelineRequest, ReadPolicy};
 use orion_api::{Code, DatabaseId, Kind, NodeId};
 use std::borrow::Cow;
@@ -301,13 +302,14 @@ impl<T: Target> Service<T> {
         });
         let (fresh, share) = finished.work.into_outcomes();
         // What is replayed did not run, and so has taken no room.
+        let reserve = |bytes| self.reserve(database, bytes).map_err(was_done_before);
         let (outcomes, share) = match &finished.idempotency {
             Some(Recorded::Replayed(reply)) => {
-                let share = self.reserve(database, reply.len() as u64).await?;
+                let share = reserve(reply.len() as u64).await?;
                 (Outcomes::Stored(reply.clone()), share)
             }
             Some(Recorded::ReplayedWithoutReply) => {
-                let share = self.reserve(database, requests as u64 * RESULT_BYTES).await?;
+                let share = reserve(requests as u64 * RESULT_BYTES).await?;
                 (Outcomes::Fresh(reply_was_not_kept(requests)), share)
             }
             _ => (
@@ -445,6 +447,12 @@ pub fn idempotency_key(key: String, request: &PipelineRequest) -> Result<Idempot
         key,
         request_hash: request_hash(&request.requests),
     })
+}
+
+/// In place of a refusal that says that nothing was done.
+fn was_done_before(refusal: Error) -> Error {
+    let message = "this was done before under its idempotency key, and the node has no room for its reply now (limits.reply_bytes_total); send it again later, with the same key";
+    Error::new(refusal.code, message)
 }
 
 /// What another node could have answered, but for its stream, which only this one had.

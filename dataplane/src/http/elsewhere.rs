@@ -199,7 +199,10 @@ pub(super) async fn go_on(
     let is_refused = status.is_server_error()
         || matches!(
             status,
-            StatusCode::REQUEST_TIMEOUT | StatusCode::TOO_MANY_REQUESTS
+            StatusCode::UNAUTHORIZED
+                | StatusCode::FORBIDDEN
+                | StatusCode::REQUEST_TIMEOUT
+                | StatusCode::TOO_MANY_REQUESTS
         );
     match fate {
         Fate::Repeatable if is_refused && here.look(parts, replay).await == Fate::Unknown => unknown(),

@@ -204,18 +204,20 @@ async fn a_stream_with_texts_is_passed_on_to_nobody_and_says_that_it_has_ended()
 
 #[tokio::test]
 async fn a_refusal_after_a_lost_reply_says_that_nothing_is_known() {
-    let setup = setup().await;
-    let app = setup.server.http.databases.app();
-    let key = [("x-orion-idempotency-key", "one")];
-    app.fail_next(not_leader(Elsewhere::Leader(group())));
-    // Tried once more here, and looked at.
-    for _ in 0..2 {
-        let message = "too much is waiting; nothing was done";
-        app.fail_next(Error::new(Code::Overloaded, message));
+    // A token may have ended meanwhile.
+    for code in [Code::Overloaded, Code::AuthInvalid, Code::AuthForbidden] {
+        let setup = setup().await;
+        let app = setup.server.http.databases.app();
+        let key = [("x-orion-idempotency-key", "one")];
+        app.fail_next(not_leader(Elsewhere::Leader(group())));
+        // Tried once more here, and looked at.
+        for _ in 0..2 {
+            app.fail_next(Error::new(code, "nothing was done"));
+        }
+        let insert = closed(&["INSERT INTO t VALUES (1)"]).to_string();
+        let reply = setup.server.send("POST", "/app/v2/pipeline", &key, insert).await;
+        assert_eq!(reply.code(), "ORION_COMMIT_UNKNOWN", "{}", reply.body);
     }
-    let insert = closed(&["INSERT INTO t VALUES (1)"]).to_string();
-    let reply = setup.server.send("POST", "/app/v2/pipeline", &key, insert).await;
-    assert_eq!(reply.code(), "ORION_COMMIT_UNKNOWN", "{}", reply.body);
 }
 
 #[tokio::test]
