@@ -287,7 +287,9 @@ impl<T: Target> Service<T> {
                 };
                 // The request may come again, also from another node that was to do it.
                 let may_come_again = lease.is_none_or(|lease| is_undone && lease.spare());
-                if !may_come_again && error.elsewhere.is_some() {
+                // Clients would send it again. Tested by `a_stream_that_a_hand_over_ends_says_so_at_once`.
+                let is_bound = had_connection && !was_open && error.code == Code::NotLeader;
+                if !may_come_again && (is_bound || error.elsewhere.is_some()) {
                     error = ended_here(error);
                 }
                 return Err(error);

@@ -341,3 +341,30 @@ async fn the_outcome_of_a_read_is_never_unknown_when_its_leader_dies() {
     };
     tokio::join!(reader(), reader(), reader(), reader(), kill);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_stream_that_a_hand_over_ends_says_so_at_once() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let cluster = Cluster::start(dir.path(), 3).await;
+    let urls: Vec<String> = cluster.nodes.iter().map(|node| node.url.clone()).collect();
+    surely(&urls, "CREATE TABLE t (id INTEGER PRIMARY KEY)").await;
+    let leader = &cluster.nodes[cluster.wait_for_leader().await];
+    let mut stream = leader.client().stream();
+    stream
+        .execute(Statement::new("PRAGMA foreign_keys = OFF"))
+        .await
+        .expect("set");
+    let group = leader.group().await.expect("the group");
+    let mut members = group.members.iter().map(|member| member.node);
+    let other = members.find(|node| Some(*node) != group.leader).expect("another");
+    leader
+        .client()
+        .change_leader(&group.name, other)
+        .await
+        .expect("it leads");
+    let ended = stream
+        .execute(insert())
+        .await
+        .expect_err("its connection is here");
+    assert_eq!(ended.code(), Some(orion_api::Code::StreamExpired), "{ended}");
+}
