@@ -155,7 +155,7 @@ impl Stored {
     }
 
     /// The snapshot of this folder, by its name.
-    pub(super) fn at(folder: Path) -> Option<Stored> {
+    fn at(folder: Path) -> Option<Stored> {
         let mut numbers = folder.filename()?.split('-');
         let index = numbers.next()?.parse().ok()?;
         let taken_at_ms = numbers.next()?.parse().ok()?;

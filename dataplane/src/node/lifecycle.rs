@@ -314,11 +314,8 @@ impl Hosted {
             created = self.chains.create(&name, &first).await?;
         }
         // Not with a key: a twin of this request may win the name, and count on the object. Tested by `a_refused_create_leaves_no_object`.
-        if !is_keyed
-            && created.name != NameClaim::Won
-            && let Err(error) = self.group.pages.bases.purge(id).await
-        {
-            tracing::warn!(database = %id, error = causes::text(&error), "a small object of a database that never was is left");
+        if !is_keyed && created.name != NameClaim::Won {
+            self.purge_unmade(id).await;
         }
         fail::fail_point!("lifecycle::before_create");
         let made = match created.name {
@@ -342,14 +339,19 @@ impl Hosted {
         if created.is_err() && self.group.catalog.has_ended() {
             // Nobody would ever free the name.
             self.undo(made, &name, &first, Epoch(1)).await?;
-            if let Err(error) = self.group.pages.bases.purge(made).await {
-                tracing::warn!(database = %made, error = causes::text(&error), "two small objects of a database that never was are left");
-            }
+            self.purge_unmade(made).await;
         }
         created?;
         match is_others {
             true => Err(LifecycleError::Exists(name)),
             false => self.get(name.as_str()),
+        }
+    }
+
+    /// Deletes the owner chain of a database that no log has. Its create fails or succeeds all the same.
+    async fn purge_unmade(&self, id: DatabaseId) {
+        if let Err(error) = self.group.pages.bases.purge(id).await {
+            tracing::warn!(database = %id, error = causes::text(&error), "small objects of a database that never was are left");
         }
     }
 

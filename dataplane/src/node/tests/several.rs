@@ -315,28 +315,35 @@ async fn the_level_stays_until_an_operator_raises_it() {
     node.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn nobody_too_old_joins_while_the_level_is_raised_for_a_client_that_left() {
-    let dir = tempfile::tempdir().expect("a folder");
-    let mut options = options_of(dir.path(), &[free_address()], 0);
+/// A leader and how its learner joined. Until the fault is dropped, a raise of the level whose client has left has the turn to change members.
+async fn in_a_raise(dir: &Path) -> (Arc<Node>, Join, crate::failpoints::Fault) {
+    let mut options = options_of(dir, &[free_address()], 0);
     (options.format_level, options.raise_format) = (6, false);
     let node = Node::start(options).await.expect("starts");
     let group = &node.home.group;
     until_first_entries_are_written(&node).await;
-    let mut newcomer = Join {
+    let learner = Join {
         founder: None,
         node: 1,
         address: free_address().to_string(),
         votes: false,
         format_level: 6,
     };
-    group.take_in(newcomer.clone()).await.expect("it learns");
-    let stalls = crate::failpoints::Fault::inject("log::sync_error", "pause", dir.path());
+    group.take_in(learner.clone()).await.expect("it learns");
+    let stalls = crate::failpoints::Fault::inject("log::sync_error", "pause", dir);
     tokio::select! {
         biased;
         raised = group.raise_format(6) => panic!("{raised:?}"),
         () = until("it is on its way", || group.on_their_way() > 0) => {}
     }
+    (node, learner, stalls)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nobody_too_old_joins_while_the_level_is_raised_for_a_client_that_left() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let (node, mut newcomer, stalls) = in_a_raise(dir.path()).await;
+    let group = &node.home.group;
     // It comes back with the release before.
     newcomer.format_level = 5;
     let mut taken_in = Box::pin(group.take_in(newcomer));
@@ -1325,27 +1332,9 @@ async fn a_start_on_a_wrong_store_leaves_no_incarnation_behind() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_change_of_members_whose_client_left_before_its_turn_is_not_made() {
     let dir = tempfile::tempdir().expect("a folder");
-    let mut options = options_of(dir.path(), &[free_address()], 0);
-    (options.format_level, options.raise_format) = (6, false);
-    let node = Node::start(options).await.expect("starts");
+    let (node, learner, stalls) = in_a_raise(dir.path()).await;
     let group = &node.home.group;
-    until_first_entries_are_written(&node).await;
-    let learner = Join {
-        founder: None,
-        node: 1,
-        address: free_address().to_string(),
-        votes: false,
-        format_level: 6,
-    };
-    group.take_in(learner).await.expect("it learns");
-    let stalls = crate::failpoints::Fault::inject("log::sync_error", "pause", dir.path());
-    // It has the turn until its entry is written.
-    tokio::select! {
-        biased;
-        raised = group.raise_format(6) => panic!("{raised:?}"),
-        () = until("it is on its way", || group.on_their_way() > 0) => {}
-    }
-    assert!(group.remove_member(NodeId(1)).now_or_never().is_none());
+    assert!(group.remove_member(NodeId(learner.node)).now_or_never().is_none());
     drop(stalls);
     group
         .check_roles(&BTreeMap::new())
@@ -1356,7 +1345,7 @@ async fn a_change_of_members_whose_client_left_before_its_turn_is_not_made() {
             .metrics()
             .membership_config
             .membership()
-            .get_node(&1)
+            .get_node(&learner.node)
             .is_some()
     );
     node.stop().await;
