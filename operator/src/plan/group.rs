@@ -56,7 +56,7 @@ pub fn plan_group(observed: &Observed, context: &Context<'_>, now: &str) -> Plan
         observed,
         entries: &entries,
         roll: &planner.roll,
-        is_settled: planner.is_settled,
+        is_settled: planner.is_settled && !entries.iter().any(Entry::awaits_take_down),
         is_paused,
         recovers: planner.must_recover(),
         is_busy: planner.under_way().next().is_some(),
@@ -301,12 +301,9 @@ impl Planner<'_> {
     /// INVARIANT: called only with the membership that a leader has, and for members that it does not name. Tested by
     /// `nothing_is_deleted_while_nobody_knows`.
     fn take_down(&mut self, entries: &[Entry<'_>]) {
-        for entry in entries
-            .iter()
-            .filter(|entry| entry.fate != Fate::Stays && entry.node.is_none())
-        {
+        for entry in entries.iter().filter(|entry| entry.node.is_none()) {
             // A lost member goes once another has its place.
-            if entry.seen.has_statefulset && !entry.seen.is_terminating && entry.seen.is_leaving {
+            if entry.awaits_take_down() && entry.seen.is_leaving {
                 let member = entry.name.clone();
                 // Without its StatefulSet nothing tells its disk from one that was kept.
                 self.actions.push(match disks::must_be_marked(entry) {

@@ -28,6 +28,7 @@ pub(super) struct Report<'a> {
     pub(super) observed: &'a Observed,
     pub(super) entries: &'a [Entry<'a>],
     pub(super) roll: &'a Roll,
+    /// Whether nobody comes or goes any more: in Raft, nor by a StatefulSet that is left.
     pub(super) is_settled: bool,
     pub(super) is_paused: bool,
     /// Whether members wait for a recovery.

@@ -53,6 +53,11 @@ impl Entry<'_> {
         self.seen.pod.as_ref().is_some_and(|pod| !pod.is_terminating)
     }
 
+    /// It is to go, and its StatefulSet may still make a pod for it.
+    pub(super) fn awaits_take_down(&self) -> bool {
+        self.fate != Fate::Stays && self.seen.has_statefulset && !self.seen.is_terminating
+    }
+
     pub(super) fn votes(&self) -> bool {
         self.node.is_some_and(|(_, node)| node.votes)
     }

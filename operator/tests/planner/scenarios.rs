@@ -595,6 +595,27 @@ fn a_lost_disk_is_replaced_by_another_member() {
     assert_eq!(exchanges, 1, "one votes for the other at once");
 }
 
+/// Who waits for Ready, and then drains a machine, must meet no pod that the old member's StatefulSet has made meanwhile.
+#[test]
+fn a_group_is_ready_only_when_who_left_can_get_no_pod() {
+    let mut world = settled(3);
+    let lost = member("a", 1);
+    world.annotate(names::REPLACE, "g-a-1-0");
+    let deletion = Action::DeleteMember { member: lost.clone() };
+    for _ in 0..60 {
+        if world.plan().actions.contains(&deletion) {
+            break;
+        }
+        world.reconcile(usize::MAX);
+        world.step();
+    }
+    assert!(world.plan().actions.contains(&deletion));
+    assert_eq!(world.plan().status.ready.as_deref(), Some("3/3"));
+    assert_eq!(phase(&world), Some(Phase::Scaling));
+    world.reconcile(usize::MAX);
+    assert_eq!(phase(&world), Some(Phase::Ready));
+}
+
 /// As the runbook advises where the new member needs the old one's machine or zone.
 #[test]
 fn a_member_that_is_fenced_first_is_replaced_without_its_pod() {
