@@ -1,6 +1,6 @@
 //! A group as a plan looks at it: each member with its set, its pod and its node together, and which members stay.
 
-use super::observed::{MemberSeen, Membership, Observed, RaftMember};
+use super::observed::{MemberSeen, Membership, Observed, PodSeen, RaftMember};
 use crate::names::{self, MemberName};
 use orion_api::NodeId;
 use orion_api::admin::{Trouble, TroubleKind};
@@ -36,7 +36,7 @@ pub(super) enum Fate {
 impl Entry<'_> {
     /// The kubelet says so, and the leader nothing else: it misses a member that is cut off well before three probes have failed.
     pub(super) fn is_ready(&self) -> bool {
-        let is_ready = |pod: &super::PodSeen| pod.is_ready && !pod.is_terminating;
+        let is_ready = |pod: &PodSeen| pod.is_ready && !pod.is_terminating;
         self.seen.pod.as_ref().is_some_and(is_ready) && self.is_reachable() != Some(false)
     }
 
@@ -161,7 +161,7 @@ fn has_lost_its_disk(seen: &MemberSeen, is_in_raft: bool) -> bool {
 }
 
 /// Marks those that are too many. Who was chosen before stays chosen, unless it is wanted again and still in Raft; else
-/// those go first that are of least use, and the leader last.
+/// those go first that are of least use, then those that share a zone or a machine with one that stays, and the leader last.
 fn choose_who_leaves(entries: &mut [Entry<'_>], membership: Option<&Membership>, sets: &[MemberSet]) {
     for entry in entries.iter_mut() {
         if entry.set.is_none() && entry.fate == Fate::Stays {
@@ -173,24 +173,38 @@ fn choose_who_leaves(entries: &mut [Entry<'_>], membership: Option<&Membership>,
             .iter_mut()
             .filter(|entry| entry.name.set == set.name && entry.fate == Fate::Stays)
             .collect();
-        of_set.sort_by_key(|entry| {
-            let leads = membership.is_some_and(|membership| entry.leads(membership));
-            let has_left = may_have_left(entry) || is_removed(entry, membership);
-            (
-                has_left,
-                has_left || entry.seen.is_leaving,
-                !leads,
-                !entry.votes(),
-                !entry.is_ready(),
-                entry.name.number,
-            )
-        });
-        for (place, entry) in of_set.iter_mut().enumerate() {
-            if place >= set.replicas as usize || may_have_left(entry) || is_removed(entry, membership) {
-                entry.fate = Fate::Leaves;
-            }
+        let has_left = |entry: &Entry<'_>| may_have_left(entry) || is_removed(entry, membership);
+        let mut kept: Vec<&MemberSeen> = Vec::new();
+        while kept.len() < set.replicas as usize {
+            let candidates = of_set.iter().enumerate().filter(|(_, entry)| !has_left(entry));
+            let best = candidates.min_by_key(|(_, entry)| {
+                let leads = membership.is_some_and(|membership| entry.leads(membership));
+                (
+                    entry.seen.is_leaving,
+                    !leads,
+                    !entry.votes(),
+                    !entry.is_ready(),
+                    neighbours(entry.seen, &kept, |pod| &pod.zone),
+                    neighbours(entry.seen, &kept, |pod| &pod.machine),
+                    entry.name.number,
+                )
+            });
+            let Some((place, _)) = best else { break };
+            kept.push(of_set.swap_remove(place).seen);
+        }
+        for entry in of_set {
+            entry.fate = Fate::Leaves;
         }
     }
+}
+
+/// How many of the others are known to be in a member's place.
+fn neighbours(member: &MemberSeen, others: &[&MemberSeen], place: fn(&PodSeen) -> &Option<String>) -> usize {
+    let Some(its) = member.pod.as_ref().map(place).filter(|its| its.is_some()) else {
+        return 0;
+    };
+    let pods = others.iter().filter_map(|other| other.pod.as_ref());
+    pods.filter(|pod| place(pod) == its).count()
 }
 
 /// Its StatefulSet is being deleted, and not to be remade: that of a node in Raft goes only to come back with another claim

@@ -759,6 +759,32 @@ fn with_disks(replicas: u32, policy: &str) -> Value {
     json!([{"name": "a", "replicas": replicas, "storage": {"size": "1Gi", "onScaleDown": policy}}])
 }
 
+/// Two of three voters in one place would be a quorum that one failure takes.
+#[test]
+fn a_group_that_shrinks_keeps_members_that_are_apart() {
+    let mut world = settled(5);
+    world.change(json!([voters("a", 3)]));
+    assert_eq!(world.plan().status.leader.unwrap().pod.unwrap(), "g-a-0-0");
+    let leaving = |zones: [&str; 5], machines: [&str; 5]| {
+        let mut observed = world.observed();
+        for (name, seen) in &mut observed.members {
+            let (pod, number) = (seen.pod.as_mut().unwrap(), name.number as usize);
+            pod.zone = Some(zones[number].into());
+            pod.machine = Some(machines[number].into());
+        }
+        let members = world.plan_of(&observed).status.members.into_iter();
+        let leaving = members.filter(|member| member.state == Some(MemberState::Leaving));
+        leaving.map(|member| member.pod).collect::<Vec<_>>()
+    };
+    let apart = ["1", "2", "3", "4", "5"];
+    assert_eq!(leaving(["z"; 5], apart), ["g-a-3-0", "g-a-4-0"]);
+    assert_eq!(
+        leaving(["z"; 5], ["1", "1", "2", "2", "3"]),
+        ["g-a-1-0", "g-a-3-0"]
+    );
+    assert_eq!(leaving(["x", "y", "x", "y", "z"], apart), ["g-a-2-0", "g-a-3-0"]);
+}
+
 #[test]
 fn a_disk_that_was_kept_stays_whatever_is_said_later() {
     let mut world = settled(3);
