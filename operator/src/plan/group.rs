@@ -260,6 +260,7 @@ impl Planner<'_> {
 
     /// Templates, whether a pod is to run, and the mark of those that leave: before anything is done to them.
     fn update_members(&mut self, entries: &[Entry<'_>]) {
+        self.templates_change |= entries.iter().any(|entry| self.comes_back_changed(entry));
         for entry in entries.iter().filter(|entry| entry.seen.has_statefulset) {
             // One that is remade under its pod is marked when it is back.
             let can_be_marked = !entry.seen.is_terminating || entry.has_pod();
@@ -271,16 +272,7 @@ impl Planner<'_> {
             // The mark is taken off only where somebody leads: others may not know yet that it is out of Raft.
             let leads = self.observed.membership.known().and_then(|known| known.leader);
             let is_leaving = entry.fate != Fate::Stays || (entry.seen.is_leaving && leads.is_none());
-            let wanted = entry.set.map(|set| {
-                let template = MemberTemplate {
-                    set,
-                    member: entry.name,
-                    joins_as_voter: entry.seen.joins_as_voter,
-                    runs,
-                    is_leaving,
-                };
-                template_hash(self.context, template)
-            });
+            let wanted = self.wanted_template(entry);
             let is_template_right = wanted.is_none() || wanted == entry.seen.template;
             self.templates_change |= !is_template_right && !is_leaving;
             // Of a set that is gone nothing can be rendered, so nothing is put right.
@@ -294,6 +286,26 @@ impl Planner<'_> {
                 });
             }
         }
+    }
+
+    /// The hash of the pod's template that the spec asks for. None: its set is gone.
+    fn wanted_template(&self, entry: &Entry<'_>) -> Option<String> {
+        let template = MemberTemplate {
+            set: entry.set?,
+            member: entry.name,
+            joins_as_voter: entry.seen.joins_as_voter,
+            // Neither is in a pod's template.
+            runs: true,
+            is_leaving: false,
+        };
+        Some(template_hash(self.context, template))
+    }
+
+    /// Its StatefulSet is remade under its pod, and will have another template than that.
+    fn comes_back_changed(&self, entry: &Entry<'_>) -> bool {
+        let is_remade = !entry.seen.has_statefulset || entry.seen.is_terminating;
+        let differs = |pod: &PodSeen| pod.template != self.wanted_template(entry);
+        entry.fate == Fate::Stays && is_remade && entry.seen.pod.as_ref().is_some_and(differs)
     }
 
     /// Objects of members that are out of Raft.

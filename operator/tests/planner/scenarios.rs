@@ -972,6 +972,26 @@ fn a_disk_grows_and_its_statefulset_comes_anew_without_a_restart() {
 }
 
 #[test]
+fn an_image_that_comes_while_statefulsets_are_remade_is_not_said_to_run() {
+    let mut world = settled(3);
+    world.change(json!([{"name": "a", "replicas": 3, "storage": {"size": "2Gi"}}]));
+    world.reconcile(usize::MAX);
+    world.reconcile(usize::MAX);
+    assert!(world.sets.values().all(|set| set.goes > 0));
+    assert_eq!(phase(&world), Some(Phase::Ready));
+    world.group.spec.image = Some("orion:2".into());
+    for _ in 0..60 {
+        let status = world.plan().status;
+        let runs = world.pods.values().all(|pod| pod.image == "orion:2");
+        assert!(runs || status.phase != Some(Phase::Ready), "{status:?}");
+        assert!(runs || status.image.as_deref() != Some("orion:2"), "{status:?}");
+        world.reconcile(usize::MAX);
+        world.step();
+    }
+    assert_eq!(phase(&world), Some(Phase::Ready));
+}
+
+#[test]
 fn a_paused_group_is_left_alone() {
     let mut world = settled(3);
     world.annotate(names::PAUSED, "true");
