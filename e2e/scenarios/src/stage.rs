@@ -132,6 +132,14 @@ impl Stage {
             .await
     }
 
+    /// Those of them that the group's status names. A StatefulSet's controller may make one more pod just after the set was deleted.
+    pub async fn named_members(&self) -> Result<Vec<Pod>> {
+        let named = self.group().await?.status.unwrap_or_default().members;
+        let mut pods = self.members().await?;
+        pods.retain(|pod| named.iter().any(|member| member.pod == pod.name_any()));
+        Ok(pods)
+    }
+
     /// Pods by label.
     pub async fn pods(&self, namespace: &str, labels: &str) -> Result<Vec<Pod>> {
         let pods: Api<Pod> = Api::namespaced(self.client.clone(), namespace);

@@ -6,7 +6,7 @@ use anyhow::{Result, ensure};
 use k8s_openapi::api::core::v1::{Namespace, Secret};
 use kube::Api;
 use orion_api::Value;
-use orion_api::client::SqlOptions;
+use orion_api::client::{Client, SqlOptions};
 use orion_api::hrana::Statement;
 use orion_crds::Database;
 use std::time::{Duration, Instant};
@@ -101,8 +101,7 @@ pub async fn a_group_comes_back_from_its_object_store(stage: &Stage) -> Result<S
     })
     .await?;
     stage.kubectl(r#"-n data patch db ledger --type=merge -p {"spec":{"adopt":"Existing"}}"#)?;
-    stage.database_is_ready(DATA, "ledger", GONE).await?;
-    let ledger = stage.database("ledger").await?;
+    let ledger = new_ledger(stage).await?;
     let kept = Statement::new("SELECT v FROM kept");
     let kept = ledger.execute(kept, &SqlOptions::default()).await?.rows;
     ensure!(kept == [[Value::Integer(42)]], "{kept:?}");
@@ -111,6 +110,17 @@ pub async fn a_group_comes_back_from_its_object_store(stage: &Stage) -> Result<S
     stage.kubectl("-n data delete db ledger --timeout=60s")?;
     stage.kubectl("-n data delete rg main --timeout=60s")?;
     Ok(format!("all there {:.1} s after the word", took.as_secs_f32()))
+}
+
+/// The database of a group that is new, as soon as it answers: it is ready before its Service has spread.
+async fn new_ledger(stage: &Stage) -> Result<Client> {
+    stage.database_is_ready(DATA, "ledger", GONE).await?;
+    let (ledger, options) = (stage.database("ledger").await?, SqlOptions::default());
+    until("its Service leads to it", GONE, || async {
+        Ok(ledger.execute(Statement::new("SELECT 1"), &options).await?)
+    })
+    .await?;
+    Ok(ledger)
 }
 
 /// The group of the manifest, at another prefix, and with its data when it goes.
@@ -131,12 +141,7 @@ async fn another_group(stage: &Stage) -> Result<Duration> {
     std::fs::remove_dir_all(&folder)?;
     applied?;
     let took = stage.group_is_ready(3, GONE).await?;
-    stage.database_is_ready(DATA, "ledger", GONE).await?;
-    let (ledger, options) = (stage.database("ledger").await?, SqlOptions::default());
-    until("its Service leads to it", GONE, || async {
-        Ok(ledger.execute(Statement::new("SELECT 1"), &options).await?)
-    })
-    .await?;
+    new_ledger(stage).await?;
     Ok(took)
 }
 

@@ -76,6 +76,16 @@ async fn a_label_is_put_back(stage: &Stage) -> Result<()> {
     Ok(())
 }
 
+/// After a new operator has put a label back: its first look has changed no template and no pod.
+async fn nothing_changed(stage: &Stage, before: &str, pods: &[(String, String)]) -> Result<()> {
+    // A look repairs Services before it writes the status and StatefulSets: after a second repair the first look has ended.
+    a_label_is_put_back(stage).await?;
+    let templates = templates(stage).await?;
+    ensure!(templates == before, "{before} became {templates}");
+    ensure!(stage.identities().await? == pods, "pods were made anew");
+    Ok(())
+}
+
 /// A new release of the operator brings the kinds up to itself, which Helm does not, and has a new default image; groups that are
 /// there keep theirs.
 pub async fn another_operator_restarts_nothing(stage: &Stage) -> Result<String> {
@@ -105,14 +115,7 @@ pub async fn another_operator_restarts_nothing(stage: &Stage) -> Result<String> 
     // A change that only the new one can have carried out.
     a_label_is_put_back(stage).await?;
     let took = began.elapsed().as_secs_f32();
-    // A look repairs Services before it writes the status and StatefulSets: after a second repair the first look has ended.
-    a_label_is_put_back(stage).await?;
-    let templates = templates(stage).await?;
-    ensure!(
-        templates == templates_before,
-        "{templates_before} became {templates}"
-    );
-    ensure!(stage.identities().await? == before, "pods were made anew");
+    nothing_changed(stage, &templates_before, &before).await?;
     Ok(format!(
         "the new operator put a label back {took:.1} s after it was asked for, and no pod changed"
     ))
@@ -120,7 +123,7 @@ pub async fn another_operator_restarts_nothing(stage: &Stage) -> Result<String> 
 
 /// Helm's objects go, kustomize's come; groups and their nodes stay as they are.
 pub async fn kustomize_takes_over_from_the_chart(stage: &Stage) -> Result<String> {
-    let before = stage.identities().await?;
+    let (before, templates_before) = (stage.identities().await?, templates(stage).await?);
     // Its pods may outlive their role by a moment.
     if stage.machines.is_some() {
         the_operator_was_refused_nothing(stage).await?;
@@ -131,10 +134,11 @@ pub async fn kustomize_takes_over_from_the_chart(stage: &Stage) -> Result<String
     if let Some(machines) = &stage.machines {
         machines.expect_refusals()?;
     }
+    a_label_is_put_back(stage).await?;
+    nothing_changed(stage, &templates_before, &before).await?;
     stage
         .group_is_ready(before.len(), Duration::from_secs(60))
         .await?;
-    ensure!(stage.identities().await? == before, "pods were made anew");
     Ok("no pod changed".into())
 }
 

@@ -4,6 +4,7 @@ use crate::load::Load;
 use crate::outcome::Lacks;
 use crate::stage::{DATA, Stage, until};
 use anyhow::{Result, ensure};
+use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::Api;
 use std::time::{Duration, Instant};
@@ -54,6 +55,17 @@ pub async fn disks_grow_while_they_are_used(stage: &Stage) -> Result<String> {
                 .as_ref()
                 .and_then(|capacity| capacity.get("storage"));
             ensure!(size.is_some_and(|size| size.0 == "2Gi"), "{pod}: {size:?}");
+        }
+        Ok(())
+    })
+    .await?;
+    let sets: Api<StatefulSet> = Api::namespaced(stage.client.clone(), DATA);
+    until("the StatefulSets have come anew", CHANGE, || async {
+        for (pod, _) in &before {
+            let set = sets.get(pod.strip_suffix("-0").unwrap_or(pod)).await?;
+            let set = serde_json::to_value(set)?;
+            let size = &set["spec"]["volumeClaimTemplates"][0]["spec"]["resources"]["requests"]["storage"];
+            ensure!(size == "2Gi", "{pod}: {size}");
         }
         Ok(())
     })

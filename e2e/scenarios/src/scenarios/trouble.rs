@@ -213,8 +213,9 @@ async fn the_budget_keeps(pod: &str) -> Result<()> {
 /// where two are, the budget keeps the second one while the first one's disk, which is local, keeps it from running elsewhere.
 pub async fn a_drain_waits_for_the_group(stage: &Stage) -> Result<String> {
     let mut members: BTreeMap<String, u32> = BTreeMap::new();
-    for pod in stage.members().await? {
-        *members.entry(node_of(&pod)?).or_default() += 1;
+    let pods = stage.named_members().await?;
+    for pod in &pods {
+        *members.entry(node_of(pod)?).or_default() += 1;
     }
     members.retain(|_, count| *count == 1);
     ensure!(!members.is_empty(), "no machine has just one member");
@@ -222,7 +223,6 @@ pub async fn a_drain_waits_for_the_group(stage: &Stage) -> Result<String> {
     let began = Instant::now();
     for node in members.keys() {
         let drain = format!("drain {node} --ignore-daemonsets --delete-emptydir-data --timeout=90s");
-        let pods = stage.members().await?;
         let other = pods.iter().find(|pod| node_of(pod).is_ok_and(|its| its != *node));
         let other = other.context("no member is on another machine")?.name_any();
         let drained = match stage.kubectl(&drain) {
@@ -231,6 +231,8 @@ pub async fn a_drain_waits_for_the_group(stage: &Stage) -> Result<String> {
         };
         stage.kubectl(&format!("uncordon {node}"))?;
         drained?;
+        // It may have been on this machine, and a group is ready without it.
+        store_is_back(stage).await?;
         stage.group_is_ready(3, MENDED).await?;
     }
     let took = began.elapsed();
@@ -240,6 +242,19 @@ pub async fn a_drain_waits_for_the_group(stage: &Stage) -> Result<String> {
         members.len(),
         took.as_secs_f32()
     ))
+}
+
+/// Waits until the object store's pod is ready. Returns how long that took.
+async fn store_is_back(stage: &Stage) -> Result<Duration> {
+    let pods: Api<Pod> = Api::namespaced(stage.client.clone(), "store");
+    until("the object store is back", MENDED, || async {
+        let status = pods.get("s3-0").await?.status.unwrap_or_default();
+        let mut conditions = status.conditions.iter().flatten();
+        let is_ready = conditions.any(|found| found.type_ == "Ready" && found.status == "True");
+        ensure!(is_ready, "not yet");
+        Ok(())
+    })
+    .await
 }
 
 /// Writes go on while the object store is away, because they are durable by the log.
@@ -257,21 +272,7 @@ pub async fn the_object_store_may_be_away(stage: &Stage) -> Result<String> {
     let written = attempt(stage, "INSERT INTO outage VALUES (unixepoch())").await;
     stage.kubectl("-n store scale statefulset s3 --replicas=1")?;
     written.context("no write while the object store is away")?;
-    let away = until("the object store is back", MENDED, || async {
-        let pod = pods.get("s3-0").await?;
-        let conditions = pod
-            .status
-            .iter()
-            .flat_map(|status| status.conditions.iter().flatten());
-        let is_ready = conditions
-            .into_iter()
-            .any(|found| found.type_ == "Ready" && found.status == "True");
-        match is_ready {
-            true => Ok(()),
-            false => bail!("not yet"),
-        }
-    })
-    .await?;
+    let away = store_is_back(stage).await?;
     stage.group_is_ready(3, MENDED).await?;
     let seen = load.end().await?;
     Ok(format!("back after {:.1} s; {seen}", away.as_secs_f32()))
