@@ -79,7 +79,10 @@ async fn script(session: &mut Session, input: impl BufRead, out: &mut impl Write
     })
 }
 
-/// What was typed or pasted at once, until Ctrl-C.
+/// What was typed or pasted at once, until an error or Ctrl-C.
+///
+/// INVARIANT: no half of a statement outlasts either: a `;` would run a DELETE whose WHERE was in the lines that are dropped. Tested by
+/// `an_error_leaves_no_half_of_a_statement`.
 async fn entered(session: &mut Session, text: &str, out: &mut impl Write) -> anyhow::Result<Flow> {
     let lines = async {
         for line in text.split('\n') {
@@ -89,15 +92,15 @@ async fn entered(session: &mut Session, text: &str, out: &mut impl Write) -> any
         }
         Ok(Flow::GoOn)
     };
-    tokio::select! {
-        flow = lines => return flow,
-        _ = tokio::signal::ctrl_c() => {}
-    }
-    session.discard_pending();
-    anyhow::bail!(
-        "interrupted, and a write may be done or not: {}",
-        session.lose_stream()
-    )
+    let ended = tokio::select! {
+        flow = lines => Some(flow),
+        _ = tokio::signal::ctrl_c() => None,
+    };
+    let ended = ended.unwrap_or_else(|| {
+        let lost = session.lose_stream();
+        anyhow::bail!("interrupted, and a write may be done or not: {lost}")
+    });
+    ended.inspect_err(|_| session.discard_pending())
 }
 
 fn converse(

@@ -268,6 +268,19 @@ async fn nothing_runs_unasked_after_a_stream_has_expired() {
 }
 
 #[tokio::test]
+async fn an_error_leaves_no_half_of_a_statement() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let (url, _server) = serve(directory.path()).await;
+    let mut session = Session::new(Client::new(&url, None).expect("valid"), Mode::List);
+    let mut out = Vec::new();
+    let pasted = "CREATE TABLE t AS SELECT 1 AS id;\nSELECT nosuch; DELETE FROM t\nWHERE id = 2;";
+    assert!(entered(&mut session, pasted, &mut out).await.is_err());
+    let typed = entered(&mut session, ";\nSELECT count(*) FROM t;", &mut out);
+    typed.await.expect("no error");
+    assert_eq!(out, b"1\n");
+}
+
+#[tokio::test]
 async fn a_script_whose_output_is_closed_has_failed() {
     let directory = tempfile::tempdir().expect("a directory");
     let (url, _server) = serve(directory.path()).await;
