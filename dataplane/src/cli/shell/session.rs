@@ -197,7 +197,10 @@ impl Session {
             .await?;
         let mut outcomes = outcomes.into_iter();
         let (first, second) = (outcomes.next(), outcomes.next());
-        if let Some(Outcome::Ok(Response::GetAutocommit { is_autocommit })) = second {
+        // A dot command runs on a new stream, which knows nothing of a transaction that is lost.
+        if let Some(Outcome::Ok(Response::GetAutocommit { is_autocommit })) = second
+            && self.transaction != Transaction::Lost
+        {
             self.transaction = if is_autocommit {
                 Transaction::None
             } else {

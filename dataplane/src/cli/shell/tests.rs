@@ -243,6 +243,7 @@ async fn nothing_runs_unasked_after_a_stream_has_expired() {
         (insert, true, "did not run", "orion> "),
         ("BEGIN;", false, "", "orion*> "),
         ("SELECT 1;", true, "with its transaction", "orion!> "),
+        (".schema none", false, "", "orion!> "),
         (insert, false, "nothing runs before", "orion!> "),
         ("ROLLBACK TO s;", false, "nothing runs before", "orion!> "),
         ("/* well */ rollback;", false, "", "orion> "),
