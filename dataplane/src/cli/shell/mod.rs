@@ -17,7 +17,7 @@ use rustyline::error::ReadlineError;
 use super::hint;
 use super::remote::{self, Remote};
 use render::Mode;
-use session::{Flow, Session};
+use session::{Flow, Progress, Session};
 
 /// Options of `orion cli`.
 #[derive(Debug, clap::Args)]
@@ -67,15 +67,24 @@ async fn script(session: &mut Session, input: impl BufRead, out: &mut impl Write
     if ran.is_err() {
         session.leave().await;
     }
-    ran.map_err(|error| match super::is_closed_pipe(&error) {
-        // For a command that only prints it is no failure.
-        true => anyhow::anyhow!("the output was closed; what follows in the script did not run"),
-        // The usual hint would have all of it run again.
-        false if session.has_run() && hint::did_nothing(&error) => anyhow::anyhow!(
-            "line {reached}: {error:#}\n  That statement did nothing, and what was committed before it stays: go on from there."
+    let next = match session.progress() {
+        Progress::NothingRan => None,
+        Progress::Committed => {
+            Some("That statement did nothing, and what was committed before it stays: go on from there.")
+        }
+        Progress::InTransaction => Some(
+            "Its transaction was rolled back, and what was committed before that stays: go on from where it begins.",
         ),
-        false if reached > 1 => error.context(format!("line {reached}")),
-        false => error,
+    };
+    ran.map_err(|error| match (super::is_closed_pipe(&error), next) {
+        // For a command that only prints it is no failure.
+        (true, _) => anyhow::anyhow!("the output was closed; what follows in the script did not run"),
+        // The usual hint would have all of it run again.
+        (false, Some(next)) if hint::did_nothing(&error) => {
+            anyhow::anyhow!("line {reached}: {error:#}\n  {next}")
+        }
+        (false, _) if reached > 1 => error.context(format!("line {reached}")),
+        (false, _) => error,
     })
 }
 

@@ -38,6 +38,14 @@ enum Transaction {
     Lost,
 }
 
+/// What the statements that succeeded have left.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Progress {
+    NothingRan,
+    Committed,
+    InTransaction,
+}
+
 /// A shell's state.
 pub(super) struct Session {
     client: Client,
@@ -46,7 +54,7 @@ pub(super) struct Session {
     pending: Splitter,
     mode: Mode,
     timer: bool,
-    has_run: bool,
+    progress: Progress,
 }
 
 impl Session {
@@ -58,7 +66,7 @@ impl Session {
             pending: Splitter::default(),
             mode,
             timer: false,
-            has_run: false,
+            progress: Progress::NothingRan,
         }
     }
 
@@ -136,9 +144,8 @@ impl Session {
         let _ = self.stream.close().await;
     }
 
-    /// Whether a statement has run.
-    pub(super) fn has_run(&self) -> bool {
-        self.has_run
+    pub(super) fn progress(&self) -> Progress {
+        self.progress
     }
 
     async fn statement(&mut self, sql: String, out: &mut impl Write) -> anyhow::Result<()> {
@@ -159,7 +166,10 @@ impl Session {
         let start = Instant::now();
         let result = self.execute(Statement::new(sql)).await?;
         let elapsed = start.elapsed();
-        self.has_run = true;
+        self.progress = match self.transaction {
+            Transaction::None => Progress::Committed,
+            Transaction::Open | Transaction::Lost => Progress::InTransaction,
+        };
         render::write(&result, self.mode, out)?;
         if self.timer {
             let server = result.query_duration_ms;

@@ -328,11 +328,13 @@ async fn a_script_whose_stream_cannot_be_closed_has_run() {
 
 #[tokio::test]
 async fn a_script_that_fails_half_way_is_not_to_be_run_again() {
-    let (_, ended) = shell(".use deposed\nCREATE TABLE t(a);\nSELECT 7;\n").await;
-    let error = ended.expect_err("refused");
-    let said = format!("{error:#}{}", hint::of(&error));
-    assert!(
-        said.starts_with("line 3: ") && said.ends_with("go on from there."),
-        "{said}"
-    );
+    for (first, advice) in [
+        ("CREATE TABLE t(a)", "go on from there."),
+        ("BEGIN", "go on from where it begins."),
+    ] {
+        let (_, ended) = shell(&format!(".use deposed\n{first};\nSELECT 7;\n")).await;
+        let error = ended.expect_err("refused");
+        let said = format!("{error:#}{}", hint::of(&error));
+        assert!(said.starts_with("line 3: ") && said.ends_with(advice), "{said}");
+    }
 }
