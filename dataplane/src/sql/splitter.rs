@@ -45,8 +45,12 @@ pub(crate) struct Splitter {
 impl Splitter {
     /// Takes a line, and gives the statements that end in it.
     pub(crate) fn line(&mut self, line: &str) -> Vec<String> {
+        let open = enclosed(&self.text.as_bytes()[self.at..]);
         self.text.push_str(line);
         self.text.push('\n');
+        if open.is_some_and(|(_, _, end)| !line.contains(end)) {
+            return Vec::new();
+        }
         let (mut statements, mut start) = (Vec::new(), 0);
         while let Some((token, length)) = token(&self.text.as_bytes()[self.at..]) {
             self.at += length;
@@ -90,24 +94,33 @@ pub(crate) fn words(sql: &str) -> impl Iterator<Item = &str> {
 
 /// The first token and its length; none at the end, or if the token does not end yet.
 fn token(text: &[u8]) -> Option<(Token, usize)> {
-    let until = |needle: &[u8], from: usize| {
-        let rest = text.get(from..)?;
-        memchr::memmem::find(rest, needle).map(|found| from + found + needle.len())
-    };
+    if let Some((token, from, end)) = enclosed(text) {
+        let found = memchr::memmem::find(&text[from..], end.as_bytes())?;
+        return Some((token, from + found + end.len()));
+    }
     Some(match *text.first()? {
         b';' => (Token::Semicolon, 1),
         b' ' | b'\t' | b'\r' | b'\n' | 0x0b | 0x0c => (Token::Space, 1),
         // As SQLite's tokenizer has it.
         _ if text.starts_with(BOM) => (Token::Space, BOM.len()),
-        b'/' if text.get(1) == Some(&b'*') => (Token::Space, until(b"*/", 2)?),
-        b'-' if text.get(1) == Some(&b'-') => (Token::Space, until(b"\n", 2)?),
-        b'[' => (Token::Other, until(b"]", 1)?),
-        quote @ (b'"' | b'\'' | b'`') => (Token::Other, until(&[quote], 1)?),
         byte if is_identifier(byte) => {
             let length = text.iter().take_while(|&&byte| is_identifier(byte)).count();
             (keyword(&text[..length]), length)
         }
         _ => (Token::Other, 1),
+    })
+}
+
+/// If a comment, a string or a quoted name begins here: its token, how long its beginning is, and what ends it.
+fn enclosed(text: &[u8]) -> Option<(Token, usize, &'static str)> {
+    Some(match text {
+        [b'/', b'*', ..] => (Token::Space, 2, "*/"),
+        [b'-', b'-', ..] => (Token::Space, 2, "\n"),
+        [b'[', ..] => (Token::Other, 1, "]"),
+        [b'"', ..] => (Token::Other, 1, "\""),
+        [b'\'', ..] => (Token::Other, 1, "'"),
+        [b'`', ..] => (Token::Other, 1, "`"),
+        _ => return None,
     })
 }
 
@@ -176,5 +189,12 @@ mod tests {
             assert_eq!(splitter.at, splitter.text.len());
         }
         assert_eq!(splitter.line(";").len(), 1);
+    }
+
+    /// Searched from its beginning for each line, it would be terabytes.
+    #[test]
+    fn a_text_of_many_lines_is_searched_once() {
+        let long = format!("SELECT '{}' /*\n*/;", "a line; of a text\n".repeat(1_000_000));
+        assert!(split(&long) == (vec![long], String::new()));
     }
 }
