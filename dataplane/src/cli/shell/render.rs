@@ -8,6 +8,9 @@ use orion_api::Value;
 use orion_api::hrana::StatementResult;
 use serde_json::json;
 
+/// Names of up to so many characters are aligned, in the mode with a line for each value.
+const ALIGNED_MAX: usize = 80;
+
 /// How results look.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
 pub(super) enum Mode {
@@ -46,7 +49,9 @@ pub(super) fn write(result: &StatementResult, mode: Mode, out: &mut impl Write) 
             })
         }
         Mode::Line => {
-            let width = names.iter().map(|name| name.chars().count()).max().unwrap_or(0);
+            let widths = names.iter().map(|name| name.chars().count());
+            // An expression is its own name, however long; a width above 65,535 panics.
+            let width = widths.max().unwrap_or(0).min(ALIGNED_MAX);
             result.rows.iter().try_for_each(|row| {
                 for (name, value) in names.iter().zip(row) {
                     writeln!(out, "{name:>width$} = {}", text(value))?;
@@ -184,6 +189,23 @@ mod tests {
             rendered(Mode::Table),
             "┌─────┬─────────┐\n│ id  ┆ it      │\n╞═════╪═════════╡\n│   1 ┆ a,\"b\"   │\n│ 2.0 ┆ NULL    │\n│  30 ┆ x'00ff' │\n└─────┴─────────┘\n"
         );
+    }
+
+    #[test]
+    fn a_name_may_be_longer_than_any_width() {
+        let name = "a".repeat(70_000);
+        let column = Column {
+            name: Some(name.as_str().into()),
+            decltype: None,
+        };
+        let result = StatementResult {
+            cols: vec![column],
+            rows: vec![vec![Value::Integer(1)]],
+            ..StatementResult::default()
+        };
+        let mut out = Vec::new();
+        write(&result, Mode::Line, &mut out).expect("memory");
+        assert!(out == format!("{name} = 1\n\n").as_bytes());
     }
 
     #[test]
