@@ -98,7 +98,7 @@ enum Command {
     SetTokenKeys {
         /// Its name.
         name: DatabaseName,
-        /// Public keys of its own: files of `orion token keys`, or url-safe base64.
+        /// Public keys of its own: files of `orion token keys`, or url-safe base64 (after `--`, since that may begin with `-`).
         #[arg(required_unless_present = "reset")]
         keys: Vec<String>,
         /// The group's keys count beside them.
