@@ -18,6 +18,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 /// Tables that have a bit of their own in [`Facts::written`].
 const OTHERS: usize = 63;
 
+/// Of such a table. Its name is kept as long as the connection, and no limit of the heap counts it.
+const NAME_BYTES_MAX: usize = 256;
+
 /// What SQLite is doing when it asks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Phase {
@@ -37,8 +40,25 @@ pub(super) struct Policy {
     state: Mutex<State>,
     /// A virtual table's module may have statements of its own on this connection that write.
     modules_write: AtomicBool,
-    /// Tables that were written, in the order of their bits in [`Facts::written`].
-    tables: Mutex<Vec<Box<str>>>,
+    tables: Mutex<Tables>,
+}
+
+/// Tables that were written, in the order of their bits in [`Facts::written`].
+#[derive(Default)]
+struct Tables(Vec<Box<str>>);
+
+impl Tables {
+    /// LIMIT: [`OTHERS`] names of [`NAME_BYTES_MAX`]; all other tables share the last bit.
+    fn bit_of(&mut self, table: &str) -> u64 {
+        if let Some(place) = self.0.iter().position(|known| **known == *table) {
+            return 1 << place;
+        }
+        if self.0.len() == OTHERS || table.len() > NAME_BYTES_MAX {
+            return 1 << OTHERS;
+        }
+        self.0.push(table.into());
+        1 << (self.0.len() - 1)
+    }
 }
 
 struct State {
@@ -121,24 +141,6 @@ impl Policy {
         self.state.lock().wrote_more
     }
 
-    /// The bit of a table.
-    fn bit_of(&self, table: &str) -> u64 {
-        let mut tables = self.tables.lock();
-        let place = tables
-            .iter()
-            .position(|known| **known == *table)
-            .unwrap_or_else(|| {
-                if tables.len() < OTHERS {
-                    tables.push(table.into());
-                }
-                tables.len().saturating_sub(1)
-            });
-        match tables.get(place).is_some_and(|known| **known == *table) {
-            true => 1 << place,
-            false => 1 << OTHERS,
-        }
-    }
-
     /// Whether modules of virtual tables may write on this connection without asking here first.
     pub(super) fn modules_write(&self) -> bool {
         self.modules_write.load(Ordering::Relaxed)
@@ -173,7 +175,7 @@ impl Policy {
 
     /// SQLite's question.
     pub(super) fn authorize(&self, context: &AuthContext<'_>) -> Authorization {
-        let written = written_by(&context.action).map_or(0, |table| self.bit_of(table));
+        let written = written_by(&context.action).map_or(0, |table| self.tables.lock().bit_of(table));
         let (phase, is_brief, is_known) = {
             let mut state = self.state.lock();
             state.asked = true;
@@ -325,4 +327,19 @@ fn acts_when_prepared(action: &AuthAction<'_>) -> bool {
 fn is_denied_function(name: &str) -> bool {
     const DENIED: [&str; 3] = ["fts3_tokenizer", "load_extension", "sqlite_log"];
     DENIED.iter().any(|denied| name.eq_ignore_ascii_case(denied))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn few_names_of_tables_are_kept_and_no_long_one() {
+        let mut tables = Tables::default();
+        assert_eq!(tables.bit_of(&"t".repeat(NAME_BYTES_MAX + 1)), 1 << OTHERS);
+        for number in (0..100).chain(0..100) {
+            assert_eq!(tables.bit_of(&number.to_string()), 1 << number.min(OTHERS));
+        }
+        assert_eq!(tables.0.len(), OTHERS);
+    }
 }
