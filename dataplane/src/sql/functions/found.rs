@@ -1,6 +1,6 @@
 //! All matches of a row that a query of FTS5 found, in the order in which they stand in it.
 
-use super::{Steps, hold};
+use super::{Steps, push_held};
 use crate::vfs::{Failure, FoundRow, Held, Match};
 use rusqlite::ffi;
 
@@ -23,11 +23,7 @@ impl Found {
                 if found.column >= columns {
                     return Err(Failure::Code(ffi::SQLITE_CORRUPT_VTAB));
                 }
-                if matches.len() == matches.capacity() {
-                    hold(&mut held, (matches.len().max(4)) * size_of::<Match>())?;
-                }
-                matches.push(found);
-                Ok(())
+                push_held(&mut matches, &mut held, found)
             })?;
         }
         matches.sort_unstable();

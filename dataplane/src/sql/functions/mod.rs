@@ -120,6 +120,17 @@ fn hold(held: &mut Held, bytes: usize) -> Result<(), Failure> {
     }
 }
 
+/// Adds to a list whose room is counted by `held`.
+fn push_held<T>(list: &mut Vec<T>, held: &mut Held, item: T) -> Result<(), Failure> {
+    if list.len() == list.capacity() {
+        let more = list.len().max(4);
+        hold(held, more * size_of::<T>())?;
+        list.reserve_exact(more);
+    }
+    list.push(item);
+    Ok(())
+}
+
 /// A byte that goes on with a character of UTF-8.
 fn is_continuation(byte: u8) -> bool {
     byte & 0xc0 == 0x80

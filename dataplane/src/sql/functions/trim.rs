@@ -8,8 +8,8 @@
 //! narrowed byte by byte. From the end, a longer one can only begin where the run of continuation bytes begins; what
 //! of the list fits there is kept, because the same run may be cut many times, by a byte each.
 
-use super::{Steps, before_nul, is_continuation};
-use crate::vfs::{Answer, Answers, Argument, Call, Failure, Function, Reads};
+use super::{Steps, before_nul, is_continuation, push_held};
+use crate::vfs::{Answer, Answers, Argument, Call, Failure, Function, Held, Reads};
 
 pub(super) static LTRIM: Function = Function {
     name: c"ltrim",
@@ -63,6 +63,7 @@ struct Set<'a> {
     bytes: [u32; 256],
     /// Those of more than one byte, sorted.
     longer: Vec<(&'a [u8], u32)>,
+    held: Held,
 }
 
 impl<'a> Set<'a> {
@@ -70,6 +71,7 @@ impl<'a> Set<'a> {
         let mut set = Set {
             bytes: [NONE; 256],
             longer: Vec::new(),
+            held: Held::default(),
         };
         let mut rest = before_nul(text);
         let mut place = 0;
@@ -82,13 +84,13 @@ impl<'a> Set<'a> {
             let (character, after) = rest.split_at(length);
             match length {
                 1 => set.bytes[usize::from(*first)] = set.bytes[usize::from(*first)].min(place),
-                _ => set.longer.push((character, place)),
+                _ => push_held(&mut set.longer, &mut set.held, (character, place))?,
             }
             place += 1;
+            if place as usize > most {
+                return Err(Failure::TooBig);
+            }
             rest = after;
-        }
-        if place as usize > most {
-            return Err(Failure::TooBig);
         }
         set.longer.sort_unstable();
         set.longer.dedup_by_key(|(character, _)| *character);

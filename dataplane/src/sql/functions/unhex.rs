@@ -2,8 +2,8 @@
 //!
 //! Characters are compared as the numbers that SQLite reads: of any bytes, UTF-8 or not.
 
-use super::{Steps, before_nul};
-use crate::vfs::{Answer, Answers, Argument, Buffer, Call, Failure, Function, Reads};
+use super::{Steps, before_nul, push_held};
+use crate::vfs::{Answer, Answers, Argument, Buffer, Call, Failure, Function, Held, Reads};
 
 pub(super) static UNHEX: Function = Function {
     name: c"unhex",
@@ -73,6 +73,7 @@ struct Characters {
     bits: Vec<u64>,
     /// Larger numbers, sorted.
     others: Vec<u32>,
+    held: Held,
 }
 
 impl Characters {
@@ -89,7 +90,7 @@ impl Characters {
                     }
                     set.bits[word] |= 1 << (number % 64);
                 }
-                false => set.others.push(number),
+                false => push_held(&mut set.others, &mut set.held, number)?,
             }
             text = after;
         }

@@ -297,3 +297,13 @@ fn what_grows_with_two_lengths_and_is_sqlites_own_has_limits() {
     assert_eq!(error(&mut connection, &paths(256)).kind(), Kind::Invalid);
     run(&mut connection, &paths(255)).expect("it is allowed");
 }
+
+#[test]
+fn the_set_of_a_trim_counts_for_the_heap() {
+    let (_, mut connection) = writer_with(|limits| limits.heap_bytes = 20 << 20);
+    let trim = |characters: u32| format!("SELECT trim('aé', printf('%.*c', {characters}, 'é'))");
+    assert_eq!(rows(&mut connection, &trim(100_000)), [[text("a")]]);
+    // Of 4 MB, and twelve times as much as a set.
+    let refused = error(&mut connection, &trim(2_000_000));
+    assert_eq!(refused.code(), Code::Sqlite(ffi::SQLITE_NOMEM), "{refused}");
+}
