@@ -80,11 +80,15 @@ impl Source for Limited<'_> {
         take: &mut dyn FnMut(&[ValueRef<'_>]) -> io::Result<()>,
     ) -> Result<(), DumpError> {
         let mut at_once = ROWS_AT_ONCE;
+        // The rowid is the first of a row, and there only once: the widest table has room for one more column.
+        let first = list.split(',').next();
+        let added = rowid.filter(|rowid| first != Some(rowid));
+        let columns = added.map_or_else(|| list.to_owned(), |rowid| format!("{rowid},{list}"));
         let select = match rowid {
             Some(rowid) => {
-                format!("SELECT {rowid},{list} FROM {table} WHERE {rowid} >= ?1 ORDER BY {rowid} LIMIT ?2")
+                format!("SELECT {columns} FROM {table} WHERE {rowid} >= ?1 ORDER BY {rowid} LIMIT ?2")
             }
-            None => format!("SELECT 0,{list} FROM {table} LIMIT ?2 OFFSET ?1"),
+            None => format!("SELECT {columns} FROM {table} LIMIT ?2 OFFSET ?1"),
         };
         let mut from = rowid.map_or(0, |_| i64::MIN);
         loop {
@@ -98,7 +102,7 @@ impl Source for Limited<'_> {
                 rows => rows?,
             };
             for row in &rows {
-                let values: Vec<ValueRef<'_>> = row.iter().skip(1).map(borrowed).collect();
+                let values: Vec<ValueRef<'_>> = row.iter().skip(added.iter().len()).map(borrowed).collect();
                 take(&values)?;
             }
             let count = rows.len() as i64;

@@ -229,3 +229,26 @@ fn a_table_without_rowid_is_skipped_a_few_times_only() {
     }
     assert!(skipped < 10 * ROWS, "{skipped}");
 }
+
+#[test]
+fn the_widest_table_is_dumped() {
+    let others: String = (1..1999).map(|number| format!(", c{number}")).collect();
+    for (first, end) in [
+        ("", ""),
+        ("INTEGER PRIMARY KEY", ""),
+        ("PRIMARY KEY", "WITHOUT ROWID"),
+    ] {
+        let (_, mut connection) = writer();
+        script(
+            &mut connection,
+            &format!("CREATE TABLE t(c0 {first}{others}) {end}"),
+        );
+        script(&mut connection, "INSERT INTO t(c0, c1998) VALUES (7, 8)");
+        let (_, mut copy) = writer();
+        script(&mut copy, &dumped(&mut connection));
+        assert_eq!(
+            rows(&mut copy, "SELECT c0, c1998 FROM t"),
+            [[Value::Integer(7), Value::Integer(8)]]
+        );
+    }
+}
