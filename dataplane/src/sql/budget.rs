@@ -95,6 +95,11 @@ impl Budget {
         self.share.is_none() || self.take(reply_bytes(text).saturating_sub(bytes))
     }
 
+    /// No more results may come, and no error that follows is for want of room.
+    pub(super) fn use_up(&mut self) {
+        (self.result_bytes, self.found_no_room) = (self.taken, false);
+    }
+
     /// Counts `bytes` of a result; false if they are too many.
     pub fn take(&mut self, bytes: u64) -> bool {
         if bytes > self.result_bytes_left() {

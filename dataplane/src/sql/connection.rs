@@ -10,7 +10,7 @@ use super::prepare::For;
 use super::quietly::hush_expected_panics;
 use super::result::{Description, Parameter, StatementResult};
 use super::savepoints::Savepoints;
-use super::statement::{Wanted, columns, take_column, too_large};
+use super::statement::{Wanted, column_bytes, columns, too_large};
 use super::turn::Opening;
 use super::{Code, Error, Kind, Limits, Loss, functions, schema};
 use crate::vfs::{self, Backend, Counters, Link, Settings};
@@ -347,14 +347,14 @@ impl Connection {
             let mut params = Vec::new();
             for index in 1..=statement.parameter_count() {
                 let name = statement.parameter_name(index);
-                if !take_column(name.unwrap_or_default(), None, budget) {
+                if !budget.take(column_bytes(name.unwrap_or_default(), None)) {
                     return Err(too_large());
                 }
                 params.push(Parameter {
                     name: name.map(str::to_owned),
                 });
             }
-            let cols = columns(&statement, Some(budget))?;
+            let cols = columns(&statement, budget, 0)?;
             Ok(Description {
                 params,
                 cols,

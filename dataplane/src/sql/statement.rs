@@ -87,10 +87,12 @@ impl Connection {
             self.check_transaction()?;
         }
         let has_columns = wanted != Wanted::Nothing && !facts.without_columns;
+        let taken = budget.taken();
         if has_columns && writes {
             // What it does would not be undone for names that are too long.
-            columns(statement, Some(&mut *budget))?;
+            columns(statement, budget, 0)?;
         }
+        let counted = budget.taken() - taken;
         if facts.is_over_at_once() {
             self.watch.disarm();
         } else {
@@ -156,9 +158,10 @@ impl Connection {
         }
         let (rows, returned) = self.settle(result)?;
         // Only now: a statement that was prepared before the schema changed has learned its columns by its first step.
-        let cols = match has_columns {
-            true => columns(statement, (!writes).then_some(budget))?,
-            false => Vec::new(),
+        let cols = match has_columns.then(|| columns(statement, budget, counted)) {
+            Some(Err(_)) if writes => nameless(statement, budget),
+            Some(cols) => cols?,
+            None => Vec::new(),
         };
         let written = self.inner.total_changes() - changes_before;
         // Else `changes()` is of what a module wrote for itself.
@@ -374,21 +377,35 @@ pub(super) fn too_large() -> Error {
     )
 }
 
-/// Counts a column of a result, or with its name alone a parameter; false if it is too much.
-pub(super) fn take_column(name: &str, decltype: Option<&str>, budget: &mut Budget) -> bool {
-    budget.take(reply_bytes(name) + decltype.map_or(0, reply_bytes) + VALUE_OVERHEAD)
+/// What a column of a result costs, or with its name alone a parameter.
+pub(super) fn column_bytes(name: &str, decltype: Option<&str>) -> u64 {
+    reply_bytes(name) + decltype.map_or(0, reply_bytes) + VALUE_OVERHEAD
 }
 
-/// Each is counted before it is copied: 2,000 may have one long type. Without a budget they were counted before.
+/// The columns of a write that is done, where another schema has made them too large since they were counted. An error would say that
+/// it did nothing.
+///
+/// LIMIT: once in a request, because nothing counts them. Tested by `the_columns_of_a_write_are_counted_by_its_newest_schema`.
+fn nameless(statement: &Statement<'_>, budget: &mut Budget) -> Vec<Column> {
+    budget.use_up();
+    let column = Column {
+        name: String::new(),
+        decltype: None,
+    };
+    vec![column; statement.column_count()]
+}
+
+/// Each is counted before it is copied: 2,000 may have one long type. So many bytes were `counted` for them before.
 pub(super) fn columns(
     statement: &Statement<'_>,
-    mut budget: Option<&mut Budget>,
+    budget: &mut Budget,
+    mut counted: u64,
 ) -> Result<Vec<Column>, Error> {
     let mut column = |name: &str, decltype: Option<&str>| {
-        let fits = budget
-            .as_deref_mut()
-            .is_none_or(|budget| take_column(name, decltype, budget));
-        fits.then(|| Column {
+        let bytes = column_bytes(name, decltype);
+        let more = bytes.saturating_sub(counted);
+        counted -= bytes - more;
+        budget.take(more).then(|| Column {
             name: name.to_owned(),
             decltype: decltype.map(str::to_owned),
         })

@@ -3,9 +3,10 @@
 use super::fixture::{
     budget, error, integer, open_reader, open_writer, rows, run, script, text, writer, writer_with,
 };
-use crate::sql::{Args, Code, Kind, TransactionStep, Value};
+use crate::sql::{Args, Budget, Code, Kind, TransactionStep, Value};
 use bytes::Bytes;
 use rusqlite::ffi;
+use std::time::Duration;
 
 #[test]
 fn every_storage_class_comes_back_as_it_went_in() {
@@ -47,6 +48,27 @@ fn columns_have_names_and_declared_types() {
         seen,
         [("a", Some("INTEGER")), ("c", Some("VARCHAR(10)")), ("a+1", None)]
     );
+}
+
+#[test]
+fn the_columns_of_a_write_are_counted_by_its_newest_schema() {
+    let (_, mut connection) = writer();
+    let insert = format!("INSERT INTO t VALUES (1) RETURNING a{}", ", a".repeat(99));
+    let mut with_type_of = |bytes: usize| {
+        let made = format!("DROP TABLE IF EXISTS t; CREATE TABLE t(a {})", "x".repeat(bytes));
+        script(&mut connection, &made);
+        let mut budget = Budget::lasting(Duration::from_secs(60), 100_000);
+        let result = connection
+            .execute(&insert, &Args::NONE, true, &mut budget)
+            .expect("done");
+        assert_eq!((result.cols.len(), result.rows.len()), (100, 1));
+        assert_eq!(integer(&mut connection, "SELECT count(*) FROM t"), 1);
+        let types = result.cols.iter().flat_map(|col| &col.decltype);
+        (types.map(String::len).sum::<usize>(), budget.result_bytes_left())
+    };
+    let (_, left) = with_type_of(1);
+    assert_eq!(with_type_of(501), (50_100, left - 50_000));
+    assert_eq!(with_type_of(5000), (0, 0));
 }
 
 #[test]
