@@ -8,7 +8,7 @@ use crate::room::Tally;
 use orion_api::hrana::Error;
 use orion_api::{Code, DatabaseId};
 use parking_lot::Mutex;
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// Bytes of the texts of all streams of a node.
@@ -38,7 +38,8 @@ impl Stored {
 /// The texts of one stream. Those of the default are not counted for the node: they go with their request, whose body is counted.
 #[derive(Debug, Default)]
 pub struct Texts {
-    by_id: HashMap<i32, Arc<str>>,
+    /// No hash table, which would stay as large as it ever was when texts are closed and count no more.
+    by_id: BTreeMap<i32, Arc<str>>,
     bytes: usize,
     counted: Option<(Arc<Stored>, DatabaseId)>,
 }
@@ -52,7 +53,7 @@ impl Texts {
     /// None yet. They share a limit with all others of the node.
     pub(super) fn of(node: &Arc<Stored>, database: DatabaseId) -> Texts {
         Texts {
-            by_id: HashMap::new(),
+            by_id: BTreeMap::new(),
             bytes: 0,
             counted: Some((Arc::clone(node), database)),
         }
