@@ -20,6 +20,9 @@ const DISCARDED_BODIES: u64 = 4;
 /// What a request or a step takes in memory until it is answered, however short it is.
 const PART_BYTES: u64 = 512;
 
+/// So many of a small body are not counted: connections bound what they come to.
+const FREE_PARTS: u64 = 128;
+
 /// How bodies are read.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Reading<'a> {
@@ -164,11 +167,10 @@ impl Reading<'_> {
         parts_of: impl FnOnce(&T) -> usize,
     ) -> Result<T, HttpError> {
         let mut made = make()?;
-        // Connections bound what small bodies come to.
-        if bytes <= GRAIN {
+        let all = parts_of(&made) as u64 * PART_BYTES;
+        if bytes <= GRAIN && all <= FREE_PARTS * PART_BYTES {
             return Ok(made);
         }
-        let all = parts_of(&made) as u64 * PART_BYTES;
         // No more than the largest body waits in line: the room has a reserve for that.
         let more = all.min(self.bytes_max).saturating_sub(bytes);
         if !share.try_take(more) {

@@ -5,7 +5,7 @@ use super::fixture::{Server, baton, closed, limits, open, plain, serve_impatient
 use crate::database::RequestOptions;
 use crate::hrana::Service;
 use crate::http::{HttpSettings, Pace};
-use crate::room::{Room, Share};
+use crate::room::{GRAIN, Room, Share};
 use futures::future::join_all;
 use orion_api::NodeId;
 use serde_json::json;
@@ -80,6 +80,25 @@ async fn many_small_parts_wait_for_their_room() {
     let mut client = Client::with(&server, &post(&pipeline)).await;
     until("it waits", || room.line() > 0).await;
     assert!(room.used() <= room.limit());
+    drop(others);
+    assert_eq!(client.status().await, "http/1.1 200 ok");
+}
+
+#[tokio::test]
+async fn the_parts_of_a_small_body_need_room_if_they_are_many() {
+    let server = server(Pace::default(), Duration::from_secs(30)).await;
+    let room = &server.http.bodies;
+    let mut others = Share::of(room);
+    others.take(15 * MIB as u64 + MIB as u64 / 2).await.expect("room");
+    others.cover(room.limit());
+    let of = |parts: usize| post(&json!({"requests": vec![json!({"type": "get_autocommit"}); parts]}));
+    assert_eq!(
+        Client::with(&server, &of(100)).await.status().await,
+        "http/1.1 200 ok"
+    );
+    assert!(of(500).len() < GRAIN as usize);
+    let mut client = Client::with(&server, &of(500)).await;
+    until("it waits", || room.line() > 0).await;
     drop(others);
     assert_eq!(client.status().await, "http/1.1 200 ok");
 }
