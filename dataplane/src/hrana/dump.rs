@@ -26,7 +26,6 @@ pub struct Dump {
 struct Text {
     bytes: Vec<u8>,
     share: Share,
-    found_no_room: bool,
 }
 
 impl Text {
@@ -34,7 +33,6 @@ impl Text {
         Text {
             bytes: Vec::new(),
             share,
-            found_no_room: false,
         }
     }
 }
@@ -44,8 +42,7 @@ impl Write for Text {
         if self.bytes.len() + bytes.len() > BYTES_MAX {
             return Err(io::ErrorKind::FileTooLarge.into());
         }
-        self.found_no_room = !self.share.try_take(bytes.len() as u64);
-        if self.found_no_room {
+        if !self.share.try_take(bytes.len() as u64) {
             return Err(io::ErrorKind::OutOfMemory.into());
         }
         self.bytes.extend_from_slice(bytes);
@@ -70,7 +67,7 @@ impl Dump {
     pub fn into_text(self) -> Result<(Vec<u8>, Share), (Code, String)> {
         match self.error {
             None => Ok((self.text.bytes, self.text.share)),
-            Some(DumpError::Write(_)) if self.text.found_no_room => {
+            Some(DumpError::Write(error)) if error.kind() == io::ErrorKind::OutOfMemory => {
                 Err((Code::Overloaded, no_room(self.text.share.room())))
             }
             Some(DumpError::Write(_)) => Err((
@@ -104,7 +101,9 @@ impl Work for Dump {
     }
 
     fn resume(&mut self, connection: &mut Connection) -> Progress {
-        let budget = Budget::lasting(TIME, connection.options().limits.result_bytes);
+        // Not of the database's half, which the largest text fills: rows are kept only while they are written.
+        let rows = Share::of(self.text.share.room());
+        let budget = Budget::lasting(TIME, connection.options().limits.result_bytes).out_of(rows);
         self.error = sql::dump(connection, &budget, &mut self.text).err();
         if connection.take_wants_patience() {
             // It only read, and its transaction is over: it begins anew where it may take its time.

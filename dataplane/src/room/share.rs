@@ -43,7 +43,7 @@ impl Share {
     }
 
     /// What it is a share of.
-    pub fn room(&self) -> &Room {
+    pub fn room(&self) -> &Arc<Room> {
         &self.room
     }
 

@@ -20,6 +20,8 @@ pub struct Budget {
     result_bytes: u64,
     taken: u64,
     share: Option<Share>,
+    /// Texts count as they are in JSON.
+    is_for_reply: bool,
     found_no_room: bool,
 }
 
@@ -32,19 +34,24 @@ impl Budget {
             result_bytes,
             taken: 0,
             share: None,
+            is_for_reply: false,
             found_no_room: false,
         }
     }
 
-    /// As much again, for somebody who counts what the statements give by himself.
+    /// As much again, and of the same room, for results that are not sent as they are.
     pub fn again(&self) -> Budget {
-        Budget::new(self.deadline, self.result_bytes_left())
+        Budget {
+            share: self.share.as_ref().map(Share::another),
+            ..Budget::new(self.deadline, self.result_bytes_left())
+        }
     }
 
     /// The same, with its bytes taken from this share too.
     pub fn out_of(self, share: Share) -> Budget {
         Budget {
             share: Some(share),
+            is_for_reply: true,
             ..self
         }
     }
@@ -92,7 +99,11 @@ impl Budget {
 
     /// Counts what a text of `bytes` in SQLite has grown by, or will in a reply; false if that is too much.
     pub(super) fn take_growth(&mut self, text: &str, bytes: u64) -> bool {
-        self.share.is_none() || self.take(reply_bytes(text).saturating_sub(bytes))
+        let grown = match self.is_for_reply {
+            true => reply_bytes(text),
+            false => text.len() as u64,
+        };
+        self.take(grown.saturating_sub(bytes))
     }
 
     /// No more results may come, and no error that follows is for want of room.

@@ -57,12 +57,14 @@ pub(super) trait Source {
 struct Limited<'a> {
     connection: &'a mut Connection,
     budget: &'a Budget,
+    /// Of the newest rows, which have their room until the next are asked for.
+    newest: &'a mut Budget,
 }
 
 impl Source for Limited<'_> {
     fn rows(&mut self, sql: &str, args: &Args) -> Result<Vec<Vec<Value>>, Error> {
-        let budget = &mut self.budget.again();
-        Ok(self.connection.execute(sql, args, true, budget)?.rows)
+        *self.newest = self.budget.again();
+        Ok(self.connection.execute(sql, args, true, self.newest)?.rows)
     }
 
     fn takes_rows(&mut self, table: &str) -> bool {
@@ -121,17 +123,29 @@ impl Source for Limited<'_> {
 pub(super) const NOT_MODIFIED: &str = "may not be modified";
 
 /// Writes the SQL text of one version of the database to `out`. Begins a transaction unless one is open, and
-/// ends it again. `budget` is what each statement gets: a copy of its bytes, and its deadline.
+/// ends it again. `budget` is what each statement gets: a copy of its bytes, and its deadline. Rows for which its room has no
+/// place are a write that fails with `OutOfMemory`.
 pub fn dump(connection: &mut Connection, budget: &Budget, out: &mut impl Write) -> Result<(), DumpError> {
     let begun = connection.is_autocommit();
     if begun {
         connection.sequence("BEGIN", &mut budget.again())?;
     }
-    let result = whole(Limited { connection, budget }, out);
+    let newest = &mut budget.again();
+    let result = whole(
+        Limited {
+            connection,
+            budget,
+            newest,
+        },
+        out,
+    );
     if begun {
         connection.rollback();
     }
-    result
+    result.map_err(|error| match newest.take_found_no_room() {
+        true => DumpError::Write(io::ErrorKind::OutOfMemory.into()),
+        false => error,
+    })
 }
 
 fn whole(source: impl Source, out: &mut impl Write) -> Result<(), DumpError> {
@@ -358,11 +372,16 @@ impl<S: Source, W: Write> Dump<'_, S, W> {
             purpose,
         } = self;
         let mut insert = |values: &[ValueRef<'_>]| {
+            if *purpose == For::Reading {
+                return write_insert(out, &head, values, None);
+            }
+            line.clear();
             write_insert(line, &head, values, None)?;
-            if *purpose == For::Reading || pieces::fits_a_request(line) {
+            if pieces::fits_a_request(line) {
                 return out.write_all(line);
             }
             let pieces = Pieces::send_ahead(values, out)?;
+            line.clear();
             write_insert(line, &head, values, Some(&pieces))?;
             out.write_all(line)?;
             pieces.remove(out)
@@ -450,25 +469,24 @@ pub(super) fn keeps_no_texts(index: &str) -> Error {
     Error::arguments(message)
 }
 
-/// Makes `line` the statement for a row, whose large values may have gone ahead.
+/// The statement for a row, whose large values may have gone ahead.
 fn write_insert(
-    line: &mut Vec<u8>,
+    out: &mut impl Write,
     head: &str,
     row: &[ValueRef<'_>],
     pieces: Option<&Pieces>,
 ) -> io::Result<()> {
-    line.clear();
-    line.extend_from_slice(head.as_bytes());
+    out.write_all(head.as_bytes())?;
     for (index, value) in row.iter().enumerate() {
         if index > 0 {
-            line.push(b',');
+            out.write_all(b",")?;
         }
         match pieces.and_then(|pieces| pieces.joined(index, *value)) {
-            Some(joined) => line.extend_from_slice(joined.as_bytes()),
-            None => write_literal(line, *value)?,
+            Some(joined) => out.write_all(joined.as_bytes())?,
+            None => write_literal(out, *value)?,
         }
     }
-    line.write_all(b");\n")
+    out.write_all(b");\n")
 }
 
 /// What ends a statement of the schema: a view's text may end in a comment.
@@ -500,6 +518,8 @@ fn quoted(text: &str, quote: char) -> String {
 }
 
 /// The value as an SQL literal that SQLite reads back as the same value.
+///
+/// LIMIT: no copy of it is made, which nothing would count. Tested by `a_large_value_is_dumped_without_a_copy`.
 fn write_literal(out: &mut impl Write, value: ValueRef<'_>) -> io::Result<()> {
     match value {
         ValueRef::Null => out.write_all(b"NULL"),
@@ -513,7 +533,11 @@ fn write_literal(out: &mut impl Write, value: ValueRef<'_>) -> io::Result<()> {
         ValueRef::Real(real) => write!(out, "{real:?}"),
         ValueRef::Text(bytes) => match std::str::from_utf8(bytes) {
             Ok(text) if !text.contains('\0') && !text.contains("\r\n") => {
-                out.write_all(quoted(text, '\'').as_bytes())
+                for (index, piece) in text.split('\'').enumerate() {
+                    out.write_all(if index == 0 { b"'" } else { b"''" })?;
+                    out.write_all(piece.as_bytes())?;
+                }
+                out.write_all(b"'")
             }
             // SQL ends at a NUL, SQLite's shell drops a CR at a line's end, and SQLite keeps what is no UTF-8 too.
             _ => {
@@ -528,12 +552,11 @@ fn write_literal(out: &mut impl Write, value: ValueRef<'_>) -> io::Result<()> {
 
 pub(super) fn write_blob(out: &mut impl Write, bytes: &[u8]) -> io::Result<()> {
     const DIGITS: &[u8; 16] = b"0123456789ABCDEF";
-    let mut text = Vec::with_capacity(bytes.len() * 2 + 3);
-    text.extend_from_slice(b"X'");
-    for byte in bytes {
-        text.push(DIGITS[usize::from(byte >> 4)]);
-        text.push(DIGITS[usize::from(byte & 15)]);
+    out.write_all(b"X'")?;
+    for piece in bytes.chunks(4096) {
+        let digits = |byte: &u8| [DIGITS[usize::from(byte >> 4)], DIGITS[usize::from(byte & 15)]];
+        let text: Vec<[u8; 2]> = piece.iter().map(digits).collect();
+        out.write_all(text.as_flattened())?;
     }
-    text.push(b'\'');
-    out.write_all(&text)
+    out.write_all(b"'")
 }

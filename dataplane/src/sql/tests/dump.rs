@@ -1,7 +1,9 @@
 //! A dump makes an equal database.
 
 use super::fixture::{assert_sound, budget, rows, script, writer};
-use crate::sql::{Args, Budget, Connection, Value, dump};
+use crate::room::{Room, Share};
+use crate::sql::{Args, Budget, Connection, DumpError, Value, dump};
+use std::io::{self, Write};
 use std::time::Duration;
 
 const CONTENT: &str = "
@@ -251,4 +253,49 @@ fn the_widest_table_is_dumped() {
             [[Value::Integer(7), Value::Integer(8)]]
         );
     }
+}
+
+#[test]
+fn a_large_value_is_dumped_without_a_copy() {
+    /// The longest that was written at once.
+    struct Longest(usize);
+    impl Write for Longest {
+        fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+            self.0 = self.0.max(bytes.len());
+            Ok(bytes.len())
+        }
+        fn flush(&mut self) -> io::Result<()> {
+            Ok(())
+        }
+    }
+    let (_, mut connection) = writer();
+    let large = "zeroblob(1000000) AS a, printf('%.*c', 1000000, char(39)) AS b, CAST(zeroblob(1000000) AS TEXT) AS c";
+    script(&mut connection, &format!("CREATE TABLE t AS SELECT {large}"));
+    let mut longest = Longest(0);
+    dump(&mut connection, &budget(), &mut longest).expect("dumps");
+    assert!(longest.0 < 10_000, "{}", longest.0);
+}
+
+#[test]
+fn the_rows_of_a_dump_take_room_as_they_are_in_memory() {
+    let (_, mut connection) = writer();
+    let mut dump_of = |value: &str| {
+        script(
+            &mut connection,
+            &format!("DROP TABLE IF EXISTS t; CREATE TABLE t AS SELECT {value} AS a"),
+        );
+        let room = Room::new(1_000_000, 0, Duration::ZERO);
+        dump(
+            &mut connection,
+            &budget().out_of(Share::of(&room)),
+            &mut io::sink(),
+        )
+    };
+    dump_of("CAST(zeroblob(500000) AS TEXT)").expect("it would be six times as long in JSON only");
+    // Each byte that is no UTF-8 becomes three.
+    let refused = dump_of("CAST(unhex(printf('%.*c', 1000000, 'F')) AS TEXT)");
+    assert!(
+        matches!(&refused, Err(DumpError::Write(error)) if error.kind() == io::ErrorKind::OutOfMemory),
+        "{refused:?}"
+    );
 }
