@@ -50,6 +50,8 @@ pub(crate) struct Lease {
 #[derive(Debug, Default)]
 struct State {
     term: u64,
+    /// Since when this node knows that it leads the term.
+    entered: Option<Boottime>,
     /// One set, or two while the membership changes.
     voters: Vec<BTreeSet<u64>>,
     /// When the newest request that a member accepted in this term was sent.
@@ -98,10 +100,11 @@ impl Lease {
         until == u64::MAX || self.clock.now().0 < until
     }
 
-    /// Whether a quorum has accepted this leader, but nothing that it sent within `time`.
+    /// Whether this node has led for `time`, and no quorum has accepted anything that it sent within that.
     pub(crate) fn is_unconfirmed_for(&self, time: Duration) -> bool {
         let state = self.state.lock();
-        since(self.own, &state.voters, &state.accepted).is_some_and(|since| self.clock.since(since) > time)
+        let since = since(self.own, &state.voters, &state.accepted).or(state.entered);
+        since.is_some_and(|since| self.clock.since(since) > time)
     }
 
     /// `member` accepted, in `term`, what was sent to it at `sent`.
@@ -111,7 +114,7 @@ impl Lease {
             false => sent,
         };
         let state = &mut *self.state.lock();
-        if !state.enter(term) {
+        if !state.enter(term, &self.clock) {
             return;
         }
         let newest = state.accepted.entry(member).or_insert(sent);
@@ -122,7 +125,7 @@ impl Lease {
     /// The group's voters, in `term`.
     pub(crate) fn set_voters(&self, term: u64, voters: Vec<BTreeSet<u64>>) {
         let state = &mut *self.state.lock();
-        if state.enter(term) {
+        if state.enter(term, &self.clock) {
             state.voters = voters;
             self.publish(state);
         }
@@ -132,7 +135,7 @@ impl Lease {
     /// even if nobody is elected, because the permission may still be on its way.
     pub(crate) fn give_away(&self, term: u64) {
         let state = &mut *self.state.lock();
-        if state.enter(term) {
+        if state.enter(term, &self.clock) {
             state.given_away = true;
             self.publish(state);
         }
@@ -181,10 +184,11 @@ impl Lease {
 
 impl State {
     /// False if `term` is over.
-    fn enter(&mut self, term: u64) -> bool {
+    fn enter(&mut self, term: u64, clock: &Clock) -> bool {
         if term > self.term {
             *self = State {
                 term,
+                entered: Some(clock.now()),
                 voters: std::mem::take(&mut self.voters),
                 ..State::default()
             };
@@ -264,6 +268,17 @@ mod tests {
         assert_eq!(until(&lease), Some(70), "an older answer takes nothing back");
         lease.accepted(1, 9, Boottime(99));
         assert_eq!(until(&lease), Some(70), "no voter");
+    }
+
+    #[test]
+    fn a_leader_that_no_quorum_ever_accepted_is_unconfirmed_too() {
+        let lease = lease(&[&[1, 2, 3]]);
+        assert!(
+            !lease.is_unconfirmed_for(Duration::from_secs(3600)),
+            "it has just begun"
+        );
+        crate::clock::work_for(Duration::from_millis(2));
+        assert!(lease.is_unconfirmed_for(Duration::from_millis(1)));
     }
 
     #[tokio::test]
