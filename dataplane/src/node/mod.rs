@@ -63,6 +63,8 @@ pub struct Node {
     pub(crate) threads: Arc<SqlThreads>,
     /// Ends what peers are answered with, after everything else.
     stop_peers: CancellationToken,
+    /// The task that has their port.
+    answers_peers: TaskTracker,
     /// Those of Raft and of upkeep.
     own_threads: Mutex<Vec<Threads>>,
 }
@@ -207,7 +209,7 @@ impl Node {
         let bases = Arc::new(Bases::new(store.clone(), options.base.clone()));
         let cache = PageCache::new(options.page_cache_bytes);
         let pages = Arc::new(Pages::new(cache, bases, Handle::current(), options.base_timeout));
-        let stop_peers = CancellationToken::new();
+        let (stop_peers, answers_peers) = (CancellationToken::new(), TaskTracker::new());
         let of_upkeep = Threads::of_upkeep().map_err(io("start the threads of upkeep for", dir))?;
         let upkeep = of_upkeep.handle();
         let of_raft = Threads::of_raft().map_err(io("start Raft's threads for", dir))?;
@@ -224,7 +226,7 @@ impl Node {
                     handshakes: of_handshakes.handle(),
                 };
                 own_threads.push(of_handshakes);
-                Some(listen(&options, cluster, id, threads, &stop_peers).await?)
+                Some(listen(&options, cluster, id, threads, &stop_peers, &answers_peers).await?)
             }
         };
         let of_threads = Arc::clone(&pages);
@@ -275,6 +277,7 @@ impl Node {
             databases,
             threads,
             stop_peers,
+            answers_peers,
             own_threads: Mutex::new(own_threads),
         }))
     }
@@ -387,6 +390,9 @@ impl Node {
             hosted.group.stop().await;
         }
         self.stop_peers.cancel();
+        // Threads end by themselves, later: who starts a node next would find the port taken.
+        self.answers_peers.close();
+        self.answers_peers.wait().await;
         self.own_threads.lock().clear();
         let (threads, disk) = (Arc::clone(&self.threads), self.disk());
         tokio::task::block_in_place(|| {
@@ -579,6 +585,7 @@ async fn listen(
     id: NodeId,
     threads: peer::Threads,
     stop: &CancellationToken,
+    tasks: &TaskTracker,
 ) -> Result<Arc<Peers>, Error> {
     let (address, runtime) = (cluster.listen, threads.raft.clone());
     let listening = runtime.spawn(TcpListener::bind(address)).await;
@@ -596,6 +603,6 @@ async fn listen(
         ..cluster.caller()
     };
     let peers = Peers::new(own, caller, incoming, threads)?;
-    runtime.spawn(Arc::clone(&peers).serve(listener, stop.clone()));
+    tasks.spawn_on(Arc::clone(&peers).serve(listener, stop.clone()), &runtime);
     Ok(peers)
 }
