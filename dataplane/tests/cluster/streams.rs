@@ -356,7 +356,7 @@ async fn a_stream_that_a_hand_over_ends_says_so_at_once() {
         .expect("set");
     let group = leader.group().await.expect("the group");
     let mut members = group.members.iter().map(|member| member.node);
-    let other = members.find(|node| Some(*node) != group.leader).expect("another");
+    let other = members.find(|node| Some(*node) != group.node).expect("another");
     leader
         .client()
         .change_leader(&group.name, other)
