@@ -8,8 +8,9 @@
 //! SlateDB tries a merge that failed again for ever, and tells only its log. That too is seen by the scheduler.
 
 use super::bases::{Bases, bounded};
+use super::blocks::Blocks;
 use super::clock::Clock;
-use super::writer::{BLOCK_SIZE, GivesWay};
+use super::writer::BLOCK_SIZE;
 use super::{Error, Options};
 use bytes::Bytes;
 use orion_api::{DatabaseId, Epoch};
@@ -99,7 +100,9 @@ fn options(options: &Options) -> CompactorOptions {
             compactions_poll_interval: options.compaction_poll,
             max_concurrent_compactions: AT_ONCE,
             max_subcompactions: 1,
-            // Of 2 MiB, for each of up to 64 tables and all at the beginning: one is merged while the next comes.
+            // For each of up to 64 tables and all at the beginning: one is merged while the next comes. In memory up to eight times as
+            // much (`blocks`).
+            bytes_to_fetch: 1 << 20,
             max_fetch_tasks: 2,
             compression_codec: Some(CompressionCodec::Lz4),
             object_store_max_retries: Some(options.retries),
@@ -144,12 +147,12 @@ impl Progress {
 impl BlockTransformer for Progress {
     async fn encode(&self, block: Bytes) -> Result<Bytes, slatedb::Error> {
         *self.moved.lock() = Some(Instant::now());
-        GivesWay.encode(block).await
+        Blocks.encode(block).await
     }
 
     async fn decode(&self, block: Bytes) -> Result<Bytes, slatedb::Error> {
         *self.moved.lock() = Some(Instant::now());
-        GivesWay.decode(block).await
+        Blocks.decode(block).await
     }
 }
 

@@ -28,6 +28,7 @@
 //! whoever knows which are wanted deletes the others.
 
 mod bases;
+mod blocks;
 mod checkpoint;
 mod clock;
 mod clone;

@@ -9,6 +9,7 @@
 //! each batch and each flush the tables are counted, and merged first if there is not ample room.
 
 use super::bases::{Bases, bounded};
+use super::blocks::Blocks;
 use super::checkpoint::{self, Checkpoint, Kept};
 use super::clock::Clock;
 use super::format::{self, Header};
@@ -24,7 +25,7 @@ use orion_api::{DatabaseId, Epoch, Version};
 use slatedb::config::{
     CheckpointOptions, CheckpointScope, CloseOptions, CompressionCodec, ScanOptions, Settings, SstBlockSize,
 };
-use slatedb::{BlockTransformer, Db, WriteBatch};
+use slatedb::{Db, WriteBatch};
 use std::ops::Bound;
 use std::sync::Arc;
 use std::time::Duration;
@@ -76,7 +77,7 @@ impl Writer {
         let open = Db::builder(Bases::path(database, epoch), objects.clone())
             .with_settings(settings(&inner.options))
             .with_sst_block_size(BLOCK_SIZE)
-            .with_block_transformer(Arc::new(GivesWay))
+            .with_block_transformer(Arc::new(Blocks))
             .with_db_cache(inner.cache.clone(), Bases::cache_scope(database, epoch))
             .with_system_clock(clock.clone())
             .with_wal_writer(Box::new(NoWal))
@@ -461,22 +462,6 @@ impl Drop for Writer {
                 tracing::debug!(ok = matches!(closed, Ok(Ok(()))), "closed a dropped writer");
             });
         }
-    }
-}
-
-/// Leaves blocks as they are: it is the one place where SlateDB calls us while it makes a table, or reads those that it merges.
-pub(super) struct GivesWay;
-
-#[async_trait::async_trait]
-impl BlockTransformer for GivesWay {
-    async fn encode(&self, block: Bytes) -> Result<Bytes, slatedb::Error> {
-        pause::give_way();
-        Ok(block)
-    }
-
-    async fn decode(&self, block: Bytes) -> Result<Bytes, slatedb::Error> {
-        pause::give_way();
-        Ok(block)
     }
 }
 

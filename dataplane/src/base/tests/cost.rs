@@ -288,3 +288,34 @@ async fn expired_records_cost_no_more_after_many_days() {
         assert!(bytes <= writer.tables() as u64 * 40_000, "{bytes} on day {day}");
     }
 }
+
+#[tokio::test]
+async fn pages_of_zeros_are_stored_at_an_eighth_of_their_size() {
+    let (store, database) = (Store::memory(), DatabaseId::random());
+    let bases = Bases::new(store.clone(), options());
+    let zeros = Image::from(vec![0; 4096]);
+    let is_an_eighth = |before: u64, pages: u64| {
+        let stored = store.metrics().count(Operation::Put, Area::Compacted).bytes - before;
+        assert!((pages * 4096 / 8..pages * 4096 / 6).contains(&stored), "{stored}");
+        stored
+    };
+    let mut writer = bases.writer(database, EPOCH).await.expect("open");
+    for version in 1..=2 {
+        let pages = (1..=500).map(|number| (no(number), Version(version), zeros.clone()));
+        writer.put_pages(pages).await.expect("put pages");
+        writer
+            .put_header(&header(database, version, 500))
+            .await
+            .expect("put header");
+        writer.checkpoint(Version(version)).await.expect("checkpoint");
+    }
+    let written = is_an_eighth(0, 1000);
+    crate::base::compaction::compact(&bases, (database, EPOCH), Tables::All)
+        .await
+        .expect("merged");
+    is_an_eighth(written, 500);
+    let merged = materialize(&mut writer, 3, 501..=501).await;
+    let page = bases.page(&merged, no(250)).await.expect("read");
+    assert!(page.expect("stored").image == zeros);
+    writer.close().await.expect("close");
+}

@@ -1,0 +1,103 @@
+//! The blocks of tables, between SlateDB's compression and the object store: the one place where it calls us while it makes a table,
+//! or reads those that it merges.
+//!
+//! SlateDB reads ahead by compressed bytes, and decompresses all that it has read at once. Pages of zeros are a two-hundredth of their
+//! size in LZ4, and their merge took gigabytes. So such a block is compressed less well. It is still plain LZ4
+//! (<https://github.com/lz4/lz4/blob/dev/doc/lz4_Block_format.md>), after its length as four bytes, and nothing is undone when it is read.
+
+use crate::pause;
+use bytes::Bytes;
+use slatedb::BlockTransformer;
+
+/// LIMIT: no block holds more than so many times its stored bytes. Tested by `pages_of_zeros_are_stored_at_an_eighth_of_their_size`.
+const RATIO_MAX: usize = 8;
+
+/// In the upper half of a sequence's first byte: the number of its literals goes on in the bytes that follow.
+const LONG: usize = 15;
+
+/// Lets other threads run between two blocks, and keeps to [`RATIO_MAX`].
+pub(super) struct Blocks;
+
+#[async_trait::async_trait]
+impl BlockTransformer for Blocks {
+    async fn encode(&self, block: Bytes) -> Result<Bytes, slatedb::Error> {
+        pause::give_way();
+        Ok(loosened(&block).map_or(block, Bytes::from))
+    }
+
+    async fn decode(&self, block: Bytes) -> Result<Bytes, slatedb::Error> {
+        pause::give_way();
+        Ok(block)
+    }
+}
+
+/// The same content, with its beginning as it is. None where the block is long enough.
+fn loosened(block: &[u8]) -> Option<Vec<u8>> {
+    let (size, packed) = block.split_first_chunk()?;
+    let bytes = u32::from_le_bytes(*size) as usize;
+    let least = bytes.div_ceil(RATIO_MAX);
+    if block.len() >= least {
+        return None;
+    }
+    let content = lz4_flex::decompress(packed, bytes).ok()?;
+    let (head, tail) = content.split_at_checked(least)?;
+    // Only the last sequence may lack a match, so the head joins the literals of the tail's first one.
+    let tail = lz4_flex::compress(tail);
+    let (token, mut rest) = tail.split_first()?;
+    let mut literals = usize::from(token >> 4);
+    let mut goes_on = literals == LONG;
+    while goes_on {
+        let more = *rest.split_off_first()?;
+        literals += usize::from(more);
+        goes_on = more == u8::MAX;
+    }
+    literals += head.len();
+    let mut loose = size.to_vec();
+    loose.push((literals.min(LONG) as u8) << 4 | token & 0x0f);
+    if let Some(more) = literals.checked_sub(LONG) {
+        loose.extend(std::iter::repeat_n(u8::MAX, more / 255));
+        loose.push((more % 255) as u8);
+    }
+    loose.extend_from_slice(head);
+    loose.extend_from_slice(rest);
+    Some(loose)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proptest::collection::vec;
+    use proptest::prelude::*;
+
+    proptest! {
+        #[test]
+        fn a_block_keeps_its_content_and_an_eighth_of_its_size(
+            runs in vec((any::<u8>(), prop_oneof![0..200usize, 0..20_000usize], vec(any::<u8>(), 0..600)), 0..4),
+            is_mixed in any::<bool>(),
+        ) {
+            let mut content = Vec::new();
+            for (byte, times, others) in runs {
+                content.extend(std::iter::repeat_n(byte, times));
+                content.extend(others.into_iter().filter(|_| is_mixed));
+            }
+            let block = lz4_flex::compress_prepend_size(&content);
+            let stored = loosened(&block).unwrap_or(block);
+            prop_assert!(stored.len() * RATIO_MAX >= content.len());
+            prop_assert_eq!(lz4_flex::decompress_size_prepended(&stored).expect("LZ4"), content);
+        }
+    }
+
+    #[test]
+    fn the_head_joins_any_number_of_literals() {
+        for literals in 0..600 {
+            let mut content = vec![0; 16_000];
+            let unlike = (0..literals).map(|at: u64| xxhash_rust::xxh3::xxh3_64(&at.to_le_bytes()) as u8);
+            content.splice(2000..2000 + literals as usize, unlike);
+            let loose = loosened(&lz4_flex::compress_prepend_size(&content)).expect("too short");
+            assert!(
+                lz4_flex::decompress_size_prepended(&loose).expect("LZ4") == content,
+                "{literals}"
+            );
+        }
+    }
+}
