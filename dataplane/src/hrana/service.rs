@@ -298,6 +298,7 @@ impl<T: Target> Service<T> {
         if !stream.holds_turn() {
             database.pay_for(finished.work.result_bytes()).await;
         }
+        stream.texts.settle();
         let baton = (!closes).then(|| {
             let lease = lease.unwrap_or_else(|| self.streams.open(database.id(), database.secret()));
             lease.give_back(stream, Instant::now())

@@ -41,6 +41,8 @@ pub struct Texts {
     /// No hash table, which would stay as large as it ever was when texts are closed and count no more.
     by_id: BTreeMap<i32, Arc<str>>,
     bytes: usize,
+    /// Of texts that were closed while the request that runs still has them.
+    closed_bytes: usize,
     counted: Option<(Arc<Stored>, DatabaseId)>,
 }
 
@@ -55,6 +57,7 @@ impl Texts {
         Texts {
             by_id: BTreeMap::new(),
             bytes: 0,
+            closed_bytes: 0,
             counted: Some((Arc::clone(node), database)),
         }
     }
@@ -82,16 +85,25 @@ impl Texts {
         Ok(())
     }
 
-    /// Forgets a text, if it is there.
+    /// Forgets a text, if it is there. One that was resolved and is still held counts until [`Texts::settle`].
     pub fn close(&mut self, id: i32) {
         if let Some(sql) = self.by_id.remove(&id) {
             self.bytes -= sql.len();
-            self.give_back(sql.len() + TEXT_OVERHEAD);
+            match Arc::strong_count(&sql) {
+                1 => self.give_back(sql.len() + TEXT_OVERHEAD),
+                _ => self.closed_bytes += sql.len() + TEXT_OVERHEAD,
+            }
         }
     }
 
+    /// The request is over, and has let go of the texts that it closed.
+    pub(super) fn settle(&mut self) {
+        let closed = std::mem::take(&mut self.closed_bytes);
+        self.give_back(closed);
+    }
+
     fn give_back(&self, bytes: usize) {
-        if let Some((node, database)) = &self.counted {
+        if let Some((node, database)) = self.counted.as_ref().filter(|_| bytes > 0) {
             node.0.lock().remove(Some(*database), bytes as u64);
         }
     }
@@ -118,10 +130,7 @@ impl Texts {
 
 impl Drop for Texts {
     fn drop(&mut self) {
-        if !self.is_empty() {
-            let held = self.bytes + self.by_id.len() * TEXT_OVERHEAD;
-            self.give_back(held);
-        }
+        self.give_back(self.bytes + self.by_id.len() * TEXT_OVERHEAD + self.closed_bytes);
     }
 }
 
@@ -183,6 +192,23 @@ mod tests {
         streams[0].close(1);
         drop(full(many).expect("room again"));
         drop(streams);
+        assert_eq!(node.0.lock().all(), 0);
+    }
+
+    #[test]
+    fn a_closed_text_counts_as_long_as_its_request_has_it() {
+        let node = Arc::default();
+        let mut texts = Texts::of(&node, DatabaseId::random());
+        let use_and_close = |texts: &mut Texts| {
+            texts.store(1, "x".repeat(1000)).expect("room");
+            let _planned = texts.resolve(None, Some(1)).expect("stored");
+            texts.close(1);
+            assert_eq!(node.0.lock().all(), 1000 + TEXT_OVERHEAD as u64);
+        };
+        use_and_close(&mut texts);
+        texts.settle();
+        use_and_close(&mut texts);
+        drop(texts);
         assert_eq!(node.0.lock().all(), 0);
     }
 
