@@ -21,7 +21,6 @@ use crate::database::{
 };
 use crate::room::{Room, Share};
 use bytes::Bytes;
-use futures::TryFutureExt;
 use orion_api::hrana::{self, Batch, Outcome, PipelineRequest, ReadPolicy};
 use orion_api::{Code, DatabaseId, Kind, NodeId};
 use std::borrow::Cow;
@@ -305,15 +304,22 @@ impl<T: Target> Service<T> {
         });
         let (fresh, share) = finished.work.into_outcomes();
         // What is replayed did not run, and so has taken no room.
-        let reserve = |bytes| self.reserve(database, bytes).map_err(was_done_before);
         let (outcomes, share) = match &finished.idempotency {
             Some(Recorded::Replayed(reply)) => {
-                let share = reserve(reply.len() as u64).await?;
+                // It is in memory already, where nothing would count it while it waited.
+                let mut share = self.share(database);
+                if !share.try_take(reply.len() as u64) {
+                    return Err(was_done_before());
+                }
+                share.refill(reply.len() as u64);
                 (Outcomes::Stored(reply.clone()), share)
             }
             Some(Recorded::ReplayedWithoutReply) => {
-                let share = reserve(requests as u64 * RESULT_BYTES).await?;
-                (Outcomes::Fresh(reply_was_not_kept(requests)), share)
+                let share = self.reserve(database, requests as u64 * RESULT_BYTES).await;
+                (
+                    Outcomes::Fresh(reply_was_not_kept(requests)),
+                    share.map_err(|_| was_done_before())?,
+                )
             }
             _ => (
                 Outcomes::Fresh(fresh),
@@ -453,9 +459,9 @@ pub fn idempotency_key(key: String, request: &PipelineRequest) -> Result<Idempot
 }
 
 /// In place of a refusal that says that nothing was done.
-fn was_done_before(refusal: Error) -> Error {
+fn was_done_before() -> Error {
     let message = "this was done before under its idempotency key, and the node has no room for its reply now (limits.reply_bytes_total); send it again later, with the same key";
-    Error::new(refusal.code, message)
+    Error::new(Code::Overloaded, message)
 }
 
 /// What another node could have answered, but for its stream, which only this one had.

@@ -8,6 +8,7 @@ use crate::database::idempotency;
 use crate::database::request::Erased;
 use crate::database::{Error, IdempotencyKey, Recorded};
 use crate::overlay::Snapshot;
+use crate::room::GRAIN;
 use crate::vfs::Batch;
 use bytes::Bytes;
 use orion_api::Code;
@@ -28,6 +29,8 @@ impl Queue {
     /// Asks the base before the request waits for the turn: with it, every other writer of the database would wait for the object store too.
     ///
     /// LIMIT: as long as a read of a page may take. Those who wait here are in no line: the limits of connections and bodies bound them.
+    /// LIMIT: a large reply is not kept meanwhile, since nothing would count it: it is read again, with the turn. Tested by
+    /// `no_large_reply_waits_in_line`.
     pub(in crate::database) async fn look_up(&self, key: &IdempotencyKey) -> Result<Box<Key>, Error> {
         let (record, asked) = (idempotency::record_key(key), key.clone());
         let (in_memory, snapshot) = self.in_memory(&record);
@@ -42,7 +45,9 @@ impl Queue {
                 .pages
                 .stored_record(&checkpoint, &record, &counted, now_ms())
                 .await;
-            stored = Some((checkpoint, value.map_err(|error| Error::read(&error))?));
+            let value = value.map_err(|error| Error::read(&error))?;
+            let is_small = value.as_ref().is_none_or(|value| value.len() as u64 <= GRAIN);
+            stored = is_small.then_some((checkpoint, value));
         }
         Ok(Box::new(Key {
             asked,

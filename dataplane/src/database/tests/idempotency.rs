@@ -344,6 +344,30 @@ async fn no_key_asks_the_object_store_while_it_has_the_turn() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn no_large_reply_waits_in_line() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let setup = Setup::start(dir.path(), |_| {}).await;
+    let send = || {
+        let (database, work) = (
+            Arc::clone(&setup.database),
+            Keyed(Script::new(&[INSERT]), 200_000),
+        );
+        tokio::spawn(async move { keyed_work(&database, "k", 1, work).await })
+    };
+    assert_eq!(recorded(send()).await, Some(Recorded::Stored));
+    setup.materialize().await;
+    let bases = &setup.node.home.group.pages.bases;
+    let turn = setup.database.queue.turn().await.expect("the turn");
+    let twin = send();
+    setup.until_waiting(1).await;
+    bases.close_idle(Duration::ZERO);
+    drop(turn);
+    assert!(matches!(recorded(twin).await, Some(Recorded::Replayed(reply)) if reply.len() > 200_000));
+    assert_eq!(bases.open_readers(), 1, "it was read again");
+    setup.node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_key_that_reaches_the_base_while_its_twin_waits_is_found() {
     let dir = tempfile::tempdir().expect("a folder");
     let setup = Setup::start(dir.path(), |_| {}).await;

@@ -3,6 +3,7 @@
 use super::client::{Client, PATIENCE, post, until};
 use super::fixture::{Server, baton, closed, open, plain, serve_impatiently};
 use crate::http::HttpSettings;
+use crate::room::Share;
 use std::time::Duration;
 
 /// Twenty million bytes, and a third more as base64.
@@ -89,6 +90,34 @@ async fn what_writes_or_is_on_a_stream_is_undone_and_not_run_twice() {
     let results = on_stream.json()["results"].clone();
     assert_eq!(results[1]["error"]["code"], "ORION_OVERLOADED");
     assert_eq!(results[2]["response"]["result"]["rows"][0][0]["value"], "7");
+}
+
+#[tokio::test]
+async fn a_reply_that_is_replayed_waits_for_no_room() {
+    let server = plain().await;
+    server.pipeline(&closed(&["CREATE TABLE t (a)"])).await;
+    let keyed = closed(&["INSERT INTO t VALUES (1) RETURNING zeroblob(100000)"]).to_string();
+    let send = || {
+        server.send(
+            "POST",
+            "/app/v2/pipeline",
+            &[("x-orion-idempotency-key", "k")],
+            keyed.clone(),
+        )
+    };
+    assert_eq!(send().await.status, 200);
+    let replies = server.http.service.replies();
+    let mut others = Share::of(replies);
+    others.cover(replies.limit());
+    let refused = send().await;
+    assert_eq!(
+        (refused.status, refused.code().as_str()),
+        (503, "ORION_OVERLOADED")
+    );
+    assert!(refused.body.contains("was done before"), "{}", refused.body);
+    assert_eq!(replies.counts().0, 0, "nobody has waited");
+    drop(others);
+    assert_eq!(send().await.status, 200);
 }
 
 #[tokio::test]
