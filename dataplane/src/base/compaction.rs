@@ -32,6 +32,10 @@ use tokio::time::Instant;
 /// Merges of one base at once: new tables do not wait for a large one, which takes minutes.
 const AT_ONCE: usize = 2;
 
+/// LIMIT: tables or runs in one merge, but for that of all runs. Up to 24 MiB of each are in memory: three reads, which `blocks` lets
+/// be eight times their stored size. Tested by `many_tables_are_merged_a_few_at_a_time`.
+const SOURCES_MAX: usize = 8;
+
 /// Polls that find a merge waiting for its worker, at which it is taken for failing: one that does not fail is taken up at the next.
 const WAITS_MAX: usize = 20;
 
@@ -86,6 +90,7 @@ pub(super) async fn compact(
 fn options(options: &Options) -> CompactorOptions {
     let tiers = SizeTieredCompactionSchedulerOptions {
         min_compaction_sources: options.tables_max.clamp(2, 4),
+        // Not `SOURCES_MAX`: with so many runs of one size SlateDB merges no new tables, and the writer would stop.
         max_compaction_sources: 64,
         ..SizeTieredCompactionSchedulerOptions::default()
     };
@@ -100,8 +105,7 @@ fn options(options: &Options) -> CompactorOptions {
             compactions_poll_interval: options.compaction_poll,
             max_concurrent_compactions: AT_ONCE,
             max_subcompactions: 1,
-            // For each of up to 64 tables and all at the beginning: one is merged while the next comes. In memory up to eight times as
-            // much (`blocks`).
+            // For each source, and all at the beginning: one is merged while the next comes.
             bytes_to_fetch: 1 << 20,
             max_fetch_tasks: 2,
             compression_codec: Some(CompressionCodec::Lz4),
@@ -174,14 +178,18 @@ struct Scheduler {
     progress: Arc<Progress>,
 }
 
-/// A merge, if there is anything to do for it.
-type Step = fn(&CompactorStateView) -> Option<CompactionSpec>;
+/// A part of the merge of all tables.
+#[derive(Clone, Copy)]
+enum Step {
+    NewTables,
+    Runs,
+}
 
 /// INVARIANT: the long merge has no new table. SlateDB merges those in one compaction at a time: the next ones would pile up for hours,
 /// and stop the writer. Tested by `a_writer_goes_on_beside_the_merge_of_all_tables`.
 ///
 /// LIMIT: where the first step does not end, the next leader knows nothing of the second.
-const OF_ALL: [Step; 2] = [of_new_tables, of_runs];
+const OF_ALL: [Step; 2] = [Step::NewTables, Step::Runs];
 
 /// Into a run of their own.
 fn of_new_tables(state: &CompactorStateView) -> Option<CompactionSpec> {
@@ -197,6 +205,14 @@ fn of_runs(state: &CompactorStateView) -> Option<CompactionSpec> {
     let sources = Vec::from_iter(runs.iter().map(|run| SourceId::SortedRun(run.id)));
     let oldest = runs.last()?.id;
     (sources.len() > 1).then(|| CompactionSpec::new(sources, oldest))
+}
+
+/// Of its oldest sources, which are the last.
+fn narrowed(merge: CompactionSpec) -> CompactionSpec {
+    match (merge.sources().last_chunk::<SOURCES_MAX>(), merge.destination()) {
+        (Some(oldest), Some(destination)) => CompactionSpec::new(oldest.to_vec(), destination),
+        _ => merge,
+    }
 }
 
 impl CompactionScheduler for Scheduler {
@@ -216,18 +232,30 @@ impl CompactionScheduler for Scheduler {
                 progress.fails.notify_one();
             }
         }
+        let mut steps = progress.steps.lock();
         while active.is_empty()
-            && let Some(step) = progress.steps.lock().pop_front()
+            && let Some(step) = steps.pop_front()
         {
-            if let Some(merge) = step(state) {
+            let merge = match step {
+                Step::NewTables => {
+                    if state.manifest().l0().len() > SOURCES_MAX {
+                        steps.push_front(step);
+                    }
+                    of_new_tables(state).map(narrowed)
+                }
+                Step::Runs => of_runs(state),
+            };
+            if let Some(merge) = merge {
                 return vec![merge];
             }
         }
-        let proposed = self.choice.propose(state);
+        let mut proposed = self.choice.propose(state);
+        // Steps would wait for a merge of runs, which may outlast this compaction's time.
+        proposed.retain(|merge| steps.is_empty() || merge.has_l0_sources());
         if proposed.is_empty() && active.is_empty() {
             progress.idle.notify_one();
         }
-        proposed
+        proposed.into_iter().map(narrowed).collect()
     }
 
     fn validate(&self, state: &CompactorStateView, spec: &CompactionSpec) -> Result<(), slatedb::Error> {

@@ -4,7 +4,7 @@ use super::*;
 use crate::base::writer::TABLES_HIGH;
 use crate::base::{Error, Kind};
 use crate::node::tests::until;
-use crate::store::Garbled;
+use crate::store::{Area, Garbled, Operation};
 use std::sync::Arc;
 
 #[tokio::test]
@@ -264,5 +264,27 @@ async fn a_writer_goes_on_beside_the_merge_of_all_tables() {
     for (number, version) in [(1, 100), (20, 3), (30, 2), (40, 1)] {
         assert_page(&bases, &at, number, version).await;
         assert_page(&bases, &after, number, version).await;
+    }
+}
+
+#[tokio::test]
+async fn many_tables_are_merged_a_few_at_a_time() {
+    for tables in [Tables::Due, Tables::All] {
+        let (store, database) = (Store::memory(), DatabaseId::random());
+        let bases = Bases::new(store.clone(), options());
+        let mut writer = bases.writer(database, EPOCH).await.expect("open");
+        for number in 1..=22 {
+            materialize(&mut writer, number.into(), [1, number + 1].into_iter()).await;
+        }
+        let written = || store.metrics().count(Operation::Put, Area::Compacted).requests;
+        let before = written();
+        bases.merge(database, EPOCH, tables).await.expect("merged");
+        // Of eight, eight and six; and of these three runs.
+        assert_eq!(written() - before, 3 + u64::from(tables == Tables::All));
+        let at = materialize(&mut writer, 23, 24..=24).await;
+        assert_page(&bases, &at, 1, 22).await;
+        for number in 1..=22 {
+            assert_page(&bases, &at, number + 1, number.into()).await;
+        }
     }
 }
