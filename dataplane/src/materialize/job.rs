@@ -6,7 +6,7 @@ use crate::clock::now_ms;
 use crate::entry::{self, Kind};
 use crate::group::{self, Group};
 use crate::overlay::{Pages, Snapshot};
-use crate::page::{Image, PageNo};
+use crate::page::{Image, PageNo, PageSize};
 use crate::pause;
 use bytes::Bytes;
 use orion_api::Version;
@@ -14,8 +14,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Instant;
 
-/// Pages resolved at once: bounds what a large overlay takes in memory.
-const PAGES_AT_ONCE: usize = 1024;
+/// Of the pages that are resolved at once: bounds what a large overlay takes in memory.
+const BYTES_AT_ONCE: usize = 4 << 20;
 
 /// Of the pages and records that a small materialization writes.
 const SMALL_BYTES: u64 = 1 << 20;
@@ -83,7 +83,7 @@ async fn attempt(
     // `attempts_with_a_page_that_cannot_be_read_write_nothing`.
     if database.is_stuck.load(Ordering::Relaxed) {
         let snapshot = database.published.load_full();
-        for part in changed(&snapshot).chunks(PAGES_AT_ONCE) {
+        for part in changed(&snapshot).chunks(pages_at_once(&snapshot)) {
             resolve(&group.pages, &snapshot, part.to_vec()).await?;
         }
     }
@@ -226,7 +226,7 @@ pub(crate) async fn store(
 
 /// Reads what [`store`] would read for the snapshot's pages, and writes nothing.
 pub(crate) async fn check(pages: &Arc<Pages>, snapshot: &Arc<Snapshot>) -> Result<(), Error> {
-    for part in changed(snapshot).chunks(PAGES_AT_ONCE) {
+    for part in changed(snapshot).chunks(pages_at_once(snapshot)) {
         resolve(pages, snapshot, part.to_vec()).await?;
     }
     Ok(())
@@ -239,6 +239,10 @@ pub(crate) fn is_small(snapshot: &Snapshot) -> bool {
     images.max(snapshot.overlay_bytes) <= SMALL_BYTES
 }
 
+fn pages_at_once(snapshot: &Snapshot) -> usize {
+    BYTES_AT_ONCE / snapshot.extent.page_size.unwrap_or(PageSize::DEFAULT).len()
+}
+
 fn changed(snapshot: &Snapshot) -> Vec<(PageNo, Version)> {
     snapshot.slots().map(|(no, slot)| (no, slot.version)).collect()
 }
@@ -246,7 +250,7 @@ fn changed(snapshot: &Snapshot) -> Vec<(PageNo, Version)> {
 /// What changed, and what is gone.
 async fn write_pages(pages: &Arc<Pages>, snapshot: &Arc<Snapshot>, writer: &mut Writer) -> Result<(), Error> {
     fail::fail_point!("materialize::before_pages");
-    for part in changed(snapshot).chunks(PAGES_AT_ONCE) {
+    for part in changed(snapshot).chunks(pages_at_once(snapshot)) {
         let images = resolve(pages, snapshot, part.to_vec()).await?;
         writer.put_pages(images).await?;
     }

@@ -17,6 +17,9 @@ use tokio_util::task::AbortOnDropHandle;
 /// Pages that are given at a time. As many as the base gives at once.
 const AT_ONCE: u32 = 256;
 
+/// Fewer of large pages: a client that does not read keeps them in memory.
+const BYTES_AT_ONCE: u32 = 1 << 20;
+
 /// Such ranges are asked for together up to this. One after the other a store 60 ms away gives 8 MB a second; with more, a slow link lets all of them run out of their time.
 const AHEAD_BYTES: usize = 4 << 20;
 
@@ -100,14 +103,15 @@ impl Walk {
         let Some(first) = self.next.filter(|first| *first <= count) else {
             return Ok(Vec::new());
         };
-        let last_of = |first: u32| count.min(first.saturating_add(AT_ONCE - 1));
+        let page_size = self.snapshot.extent.page_size.unwrap_or(PageSize::DEFAULT);
+        let at_once = AT_ONCE.min(BYTES_AT_ONCE / page_size.bytes());
+        let last_of = |first: u32| count.min(first.saturating_add(at_once - 1));
         let last = last_of(first);
         // Who fails or leaves half-way asks for all of them again.
         let mut ahead = std::mem::take(&mut self.ahead);
-        let page_bytes = self.snapshot.extent.page_size.unwrap_or(PageSize::DEFAULT).len();
-        let ranges = (AHEAD_BYTES / (AT_ONCE as usize * page_bytes)).max(1);
+        let ranges = AHEAD_BYTES / (at_once as usize * page_size.len());
         for first in (first..=count)
-            .step_by(AT_ONCE as usize)
+            .step_by(at_once as usize)
             .take(ranges)
             .skip(ahead.len())
         {
