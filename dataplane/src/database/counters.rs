@@ -2,6 +2,7 @@
 
 use super::crowd::Crowd;
 use super::pins::Pins;
+use super::unpublished::Unpublished;
 use crate::sql::Statistics;
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
@@ -37,6 +38,8 @@ pub struct Counters {
     pub(crate) crowd: Arc<Crowd>,
     /// What open transactions keep of old versions.
     pub(super) pins: Arc<Pins>,
+    /// What large commits have on their way.
+    pub(super) unpublished: Arc<Unpublished>,
     /// Seconds from the proposal of an entry to its outcome.
     pub commit_seconds: Histogram,
     /// Requests merged into an entry.
@@ -116,6 +119,7 @@ impl Counters {
             pauses_micros: AtomicU64::new(0),
             crowd,
             pins: Arc::default(),
+            unpublished: Arc::default(),
             // 50 µs to 26 s.
             commit_seconds: Histogram::new(exponential_buckets(0.000_05, 2.0, 20)),
             entry_requests: Histogram::new(exponential_buckets(1.0, 2.0, 10)),

@@ -17,6 +17,7 @@
 
 use super::Error;
 use super::answer::Answers;
+use super::unpublished::Charge;
 use crate::entry::Record;
 use crate::overlay::{Pages, Patience, Prior, Snapshot};
 use crate::page::{Chain, Extent, Image, PageNo, PageSize, zeros};
@@ -147,6 +148,8 @@ pub(super) struct Waiting {
     pub(super) answers: Answers,
     /// Set when Raft answered.
     pub(super) landed: bool,
+    /// Of a large one, until then.
+    pub(super) charge: Option<Charge>,
 }
 
 /// All layers. Behind the lock of the queue.
@@ -156,6 +159,8 @@ pub(super) struct Head {
     pub(super) flights: VecDeque<Waiting>,
     pub(super) fresh: Option<Layer>,
     pub(super) fresh_bytes: u64,
+    /// Once they were many.
+    pub(super) fresh_charge: Option<Charge>,
     pub(super) fresh_records: Vec<Record>,
     pub(super) fresh_answers: Answers,
     /// Requests in `fresh`.
@@ -183,6 +188,7 @@ impl Head {
             flights: VecDeque::new(),
             fresh: None,
             fresh_bytes: 0,
+            fresh_charge: None,
             fresh_records: Vec::new(),
             fresh_answers: Answers::default(),
             fresh_requests: 0,
@@ -310,6 +316,9 @@ impl Head {
         let is_there = mark.version == self.version();
         self.fresh = mark.fresh.filter(|_| is_there);
         self.fresh_bytes = if is_there { mark.fresh_bytes } else { 0 };
+        if let Some(charge) = &mut self.fresh_charge {
+            charge.shrink_to(self.fresh_bytes);
+        }
     }
 
     /// A record that is on its way, if there is one.
@@ -354,6 +363,7 @@ impl Head {
             flight: Arc::clone(&flight),
             answers,
             landed: false,
+            charge: self.fresh_charge.take(),
         });
         (flight, below)
     }
@@ -387,6 +397,7 @@ impl Head {
         self.flights.clear();
         self.fresh = None;
         self.fresh_bytes = 0;
+        self.fresh_charge = None;
         self.fresh_requests = 0;
         self.fresh_records.clear();
         self.base = published;

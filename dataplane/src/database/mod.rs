@@ -32,6 +32,7 @@ mod stream;
 #[cfg(test)]
 mod tests;
 mod threads;
+mod unpublished;
 mod work;
 
 pub use crate::sql::Access;

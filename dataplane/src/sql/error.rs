@@ -322,6 +322,10 @@ fn of_fault(fault: &Fault) -> (Kind, Option<String>) {
             "the database may not grow further; a DELETE from a full-text index or an R-tree needs room too",
         ),
         Fault::Refused(Refusal::TooLarge) => with(Kind::TooLarge, TOO_LARGE),
+        Fault::Refused(Refusal::Crowded) => with(
+            Kind::TooLarge,
+            "the transaction was rolled back: large commits on their way fill the memory that this node has for them (twice materialize.node_overlay_bytes); run it again later, or in smaller parts",
+        ),
         Fault::Refused(Refusal::ReadOnly) => with(Kind::ReadOnly, "this connection may not write"),
         Fault::Interrupted => with(Kind::Interrupted, "interrupted"),
         Fault::HeapFull => with(

@@ -63,6 +63,8 @@ pub enum Refusal {
     ReadOnly,
     /// The transaction is too large: `SQLITE_FULL`, noted as too large.
     TooLarge,
+    /// It is too large beside those of other databases that are on their way: the same.
+    Crowded,
 }
 
 /// Why a page could not be had.

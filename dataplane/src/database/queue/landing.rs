@@ -55,7 +55,7 @@ impl Queue {
             else {
                 return;
             };
-            waiting.landed = true;
+            (waiting.landed, waiting.charge) = (true, None);
             let answers = std::mem::take(&mut waiting.answers);
             if let Err(error) = &result {
                 head.failed.get_or_insert_with(|| error.clone());

@@ -272,7 +272,8 @@ impl Queue {
 
     /// True while the overlay, or those of all databases together, are at their limit, or cannot become smaller.
     ///
-    /// LIMIT: what is on its way through Raft comes on top: two transactions of a database at most, if they are large.
+    /// LIMIT: what is on its way through Raft comes on top: two transactions of a database at most, if they are large, and what
+    /// `unpublished` lets all of them have.
     pub(super) fn is_overlay_full(&self) -> bool {
         let most = self.options.overlay_node_bytes;
         self.is_own_overlay_full() || self.groups.overlay_bytes_before(most) >= most

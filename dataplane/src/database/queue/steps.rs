@@ -7,6 +7,7 @@ use super::landing::not_applied;
 use super::{Commits, Queue};
 use crate::database::backend::Began;
 use crate::database::head::{Head, HeadView, Mark};
+use crate::database::unpublished::Charge;
 use crate::overlay::Patience;
 use crate::vfs::{Batch, Refusal};
 use std::sync::Arc;
@@ -107,6 +108,13 @@ impl Queue {
             .is_some_and(|commits| commits.first <= head.version());
         if fresh > most || (is_in_several && own > most) {
             return Err(Refusal::TooLarge);
+        }
+        if fresh > self.options.entry_bytes {
+            let new = || Charge::new(&self.counters.unpublished);
+            let limit = self.options.overlay_node_bytes.saturating_mul(2);
+            if !head.fresh_charge.get_or_insert_with(new).try_set(fresh, limit) {
+                return Err(Refusal::Crowded);
+            }
         }
         head.step(batch);
         let version = head.version().next();

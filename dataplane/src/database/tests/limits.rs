@@ -3,6 +3,7 @@
 use super::{Setup, on, run};
 use crate::database::Access;
 use crate::database::counters::Counted;
+use crate::database::unpublished::Charge;
 use crate::entry::Limits;
 use crate::sql::Kind;
 use futures::future::{join_all, maybe_done};
@@ -62,6 +63,30 @@ async fn a_transaction_beyond_its_limit_is_a_typed_error_and_leaves_nothing() {
         .as_ref()
         .expect("inserted");
     assert_eq!(setup.number(COUNT).await, 100);
+    setup.node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn large_commits_of_all_databases_have_a_limit_together() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let setup = Setup::start(dir.path(), |options| {
+        options.database.overlay_node_bytes = 32 << 20
+    })
+    .await;
+    let queue = &setup.database.queue;
+    let unpublished = &queue.counters.unpublished;
+    // Another database's, beyond the limit as it is alone.
+    let mut others = Charge::new(unpublished);
+    assert!(others.try_set(100 << 20, 64 << 20));
+    let (small, large) = (many(400, 4_000), many(1_000, 4_000));
+    let results = setup.run(&[&small, &large]).await;
+    results[0].as_ref().expect("small beside the limit");
+    let error = results[1].as_ref().expect_err("no room");
+    assert!(error.message().contains("run it again later"), "{error:?}");
+    assert_eq!(setup.number(COUNT).await, 400);
+    others.shrink_to(50 << 20);
+    setup.run(&[&large]).await[0].as_ref().expect("there is room");
+    assert_eq!(unpublished.bytes(), 50 << 20, "what has landed counts no more");
     setup.node.stop().await;
 }
 
