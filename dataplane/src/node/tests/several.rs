@@ -1340,14 +1340,7 @@ async fn a_change_of_members_whose_client_left_before_its_turn_is_not_made() {
         .check_roles(&BTreeMap::new())
         .await
         .expect("the next one's turn");
-    assert!(
-        group
-            .metrics()
-            .membership_config
-            .membership()
-            .get_node(&learner.node)
-            .is_some()
-    );
+    assert!(members_of(&node).contains_key(&learner.node));
     node.stop().await;
 }
 
