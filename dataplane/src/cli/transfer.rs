@@ -46,7 +46,10 @@ pub(super) async fn export(client: &Client, name: &DatabaseName, path: &Path) ->
         match client.copy_database(name, |piece| part.write_all(&piece)).await {
             // Of a read that says nothing.
             Err(error) if error.kind() == Kind::CommitUnknown => {
-                anyhow::bail!("{}; no file was made, run it again", crate::causes::text(&error))
+                anyhow::bail!(
+                    "{}; no file was made: run it again, and if it ends so again the server's log says why",
+                    crate::causes::text(&error)
+                )
             }
             copied => Ok(copied?),
         }

@@ -15,7 +15,7 @@ use crate::store::{Area, Operation};
 use crate::{entry, group};
 use async_trait::async_trait;
 use bytes::Bytes;
-use futures::{StreamExt, stream};
+use futures::{StreamExt, TryStreamExt, stream};
 use openraft::ServerState;
 use orion_api::admin::{
     AppliedObject, BlobMetrics, ChangeDatabase, ChangeFormatLevel, ChangeLeader, ChangeMembers,
@@ -304,6 +304,10 @@ impl Admin for NodeAdmin {
         let pages = stream::try_unfold(walk, |mut walk| async move {
             let some = walk.next(|_, image| image).await.map_err(io::Error::other)?;
             Ok::<_, io::Error>((!some.is_empty()).then(|| (Bytes::from(some.concat()), walk)))
+        });
+        // The reply has begun: its client sees only that it breaks off.
+        let pages = pages.inspect_err(move |error| {
+            tracing::warn!(database = %name, error = causes::text(error), "an export ends half-way");
         });
         Ok(Copy {
             bytes,
