@@ -106,6 +106,14 @@ impl Budget {
         self.take(grown.saturating_sub(bytes))
     }
 
+    /// So many `bytes` of the results are gone.
+    pub(super) fn give_back(&mut self, bytes: u64) {
+        self.taken = self.taken.saturating_sub(bytes);
+        if let Some(share) = self.share.as_mut().filter(|share| !share.is_free()) {
+            share.cover(self.taken);
+        }
+    }
+
     /// No more results may come, and no error that follows is for want of room.
     pub(super) fn use_up(&mut self) {
         (self.result_bytes, self.found_no_room) = (self.taken, false);

@@ -12,6 +12,7 @@
 
 use super::arguments::borrowed;
 use super::pieces::{self, Pieces};
+use super::statement::row_bytes;
 use super::{Args, Budget, Code, Connection, Error, Value};
 use rusqlite::types::ValueRef;
 use std::io::{self, Write};
@@ -57,7 +58,7 @@ pub(super) trait Source {
 struct Limited<'a> {
     connection: &'a mut Connection,
     budget: &'a Budget,
-    /// Of the newest rows, which have their room until the next are asked for.
+    /// Of the newest rows, which have their room until they are written.
     newest: &'a mut Budget,
 }
 
@@ -103,12 +104,16 @@ impl Source for Limited<'_> {
                 }
                 rows => rows?,
             };
-            for row in &rows {
+            let count = rows.len() as i64;
+            let mut last = None;
+            for row in rows {
+                // Its room is for its text now: a dump must not find the node full of its own rows.
+                self.newest.give_back(row_bytes(&row));
                 let values: Vec<ValueRef<'_>> = row.iter().skip(added.iter().len()).map(borrowed).collect();
                 take(&values)?;
+                last = row.into_iter().next();
             }
-            let count = rows.len() as i64;
-            from = match (rowid, rows.last().and_then(|row| row.first())) {
+            from = match (rowid, last) {
                 _ if count < at_once => return Ok(()),
                 (Some(_), Some(Value::Integer(i64::MAX)) | None) => return Ok(()),
                 (Some(_), Some(Value::Integer(rowid))) => rowid + 1,

@@ -447,6 +447,20 @@ fn values(row: &Row<'_>, budget: &mut Budget) -> rusqlite::Result<Option<Vec<Val
     Ok(Some(values))
 }
 
+/// What [`values`] has counted for a row that is for no reply.
+pub(super) fn row_bytes(row: &[Value]) -> u64 {
+    let bytes = |value: &Value| match value {
+        Value::Text(text) => text.len(),
+        Value::Blob(blob) => blob.len(),
+        _ => 0,
+    };
+    ROW_OVERHEAD
+        + row
+            .iter()
+            .map(|value| VALUE_OVERHEAD + bytes(value) as u64)
+            .sum::<u64>()
+}
+
 /// SQLite may have to copy a text to end it with a zero, and rusqlite panics where it gets no memory for that.
 pub(super) fn value_of<'r>(row: &'r Row<'_>, index: usize) -> rusqlite::Result<ValueRef<'r>> {
     quietly(|| row.get_ref(index)).unwrap_or_else(|| Err(failure(rusqlite::ffi::SQLITE_NOMEM)))

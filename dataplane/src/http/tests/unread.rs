@@ -121,6 +121,19 @@ async fn a_reply_that_is_replayed_waits_for_no_room() {
 }
 
 #[tokio::test]
+async fn a_dump_needs_no_more_room_than_its_text() {
+    let server = plain().await;
+    let fill = "CREATE TABLE t AS WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 100) \
+        SELECT printf('%.*c', 60000, 'x') FROM n";
+    server.pipeline(&closed(&[fill])).await;
+    let replies = server.http.service.replies();
+    let mut others = Share::of(replies);
+    others.cover(replies.limit() - 7_000_000);
+    let reply = server.send("GET", "/app/dump", &[], "").await;
+    assert_eq!((reply.status, reply.body.len() > 6_000_000), (200, true));
+}
+
+#[tokio::test]
 async fn a_dump_takes_of_the_same_room() {
     let server = serve_impatiently(HttpSettings::default(), Duration::from_millis(20)).await;
     let fill = "CREATE TABLE t AS SELECT zeroblob(8000000) AS a";
