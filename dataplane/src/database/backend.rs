@@ -26,6 +26,8 @@ pub(super) struct ConnectionBackend {
     is_brief: AtomicBool,
     /// A write was refused because something came between where its transaction began and it.
     is_overtaken: AtomicBool,
+    /// A commit found no room beside those of other databases.
+    is_crowded: AtomicBool,
     began: Mutex<Began>,
     /// Why no transaction may begin.
     unconfirmed: Mutex<Option<String>>,
@@ -50,6 +52,7 @@ impl ConnectionBackend {
             rested_micros: AtomicU64::new(0),
             is_brief: AtomicBool::new(false),
             is_overtaken: AtomicBool::new(false),
+            is_crowded: AtomicBool::new(false),
             began: Mutex::new(Began::Nowhere),
             unconfirmed: Mutex::default(),
         })
@@ -109,9 +112,16 @@ impl ConnectionBackend {
         self.is_overtaken.swap(false, Ordering::Relaxed)
     }
 
+    /// Whether one was refused, since the last call, for want of room beside those of other databases.
+    pub(super) fn take_crowded(&self) -> bool {
+        self.is_crowded.swap(false, Ordering::Relaxed)
+    }
+
     fn refused(&self, why: Refusal) -> Refusal {
-        if why == Refusal::Stale {
-            self.is_overtaken.store(true, Ordering::Relaxed);
+        match why {
+            Refusal::Stale => self.is_overtaken.store(true, Ordering::Relaxed),
+            Refusal::Crowded => self.is_crowded.store(true, Ordering::Relaxed),
+            _ => {}
         }
         why
     }

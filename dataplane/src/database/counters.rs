@@ -72,6 +72,11 @@ impl Counters {
         }
     }
 
+    /// Bytes of the pages that large commits have on their way through Raft.
+    pub fn unpublished_bytes(&self) -> u64 {
+        self.unpublished.bytes()
+    }
+
     /// A pause begins.
     pub(super) fn count_pause(&self, pause: Duration) {
         let micros = u64::try_from(pause.as_micros()).unwrap_or(u64::MAX);

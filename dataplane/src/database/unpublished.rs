@@ -1,23 +1,39 @@
 //! Pages that SQLite has committed and the group has not applied yet, of all databases of the node. They have left SQLite's heap and
 //! are in no overlay, so neither's limit counts them. Members get what the leader has, and are bounded with it.
 //!
-//! LIMIT: only those of more than one entry's bytes count; what is small beside the limit is never refused, nor is who is alone. Tested by
-//! `large_commits_of_all_databases_have_a_limit_together`.
+//! LIMIT: only those of more than one entry's bytes count. What is small beside the limit is never refused, nor is the oldest charge, so
+//! that of many that grow together one gets to its end. Tested by `large_commits_of_all_databases_have_a_limit_together`.
 
 use parking_lot::Mutex;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// Up to this part of the limit a share is small.
+/// Up to this part of the limit a charge is small.
 const SMALL_PARTS: u64 = 32;
 
-/// Their bytes.
+/// All charges.
 #[derive(Debug, Default)]
-pub(super) struct Unpublished(Mutex<u64>);
+pub(super) struct Unpublished(Mutex<State>);
 
-/// Those of one layer, until this is dropped.
+#[derive(Debug, Default)]
+struct State {
+    bytes: u64,
+    /// The numbers of those that have any.
+    holders: BTreeSet<u64>,
+    made: u64,
+}
+
+impl Unpublished {
+    pub(super) fn bytes(&self) -> u64 {
+        self.0.lock().bytes
+    }
+}
+
+/// The pages of one layer, until this is dropped.
 #[derive(Debug)]
 pub(super) struct Charge {
     all: Arc<Unpublished>,
+    number: u64,
     bytes: u64,
 }
 
@@ -26,26 +42,38 @@ impl Charge {
     pub(super) fn new(all: &Arc<Unpublished>) -> Charge {
         Charge {
             all: Arc::clone(all),
+            number: 0,
             bytes: 0,
         }
     }
 
-    /// It is of so many `bytes` from now on; false, and as before, if all together would be more than `limit`.
-    pub(super) fn try_set(&mut self, bytes: u64, limit: u64) -> bool {
+    /// It is of so many `bytes` at least; false, and as before, if all together would be more than `limit`.
+    pub(super) fn try_grow_to(&mut self, bytes: u64, limit: u64) -> bool {
+        let more = bytes.saturating_sub(self.bytes);
         let all = &mut *self.all.0.lock();
-        let others = *all - self.bytes;
-        let fits = bytes <= self.bytes.max(limit / SMALL_PARTS) || others == 0 || others + bytes <= limit;
-        if fits {
-            (*all, self.bytes) = (others + bytes, bytes);
+        let is_oldest = all.holders.first().is_none_or(|first| *first == self.number);
+        let fits = more == 0 || bytes <= limit / SMALL_PARTS || is_oldest || all.bytes + more <= limit;
+        if fits && more > 0 {
+            if self.bytes == 0 {
+                all.made += 1;
+                self.number = all.made;
+                all.holders.insert(self.number);
+            }
+            all.bytes += more;
+            self.bytes = bytes;
         }
         fits
     }
 
-    /// It is of no more than so many `bytes`.
+    /// It is of so many `bytes` at most.
     pub(super) fn shrink_to(&mut self, bytes: u64) {
         let less = self.bytes.saturating_sub(bytes);
-        *self.all.0.lock() -= less;
+        let all = &mut *self.all.0.lock();
+        all.bytes -= less;
         self.bytes -= less;
+        if self.bytes == 0 {
+            all.holders.remove(&self.number);
+        }
     }
 }
 
@@ -56,8 +84,18 @@ impl Drop for Charge {
 }
 
 #[cfg(test)]
-impl Unpublished {
-    pub(super) fn bytes(&self) -> u64 {
-        *self.0.lock()
+mod tests {
+    use super::*;
+
+    #[test]
+    fn of_those_that_grow_together_the_oldest_goes_on() {
+        let all = Arc::default();
+        let [mut first, mut second, mut third] = [(); 3].map(|()| Charge::new(&all));
+        assert!(first.try_grow_to(50, 100) && second.try_grow_to(50, 100));
+        assert!(!second.try_grow_to(51, 100) && !third.try_grow_to(10, 100));
+        assert!(first.try_grow_to(200, 100));
+        drop(first);
+        assert!(second.try_grow_to(200, 100));
+        assert_eq!(all.bytes(), 200);
     }
 }

@@ -252,6 +252,12 @@ impl Numbers {
         )?;
         gauge(
             encoder,
+            "orion_commit_unpublished_bytes",
+            "Pages of large commits that are on their way through Raft",
+            node.databases.counters().unpublished_bytes(),
+        )?;
+        gauge(
+            encoder,
             "orion_overlay_databases",
             "Databases with such changes",
             dirty.len() as u64,

@@ -288,6 +288,9 @@ impl Error {
 
 const TOO_LARGE: &str = "the transaction, or all that its request commits, changes more than the limit of a transaction; use smaller ones, or raise transaction_bytes";
 
+/// Why a commit is refused that would be taken at another time.
+pub(crate) const CROWDED: &str = "large commits on their way fill the memory that this node has for them (twice materialize.node_overlay_bytes); run it again later, or in smaller parts";
+
 /// Codes with which the file answers; any other has its own reason.
 fn is_a_consequence(extended: c_int) -> bool {
     matches!(
@@ -322,9 +325,9 @@ fn of_fault(fault: &Fault) -> (Kind, Option<String>) {
             "the database may not grow further; a DELETE from a full-text index or an R-tree needs room too",
         ),
         Fault::Refused(Refusal::TooLarge) => with(Kind::TooLarge, TOO_LARGE),
-        Fault::Refused(Refusal::Crowded) => with(
+        Fault::Refused(Refusal::Crowded) => (
             Kind::TooLarge,
-            "the transaction was rolled back: large commits on their way fill the memory that this node has for them (twice materialize.node_overlay_bytes); run it again later, or in smaller parts",
+            Some(format!("the transaction was rolled back: {CROWDED}")),
         ),
         Fault::Refused(Refusal::ReadOnly) => with(Kind::ReadOnly, "this connection may not write"),
         Fault::Interrupted => with(Kind::Interrupted, "interrupted"),

@@ -40,6 +40,7 @@ pub(crate) use budget::reply_bytes;
 pub use connection::{Connection, InterruptHandle};
 pub(crate) use dump::terminator;
 pub use dump::{DumpError, dump};
+pub(crate) use error::CROWDED;
 pub use error::{Code, Error, Kind, Loss};
 pub use facts::{Classification, TransactionStep};
 pub(crate) use file::dump_file;

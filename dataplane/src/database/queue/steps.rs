@@ -112,7 +112,11 @@ impl Queue {
         if fresh > self.options.entry_bytes {
             let new = || Charge::new(&self.counters.unpublished);
             let limit = self.options.overlay_node_bytes.saturating_mul(2);
-            if !head.fresh_charge.get_or_insert_with(new).try_set(fresh, limit) {
+            if !head
+                .fresh_charge
+                .get_or_insert_with(new)
+                .try_grow_to(fresh, limit)
+            {
                 return Err(Refusal::Crowded);
             }
         }

@@ -10,7 +10,7 @@ use crate::database::counters::Counted;
 use crate::database::request::{Erased, Started, lodge};
 use crate::database::{Error, Position, Progress};
 use crate::entry::Limits;
-use crate::sql::{Connection, Role};
+use crate::sql::{CROWDED, Connection, Role};
 use orion_api::Code;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -190,6 +190,7 @@ impl Queue {
         writer.connection.begin_unit();
         writer.backend.take_overtaken();
         let progress = writer.resume(&mut *request, pace);
+        let was_crowded = writer.backend.take_crowded();
         debug_assert_ne!(progress, Progress::NeedsTurn, "the shared writer has the turn");
         if progress == Progress::NeedsPatience {
             request.begin_anew();
@@ -203,6 +204,13 @@ impl Queue {
         if let Some(error) = writer.connection.in_doubt() {
             self.undo(before);
             request.reply(Err(Error::undone(&error)), None);
+            return Ran::Undone(None);
+        }
+        // As a whole, so that it can be sent again: under a key its error would else be kept as its reply.
+        if was_crowded {
+            self.undo(before);
+            let message = format!("nothing was done: {CROWDED}");
+            request.reply(Err(Error::new(Code::Overloaded, message)), None);
             return Ran::Undone(None);
         }
         if !request.keep() {

@@ -77,9 +77,13 @@ async fn large_commits_of_all_databases_have_a_limit_together() {
     let unpublished = &queue.counters.unpublished;
     // Another database's, beyond the limit as it is alone.
     let mut others = Charge::new(unpublished);
-    assert!(others.try_set(100 << 20, 64 << 20));
+    assert!(others.try_grow_to(100 << 20, 64 << 20));
     let (small, large) = (many(400, 4_000), many(1_000, 4_000));
-    let results = setup.run(&[&small, &large]).await;
+    let refused = setup.try_run(&[&small, &large]).await.expect_err("no room");
+    assert_eq!(refused.code, Code::Overloaded, "{refused}");
+    assert_eq!((setup.number(COUNT).await, unpublished.bytes()), (0, 100 << 20));
+    // What a stream has committed stays.
+    let results = on(&setup.stream(), &[&small, &large]).await.expect("it runs");
     results[0].as_ref().expect("small beside the limit");
     let error = results[1].as_ref().expect_err("no room");
     assert!(error.message().contains("run it again later"), "{error:?}");
