@@ -98,7 +98,12 @@ pub(crate) async fn follow<E: Error + Send + 'static>(
     let mut said = String::new();
     let mut looks = tokio::time::interval(LOOK);
     while stop.run_until_cancelled(looks.tick()).await.is_some() {
-        let trouble = match tokio::task::spawn_blocking(look.clone()).await {
+        // Who stops waits for no file system that hangs.
+        let looking = tokio::task::spawn_blocking(look.clone());
+        let Some(looked) = stop.run_until_cancelled(looking).await else {
+            return;
+        };
+        let trouble = match looked {
             Ok(Ok(is_new)) => {
                 if is_new {
                     tracing::info!("the certificates for {whose} have changed");
