@@ -169,13 +169,17 @@ fn choose_who_leaves(entries: &mut [Entry<'_>], membership: Option<&Membership>,
         }
     }
     for set in sets {
+        let is_like = |other: &MemberSet| other.name != set.name && other.role == set.role;
+        let of_others = entries
+            .iter()
+            .filter(|entry| entry.fate == Fate::Stays && entry.set.is_some_and(is_like));
+        let mut kept: Vec<&MemberSeen> = of_others.map(|entry| entry.seen).collect();
         let mut of_set: Vec<&mut Entry<'_>> = entries
             .iter_mut()
             .filter(|entry| entry.name.set == set.name && entry.fate == Fate::Stays)
             .collect();
         let has_left = |entry: &Entry<'_>| may_have_left(entry) || is_removed(entry, membership);
-        let mut kept: Vec<&MemberSeen> = Vec::new();
-        while kept.len() < set.replicas as usize {
+        for _ in 0..set.replicas {
             let candidates = of_set.iter().enumerate().filter(|(_, entry)| !has_left(entry));
             let best = candidates.min_by_key(|(_, entry)| {
                 let leads = membership.is_some_and(|membership| entry.leads(membership));

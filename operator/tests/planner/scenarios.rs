@@ -786,6 +786,21 @@ fn a_group_that_shrinks_keeps_members_that_are_apart() {
 }
 
 #[test]
+fn a_set_that_shrinks_keeps_apart_from_the_voters_of_others() {
+    let mut world = World::new(json!([voters("a", 2), voters("b", 3)]));
+    world.settle(40);
+    world.change(json!([voters("a", 2), voters("b", 1)]));
+    let mut observed = world.observed();
+    for (seen, zone) in observed.members.values_mut().zip(["x", "y", "x", "y", "z"]) {
+        seen.pod.as_mut().unwrap().zone = Some(zone.into());
+    }
+    let members = world.plan_of(&observed).status.members.into_iter();
+    let staying = members.filter(|member| member.state != Some(MemberState::Leaving));
+    let pods: Vec<String> = staying.map(|member| member.pod).collect();
+    assert_eq!(pods, ["g-a-0-0", "g-a-1-0", "g-b-4-0"]);
+}
+
+#[test]
 fn a_disk_that_was_kept_stays_whatever_is_said_later() {
     let mut world = settled(3);
     world.change(with_disks(1, "Retain"));
