@@ -24,6 +24,9 @@ const VALUE_OVERHEAD: u64 = size_of::<Value>() as u64;
 /// What a row costs besides its values.
 const ROW_OVERHEAD: u64 = size_of::<Vec<Value>>() as u64;
 
+/// A longer text is counted before it is copied as what it will be, which may be three times as much.
+const LONG_TEXT_BYTES: usize = 1 << 20;
+
 /// What is wanted of a result.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Wanted {
@@ -432,6 +435,7 @@ fn values(row: &Row<'_>, budget: &mut Budget) -> rusqlite::Result<Option<Vec<Val
     for index in 0..count {
         let value = value_of(row, index)?;
         let bytes = match value {
+            ValueRef::Text(text) if text.len() > LONG_TEXT_BYTES => bytes_as_utf8(text),
             ValueRef::Text(bytes) | ValueRef::Blob(bytes) => bytes.len() as u64,
             _ => 0,
         };
@@ -466,6 +470,22 @@ pub(super) fn value_of<'r>(row: &'r Row<'_>, index: usize) -> rusqlite::Result<V
     quietly(|| row.get_ref(index)).unwrap_or_else(|| Err(failure(rusqlite::ffi::SQLITE_NOMEM)))
 }
 
+/// How long [`owned`] makes a text.
+fn bytes_as_utf8(text: &[u8]) -> u64 {
+    if str::from_utf8(text).is_ok() {
+        return text.len() as u64;
+    }
+    let replaced = |invalid: &[u8]| {
+        invalid
+            .first()
+            .map_or(0, |_| char::REPLACEMENT_CHARACTER.len_utf8())
+    };
+    let chunks = text
+        .utf8_chunks()
+        .map(|chunk| chunk.valid().len() + replaced(chunk.invalid()));
+    chunks.sum::<usize>() as u64
+}
+
 pub(super) fn owned(value: ValueRef<'_>) -> Value {
     match value {
         ValueRef::Null => Value::Null,
@@ -477,5 +497,17 @@ pub(super) fn owned(value: ValueRef<'_>) -> Value {
             Err(_) => String::from_utf8_lossy(text).into_owned(),
         }),
         ValueRef::Blob(blob) => Value::Blob(Bytes::copy_from_slice(blob)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    proptest::proptest! {
+        #[test]
+        fn a_text_is_as_long_as_was_counted(text: Vec<u8>) {
+            proptest::prop_assert_eq!(bytes_as_utf8(&text), String::from_utf8_lossy(&text).len() as u64);
+        }
     }
 }
