@@ -82,10 +82,7 @@ async fn attempt(
     // INVARIANT: a page that cannot be read does not fill the object store with those before it, at each attempt. Tested by
     // `attempts_with_a_page_that_cannot_be_read_write_nothing`.
     if database.is_stuck.load(Ordering::Relaxed) {
-        let snapshot = database.published.load_full();
-        for part in changed(&snapshot).chunks(pages_at_once(&snapshot)) {
-            resolve(&group.pages, &snapshot, part.to_vec()).await?;
-        }
+        check(&group.pages, &database.published.load_full()).await?;
     }
     let base = match open {
         Some(base) => base,
