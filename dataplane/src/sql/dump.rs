@@ -337,11 +337,11 @@ impl<S: Source, W: Write> Dump<'_, S, W> {
             )?
             .into_iter()
             .filter_map(|row| match row.into_iter().next() {
-                Some(Value::Text(column)) => Some(quoted(&column, '"')),
+                Some(Value::Text(column)) => Some(quoted(&column)),
                 _ => None,
             })
             .collect();
-        let table = quoted(name, '"');
+        let table = quoted(name);
         let rowid = self.rowid_of(name)?;
         if is_virtual && !self.source.takes_rows(&table) {
             return Ok(());
@@ -418,7 +418,7 @@ impl<S: Source, W: Write> Dump<'_, S, W> {
         if self.rows(shadow, &args)?.is_empty() {
             return Ok(());
         }
-        let all = format!("SELECT k, v FROM {} WHERE k <> 'version'", quoted(&config, '"'));
+        let all = format!("SELECT k, v FROM {} WHERE k <> 'version'", quoted(&config));
         for row in self.rows(&all, &Args::NONE)? {
             let mut text = format!("INSERT INTO {table}({table}, rank) VALUES(").into_bytes();
             if let [key, value] = row.as_slice() {
@@ -508,18 +508,9 @@ pub(crate) fn terminator(sql: &str) -> &'static str {
     }
 }
 
-/// `text` between quotes, those inside doubled.
-fn quoted(text: &str, quote: char) -> String {
-    let mut out = String::with_capacity(text.len() + 2);
-    out.push(quote);
-    for character in text.chars() {
-        if character == quote {
-            out.push(quote);
-        }
-        out.push(character);
-    }
-    out.push(quote);
-    out
+/// A name between double quotes, those inside doubled.
+fn quoted(name: &str) -> String {
+    format!("\"{}\"", name.replace('"', "\"\""))
 }
 
 /// The value as an SQL literal that SQLite reads back as the same value.
