@@ -154,11 +154,17 @@ async fn serve(path: &std::path::Path) -> (String, Arc<Server>) {
     (url, server)
 }
 
-/// Runs a script; what it printed, and how it ended.
-async fn shell(text: &str) -> (String, anyhow::Result<()>) {
+/// A shell, its server, and the directory that has the database until it is dropped.
+async fn connect() -> (Session, Arc<Server>, tempfile::TempDir) {
     let directory = tempfile::tempdir().expect("a directory");
     let (url, server) = serve(directory.path()).await;
-    let mut session = Session::new(Client::new(&url, None).expect("valid"), Mode::List);
+    let session = Session::new(Client::new(&url, None).expect("valid"), Mode::List);
+    (session, server, directory)
+}
+
+/// Runs a script; what it printed, and how it ended.
+async fn shell(text: &str) -> (String, anyhow::Result<()>) {
+    let (mut session, server, _directory) = connect().await;
     let mut out = Vec::new();
     let result = script(&mut session, text.as_bytes(), &mut out).await;
     assert!(
@@ -232,9 +238,7 @@ async fn a_script_stops_at_its_first_error_and_says_so() {
 
 #[tokio::test]
 async fn nothing_runs_unasked_after_a_stream_has_expired() {
-    let directory = tempfile::tempdir().expect("a directory");
-    let (url, server) = serve(directory.path()).await;
-    let mut session = Session::new(Client::new(&url, None).expect("valid"), Mode::List);
+    let (mut session, server, _directory) = connect().await;
     let mut out = Vec::new();
     let insert = "INSERT INTO t VALUES (1);";
     // Each line, whether the stream has expired before it, what it is told, and the next prompt.
@@ -270,9 +274,7 @@ async fn nothing_runs_unasked_after_a_stream_has_expired() {
 
 #[tokio::test]
 async fn an_error_leaves_no_half_of_a_statement() {
-    let directory = tempfile::tempdir().expect("a directory");
-    let (url, _server) = serve(directory.path()).await;
-    let mut session = Session::new(Client::new(&url, None).expect("valid"), Mode::List);
+    let (mut session, _server, _directory) = connect().await;
     let mut out = Vec::new();
     let pasted = "CREATE TABLE t AS SELECT 1 AS id;\nSELECT nosuch; DELETE FROM t\nWHERE id = 2;";
     assert!(entered(&mut session, pasted, &mut out).await.is_err());
@@ -283,9 +285,7 @@ async fn an_error_leaves_no_half_of_a_statement() {
 
 #[tokio::test]
 async fn a_script_whose_output_is_closed_has_failed() {
-    let directory = tempfile::tempdir().expect("a directory");
-    let (url, _server) = serve(directory.path()).await;
-    let mut session = Session::new(Client::new(&url, None).expect("valid"), Mode::List);
+    let (mut session, _server, _directory) = connect().await;
     let (_, mut closed) = std::io::pipe()
         .map(|(reader, writer)| (drop(reader), writer))
         .expect("a pipe");
