@@ -31,6 +31,8 @@ const ALL_TROUBLE: Trouble = Trouble {
     garbage: 40,
     lost_request: 40,
     lost_reply: 40,
+    no_bucket: 0,
+    foreign: 0,
 };
 
 fn store(server: &S3Server) -> Store {
@@ -307,4 +309,32 @@ async fn a_store_that_is_away_is_unavailable_and_wrong_keys_are_denied_until_the
     );
     let errors = store.metrics().count(Operation::Get, Area::Names).errors;
     assert_eq!(errors, 2);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn what_is_not_the_stores_own_answer_is_an_outage() {
+    let server = S3Server::start(9).await.expect("server");
+    let (store, path) = (store(&server), "db/object".into());
+    store.put_if_absent(&path, "content".into()).await.expect("put");
+    for (no_bucket, foreign) in [(1000, 0), (0, 1000)] {
+        server.make(Trouble {
+            no_bucket,
+            foreign,
+            ..Trouble::default()
+        });
+        for outcome in [
+            store.get(&path).await.map(drop),
+            store.list(&"db".into()).await.map(drop),
+            store.delete_all(vec![path.clone()]).await,
+            store
+                .put_if_absent(&"db/other".into(), "content".into())
+                .await
+                .map(drop),
+        ] {
+            assert_eq!(
+                outcome.map_err(|error| error.kind()),
+                Err(orion::store::Kind::Unavailable)
+            );
+        }
+    }
 }

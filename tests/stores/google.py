@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """The XML API's upload of an object (https://cloud.google.com/storage/docs/xml-api/put-object-upload) in front of
-fake-gcs-server, which knows it by the JSON API only: google.py <port> <port of the emulator>. Everything else goes on as it came.
+fake-gcs-server, which knows it by the JSON API only: google.py <port> <port of the emulator>. A missing object gets that API's
+code (https://cloud.google.com/storage/docs/xml-api/reference-status). Everything else goes on as it came.
 """
 
 import http.client
@@ -48,7 +49,10 @@ class Front(http.server.BaseHTTPRequestHandler):
 
     def pass_on(self):
         headers = {name: value for name, value in self.headers.items() if name.lower() not in OF_CONNECTION}
-        self.reply(*ask(self.command, self.path, headers, self.body()))
+        status, headers, body = ask(self.command, self.path, headers, self.body())
+        if status == 404:
+            headers, body = [("content-type", "application/xml")], b"<Error><Code>NoSuchKey</Code></Error>"
+        self.reply(status, headers, body)
 
     do_GET = do_HEAD = do_DELETE = do_POST = pass_on
 

@@ -8,6 +8,7 @@
 //! | `gs://bucket/prefix` | Google Cloud Storage |
 //! | `az://container/prefix` | Azure Blob Storage (`az://account@container/prefix` is not read: the account is a credential) |
 
+use super::answers::Checking;
 use super::credentials::{self, CredentialsError};
 use super::directory::Directory;
 use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey, S3ConditionalPut};
@@ -322,7 +323,7 @@ pub(super) fn open_s3_over(
         Credentials::Directory(directory) => builder.with_credentials(credentials::s3(directory)?),
         Credentials::Keys { id, secret } => builder.with_access_key_id(id).with_secret_access_key(&secret.0),
     };
-    Ok(Arc::new(builder.build()?))
+    Ok(Arc::new(builder.with_http_connector(Checking).build()?))
 }
 
 /// The server's URL with the bucket in its host's name; None where it has an address and no name.
@@ -360,7 +361,7 @@ fn open_google(config: &Config) -> Result<Arc<dyn ObjectStore>, ConfigError> {
         Credentials::Directory(directory) => builder.with_credentials(credentials::google(directory)?),
         Credentials::Keys { .. } => return Err(config.incomplete("a service account's key (as a file)")),
     };
-    Ok(Arc::new(builder.build()?))
+    Ok(Arc::new(builder.with_http_connector(Checking).build()?))
 }
 
 fn open_azure(config: &Config) -> Result<Arc<dyn ObjectStore>, ConfigError> {
@@ -397,7 +398,7 @@ fn open_azure(config: &Config) -> Result<Arc<dyn ObjectStore>, ConfigError> {
         }
         Credentials::Keys { id, secret } => builder.with_account(id).with_access_key(&secret.0),
     };
-    Ok(Arc::new(builder.build()?))
+    Ok(Arc::new(builder.with_http_connector(Checking).build()?))
 }
 
 fn below_prefix(objects: Arc<dyn ObjectStore>, url: &Url) -> Result<Arc<dyn ObjectStore>, ConfigError> {

@@ -4,9 +4,10 @@
 //! pages in it, `owner` keeps the chains in it, the log archive will keep entries in it.
 //!
 //! INVARIANT: no decision here or above is taken from the text of an error. What the stores report is mapped
-//! to a [`Kind`] from types alone; what no type tells apart counts as unavailable, because asking again is safe
+//! to a [`Kind`] from types and the protocols' codes alone; what no type tells apart counts as unavailable, because asking again is safe
 //! for every operation of this module and wrong data is not.
 
+mod answers;
 mod config;
 mod credentials;
 mod directory;

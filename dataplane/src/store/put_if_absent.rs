@@ -45,7 +45,7 @@ pub(super) async fn put_if_absent(store: &Store, path: &Path, content: Bytes) ->
         match store.get(path).await {
             Ok(Some(found)) if found == content => return Ok(PutOutcome::Ours),
             Ok(Some(found)) => return Ok(PutOutcome::Exists(found)),
-            // S3 answers 409 while a conflicting request is still undecided: "exists", and nothing to read.
+            // A store may answer 409 while a conflicting request is still undecided: "exists", and nothing to read.
             Ok(None) if attempt < ATTEMPTS => attempt += 1,
             Ok(None) if failure.kind() == Kind::Conflict => return Err(failure.into_unavailable()),
             Ok(None) => return Err(failure),

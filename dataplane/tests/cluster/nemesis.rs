@@ -161,6 +161,8 @@ fn trouble(rng: &mut SmallRng) -> Trouble {
         slow: little(),
         lost_request: little(),
         lost_reply: little(),
+        no_bucket: little(),
+        foreign: little(),
         ..Trouble::default()
     };
     let none = Trouble::default();

@@ -47,6 +47,10 @@ pub struct Trouble {
     pub lost_request: u32,
     /// The request is done, and then the connection breaks.
     pub lost_reply: u32,
+    /// Refused with 404 NoSuchBucket.
+    pub no_bucket: u32,
+    /// Answered by a proxy, with 200 and a page of its own.
+    pub foreign: u32,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -59,6 +63,8 @@ enum Fate {
     Garbage,
     LostRequest,
     LostReply,
+    NoBucket,
+    Foreign,
 }
 
 /// The server; it ends when this is dropped.
@@ -196,6 +202,14 @@ impl Front {
         match fate {
             Fate::Throttled => Ok(refusal(StatusCode::SERVICE_UNAVAILABLE, "SlowDown")),
             Fate::Failed => Ok(refusal(StatusCode::INTERNAL_SERVER_ERROR, "InternalError")),
+            Fate::NoBucket => Ok(refusal(StatusCode::NOT_FOUND, "NoSuchBucket")),
+            Fate::Foreign => {
+                let page = Response::builder()
+                    .header(header::CONTENT_TYPE, "text/html")
+                    .header(header::ETAG, "\"1\"");
+                page.body("<html>Back soon</html>".into())
+                    .map_err(io::Error::other)
+            }
             Fate::LostRequest => Err(io::ErrorKind::ConnectionReset.into()),
             Fate::Slow => {
                 tokio::time::sleep(Duration::from_millis(30)).await;
@@ -246,6 +260,8 @@ impl Front {
             (trouble.garbage, Fate::Garbage),
             (trouble.lost_request, Fate::LostRequest),
             (trouble.lost_reply, Fate::LostReply),
+            (trouble.no_bucket, Fate::NoBucket),
+            (trouble.foreign, Fate::Foreign),
         ] {
             if dice < share {
                 return fate;

@@ -1,0 +1,225 @@
+//! Which HTTP answers of a remote store are believed. `object_store` goes by the status: it takes any 404 for an object that is not there, and any
+//! 200 for a list, which is empty if it is none.
+//!
+//! INVARIANT: only the store itself says that an object is missing, or what a prefix has. A bucket that is gone for a moment, and a proxy's own page, are an
+//! outage: believed, they ended nodes, left holes in the archive, and cut recoveries short. Tested by `only_the_store_says_what_is_not_there` and
+//! `a_troubled_object_store_stops_only_writes_and_only_at_the_limit`.
+//! LIMIT: S3 and Google give no reason with the 404 to a HEAD.
+//!
+//! Codes: <https://docs.aws.amazon.com/AmazonS3/latest/API/ErrorResponses.html>, which Google's XML API shares, and
+//! <https://learn.microsoft.com/rest/api/storageservices/blob-service-error-codes>.
+
+use async_trait::async_trait;
+use http::header::CONTENT_TYPE;
+use http::{HeaderMap, Method, StatusCode, Uri};
+use object_store::ClientOptions;
+use object_store::client::{
+    HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpService,
+    ReqwestConnector,
+};
+
+/// Why an answer is not passed on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+enum Doubt {
+    #[error("the bucket does not exist; make it, or correct object_store.url")]
+    NoBucket,
+    #[error("what answered is no object store; check object_store.endpoint, and the proxies on the way")]
+    Foreign,
+    /// SlateDB would take it for an object that is there, find none, and try again without a pause.
+    #[error("another write of the object is under way")]
+    Undecided,
+}
+
+impl From<Doubt> for HttpError {
+    fn from(doubt: Doubt) -> HttpError {
+        let kind = match doubt {
+            // Not sent again.
+            Doubt::NoBucket => HttpErrorKind::Unknown,
+            // Sent again where that is safe.
+            Doubt::Foreign => HttpErrorKind::Interrupted,
+            Doubt::Undecided => HttpErrorKind::Request,
+        };
+        HttpError::new(kind, doubt)
+    }
+}
+
+/// Makes clients that check their answers. Not for requests of credentials, whose servers are no stores.
+#[derive(Debug)]
+pub(super) struct Checking;
+
+impl HttpConnector for Checking {
+    fn connect(&self, options: &ClientOptions) -> object_store::Result<HttpClient> {
+        Ok(HttpClient::new(Checked(
+            ReqwestConnector::default().connect(options)?,
+        )))
+    }
+}
+
+#[derive(Debug)]
+struct Checked(HttpClient);
+
+#[async_trait]
+impl HttpService for Checked {
+    async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
+        let asked = Asked::by(request.method(), request.uri());
+        let (head, body) = self.0.execute(request).await?.into_parts();
+        let is_document = match head.status {
+            StatusCode::NOT_FOUND | StatusCode::CONFLICT => true,
+            status => status.is_success() && matches!(asked, Asked::Document(_) | Asked::Change),
+        };
+        if !is_document {
+            asked.check(head.status, &head.headers, "")?;
+            return Ok(HttpResponse::from_parts(head, body));
+        }
+        let body = body.bytes().await?;
+        asked.check(head.status, &head.headers, &String::from_utf8_lossy(&body))?;
+        Ok(HttpResponse::from_parts(head, body.into()))
+    }
+}
+
+/// What a request is for.
+#[derive(Clone, Copy, Debug)]
+enum Asked {
+    Content,
+    Head,
+    /// XML with one of these in it.
+    Document(&'static [&'static str]),
+    Change,
+}
+
+impl Asked {
+    fn by(method: &Method, uri: &Uri) -> Asked {
+        let has = |wanted: &[&str]| {
+            uri.query()
+                .unwrap_or_default()
+                .split('&')
+                .any(|pair| wanted.contains(&pair))
+        };
+        match *method {
+            // Stores that are like S3 have several names for the root.
+            Method::GET if has(&["list-type=2"]) => Asked::Document(&["<ListBucket", "<IsTruncated"]),
+            Method::GET if has(&["comp=list"]) => Asked::Document(&["<EnumerationResults"]),
+            // `object_store` knows an error in this one, and sends it again.
+            Method::POST if has(&["delete", "delete="]) => Asked::Document(&["<Delete", "<Error"]),
+            Method::GET => Asked::Content,
+            Method::HEAD => Asked::Head,
+            _ => Asked::Change,
+        }
+    }
+
+    fn check(self, status: StatusCode, headers: &HeaderMap, body: &str) -> Result<(), Doubt> {
+        let is_page = || {
+            headers
+                .get(CONTENT_TYPE)
+                .is_some_and(|kind| kind.as_bytes().starts_with(b"text/html"))
+        };
+        match (status, self) {
+            (StatusCode::NOT_FOUND, _) => match (code(headers, body), self) {
+                (Some("NoSuchKey" | "NoSuchUpload" | "BlobNotFound"), _) | (None, Asked::Head) => Ok(()),
+                (Some("NoSuchBucket" | "ContainerNotFound"), _) => Err(Doubt::NoBucket),
+                _ => Err(Doubt::Foreign),
+            },
+            (StatusCode::CONFLICT, _) => match code(headers, body) {
+                Some("ConditionalRequestConflict" | "OperationAborted") => Err(Doubt::Undecided),
+                _ => Ok(()),
+            },
+            _ if !status.is_success() => Ok(()),
+            (_, Asked::Document(marks)) if !marks.iter().any(|mark| body.contains(mark)) => {
+                Err(Doubt::Foreign)
+            }
+            // Google calls its own answers to changes pages: empty ones, and those with XML.
+            (_, Asked::Change) if body.is_empty() || body.contains("Result") => Ok(()),
+            (_, Asked::Content | Asked::Head | Asked::Change) if is_page() => Err(Doubt::Foreign),
+            _ => Ok(()),
+        }
+    }
+}
+
+/// Of an error.
+fn code<'a>(headers: &'a HeaderMap, body: &'a str) -> Option<&'a str> {
+    match headers.get("x-ms-error-code") {
+        Some(code) => code.to_str().ok(),
+        None => Some(body.split_once("<Code>")?.1.split_once("</Code>")?.0.trim()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use Doubt::{Foreign, NoBucket, Undecided};
+
+    /// `answer` is a status, and a header or a body.
+    fn doubt(request: &str, answer: &str) -> Option<Doubt> {
+        let ((method, uri), (status, rest)) = (request.split_once(' ')?, answer.split_once(' ')?);
+        let header = rest
+            .split_once(": ")
+            .map(|(name, value)| (name.parse(), value.parse()));
+        let headers =
+            HeaderMap::from_iter(header.map(|(name, value)| (name.expect(rest), value.expect(rest))));
+        let asked = Asked::by(&method.parse().expect(method), &uri.parse().expect(uri));
+        let body = if headers.is_empty() { rest } else { "" };
+        asked.check(status.parse().expect(status), &headers, body).err()
+    }
+
+    #[test]
+    fn only_the_store_says_what_is_not_there() {
+        let (list, azure_list) = (
+            "GET /b?list-type=2&prefix=a",
+            "GET /c?restype=container&comp=list",
+        );
+        for (request, answer, expected) in [
+            ("GET /b/o", "404 <Error><Code>NoSuchKey</Code></Error>", None),
+            (
+                "GET /b/o",
+                "404 <Error><Code>NoSuchBucket</Code></Error>",
+                Some(NoBucket),
+            ),
+            ("GET /b/o", "404 page not found", Some(Foreign)),
+            (
+                "GET /b/o",
+                "200 content-type: text/html; charset=utf-8",
+                Some(Foreign),
+            ),
+            ("GET /b/o", "206 content-type: application/octet-stream", None),
+            ("GET /b/o", "403 content-type: text/html", None),
+            ("HEAD /b/o", "404 ", None),
+            ("HEAD /b/o", "200 content-type: text/html", Some(Foreign)),
+            ("POST /b?delete", "200 <Error><Code>SlowDown</Code></Error>", None),
+            ("HEAD /c/o", "404 x-ms-error-code: BlobNotFound", None),
+            (
+                "HEAD /c/o",
+                "404 x-ms-error-code: ContainerNotFound",
+                Some(NoBucket),
+            ),
+            ("PUT /b/o", "200 content-type: text/html", None),
+            (
+                "PUT /b/o",
+                "409 <Error><Code>ConditionalRequestConflict</Code></Error>",
+                Some(Undecided),
+            ),
+            ("PUT /c/o", "409 x-ms-error-code: BlobAlreadyExists", None),
+            ("POST /b?delete", "200 <DeleteResult/>", None),
+            ("POST /b?delete", "200 <html></html>", Some(Foreign)),
+            (
+                "POST /b?delete",
+                "404 <Error><Code>NoSuchBucket</Code></Error>",
+                Some(NoBucket),
+            ),
+            (
+                list,
+                "200 <?xml version='1.0'?><ListBucketResult xmlns=''/>",
+                None,
+            ),
+            (
+                list,
+                "200 <Error><Code>InternalError</Code></Error>",
+                Some(Foreign),
+            ),
+            (list, "200 ", Some(Foreign)),
+            (azure_list, "200 <EnumerationResults></EnumerationResults>", None),
+            (azure_list, "200 <html></html>", Some(Foreign)),
+        ] {
+            assert_eq!(doubt(request, answer), expected, "{request}: {answer}");
+        }
+    }
+}
