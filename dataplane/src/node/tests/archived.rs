@@ -1176,6 +1176,31 @@ async fn a_damaged_seed_loses_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_second_attempt_does_not_end_the_archive_where_it_was_garbled() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let node = node(dir.path()).await;
+    let mut writer = Writer::new(&node, Options::default());
+    for name in ["first", "second", "third"] {
+        create_with(&node, name, &["CREATE TABLE t (v)"]).await;
+        writer.archive().await;
+    }
+    let (store, group) = (node.store().clone(), node.home.group.name.clone());
+    node.stop().await;
+    let taking = Taking {
+        group,
+        incarnation: Incarnation(1),
+        operation: Uuid::new_v4(),
+    };
+    Chains::new(store.clone()).take(&taking).await.expect("taken");
+    let parts = chain(&store, 1).parts(0).await.expect("listed");
+    let garbled = Arc::new(crate::store::Garbled::new(store.objects()));
+    *garbled.next.lock() = vec![chain(&store, 1).life.object(parts[1].first); 2];
+    let outcome = recovery(&Store::wrap(garbled.clone()), dir.path()).run().await;
+    assert_eq!(outcome.expect("recovered").databases.len(), 3);
+    assert!(garbled.next.lock().is_empty());
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn nothing_is_recovered_on_a_store_without_conditions() {
     let dir = tempfile::tempdir().expect("a folder");
     let node = Node::start(options(dir.path())).await.expect("starts");
