@@ -91,8 +91,14 @@ pub(crate) async fn upload(
         let (part, further) = read.map_err(Error::io("read the local snapshot"))?;
         sum = further;
         bytes += part.len() as u64;
-        let path = folder.clone().join(format!("{parts:020}"));
-        store.put_if_absent(&path, part).await?;
+        let path = path_of(&folder, parts);
+        if let Err(error) = store.put_if_absent(&path, part).await {
+            // The next attempt has another folder. What cannot be deleted now goes with the snapshots of its age.
+            let _ = store
+                .delete_all((0..=parts).map(|part| path_of(&folder, part)).collect())
+                .await;
+            return Err(error.into());
+        }
         parts += 1;
     }
     fail::fail_point!("archive::before_snapshot_head");
@@ -111,6 +117,10 @@ pub(crate) async fn upload(
         taken_at_ms,
         folder,
     })
+}
+
+fn path_of(folder: &Path, part: u64) -> Path {
+    folder.clone().join(format!("{part:020}"))
 }
 
 /// With `sum` continued over it.
@@ -187,7 +197,7 @@ pub(crate) async fn download(store: &Store, stored: &Stored, file: &std::path::P
     let mut out = File::create(file).map_err(Error::io("create a file for a snapshot"))?;
     let (mut bytes, mut sum) = (0, Xxh3::new());
     for part in 0..head.parts {
-        let path = stored.folder.clone().join(format!("{part:020}"));
+        let path = path_of(&stored.folder, part);
         let found = store.get(&path).await?;
         let found = found.ok_or_else(|| Error::damaged(&path, "it is gone"))?;
         bytes += found.len() as u64;
@@ -265,7 +275,7 @@ mod tests {
         let head = download(&store, &stored, &to).await.expect("downloaded");
         assert_eq!((head.index, head.taken_at_ms, head.parts), (77, 5, 2));
         assert!(std::fs::read(&to).expect("there") == content);
-        let part = stored.folder.clone().join(format!("{:020}", 1));
+        let part = path_of(&stored.folder, 1);
         store.delete_all(vec![part.clone()]).await.expect("deleted");
         assert!(download(&store, &stored, &to).await.is_err(), "a part is gone");
         store.put_if_absent(&part, "x".into()).await.expect("put");
