@@ -149,6 +149,15 @@ spec:
               cache:
                 description: What each node keeps in memory of the object store.
                 properties:
+                  diskBytes:
+                    description: |-
+                      Pages that memory has no room for, on the member's disk, as far as 3Gi of that stay free; 4Gi where it is left out, 0 for none. The pods'
+                      memory needs a hundredth of it.
+                    maxLength: 32
+                    x-kubernetes-int-or-string: true
+                    x-kubernetes-validations:
+                    - message: write an amount as 10Gi, 500Mi, 500m or 1024
+                      rule: "string(self).matches('^[+]?([0-9]+([.][0-9]*)?|[.][0-9]+)(([KMGTPE]i)|[numkMGTPE]|([eE][-+]?[0-9]+))?$')"
                   pageBytes:
                     description: Pages of all databases; 128Mi where it is left out. Best twice what is in use. The pods' memory needs room for it.
                     maxLength: 32

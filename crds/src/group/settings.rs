@@ -393,7 +393,7 @@ fn of_a_node() -> Quantity {
     "512Mi".into()
 }
 
-/// What each node keeps in memory of the object store. A change restarts the members, one by one.
+/// What each node keeps of the object store. A change restarts the members, one by one.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[schemars(extend("x-kubernetes-validations" = CACHE_RULES))]
@@ -401,6 +401,10 @@ pub struct Cache {
     /// Pages of all databases; 128Mi where it is left out. Best twice what is in use. The pods' memory needs room for it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub page_bytes: Option<Quantity>,
+    /// Pages that memory has no room for, on the member's disk, as far as 3Gi of that stay free; 4Gi where it is left out, 0 for none. The pods'
+    /// memory needs a hundredth of it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub disk_bytes: Option<Quantity>,
     /// A cold database of up to half of this is read whole, and so much in five seconds; 64Mi where it is left out. 0 where the
     /// link to the object store has 100 Mbit/s or less.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -19,6 +19,9 @@ pub(super) const GROUP: &str = "default";
 /// A log that shows starts, stops and what a person must look at.
 pub(super) const LOG_FILTER: &str = "info,openraft=error,slatedb=warn,object_store=warn";
 
+/// With what the log needs it fits a disk of 10 GiB, and takes about 45 MiB of memory.
+pub(super) const DISK_CACHE_BYTES: u64 = 4 << 30;
+
 /// A tenth of a link of 1 Gbit/s.
 pub(super) const WAKING_BYTES: u32 = 64 << 20;
 

@@ -57,6 +57,8 @@ pub struct Config {
     pub object_store: store::Config,
     /// Pages kept in memory, of all databases.
     pub page_cache_bytes: u64,
+    /// Pages of a remote object store that are kept on the local disk.
+    pub disk_cache_bytes: u64,
     /// What is read whole of cold databases from a remote object store, in five seconds.
     pub waking_bytes: u32,
     /// Limits of a database that has none of its own.
@@ -217,6 +219,7 @@ impl Config {
         options.more_groups = self.more_groups.clone();
         options.page_cache_bytes = self.page_cache_bytes;
         if self.object_store.is_remote() {
+            options.disk_cache_bytes = self.disk_cache_bytes;
             options.base.waking_bytes = self.waking_bytes;
         }
         options.drop_retention = self.materialize.dropped_retention;

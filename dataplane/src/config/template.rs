@@ -53,6 +53,10 @@ object_store:
 # Pages kept in memory, of all databases.
 page_cache_bytes: {page_cache}
 
+# Pages of a remote object store that memory has no room for, on the disk of data_dir, as far as 3 GiB of that stay free. A
+# hundredth of it is taken of memory. 0 for none.
+disk_cache_bytes: {disk_cache}
+
 # A cold database of up to half of this is read whole from a remote object store; so much in five seconds. 0 for a slow link.
 waking_bytes: {waking}
 
@@ -145,6 +149,7 @@ log:
         attempt_ms = retry.attempt.as_millis(),
         total_ms = retry.total.as_millis(),
         page_cache = defaults::node().page_cache_bytes,
+        disk_cache = defaults::DISK_CACHE_BYTES,
         waking = defaults::WAKING_BYTES,
         size = limits.size_bytes,
         transaction = limits.transaction_bytes,

@@ -102,6 +102,7 @@ impl Collector for Numbers {
         self.log(encoder)?;
         self.databases(encoder)?;
         archive::encode(&self.node, encoder)?;
+        self.disk_cache(encoder)?;
         self.object_store(encoder)
     }
 }
@@ -287,6 +288,42 @@ impl Numbers {
             "Bytes in the page cache",
             node.pages().cache.bytes(),
         )
+    }
+
+    fn disk_cache(&self, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
+        let disk = self.node.pages().cache.disk();
+        let counts = disk.map(|disk| disk.counts()).unwrap_or_default();
+        let gauges = [
+            (
+                "orion_disk_cache_bytes",
+                "Bytes of the disk that pages are cached in",
+                counts.bytes,
+            ),
+            (
+                "orion_disk_cache_room_bytes",
+                "What that may grow to, beside the log",
+                counts.room_bytes,
+            ),
+        ];
+        let counters = [
+            ("orion_disk_cache_hits", "Pages that came from there", counts.hits),
+            (
+                "orion_disk_cache_misses",
+                "Pages that the object store was asked for",
+                counts.misses,
+            ),
+            (
+                "orion_disk_cache_errors",
+                "Reads and writes that the disk failed",
+                counts.errors,
+            ),
+        ];
+        for (name, help, value) in gauges {
+            gauge(encoder, name, help, value)?;
+        }
+        counters
+            .into_iter()
+            .try_for_each(|(name, help, value)| counter(encoder, name, help, value))
     }
 
     fn object_store(&self, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {

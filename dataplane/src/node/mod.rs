@@ -27,7 +27,7 @@ use crate::database::{Databases, SqlThreads};
 use crate::entry::{Limits, Policy, TokenKeys};
 use crate::group::{self, Group, Groups};
 use crate::log::{self, Disk};
-use crate::overlay::{PageCache, Pages, Walk, WalkError};
+use crate::overlay::{DiskCache, PageCache, Pages, Walk, WalkError};
 use crate::owner::Chains;
 use crate::peer::{self, Peers};
 use crate::store::Store;
@@ -207,8 +207,18 @@ impl Node {
         std::fs::create_dir_all(&temp_dir).map_err(io("create", &temp_dir))?;
         let store = Store::open(&options.store)?;
         let bases = Arc::new(Bases::new(store.clone(), options.base.clone()));
-        let cache = PageCache::new(options.page_cache_bytes);
-        let pages = Arc::new(Pages::new(cache, bases, Handle::current(), options.base_timeout));
+        let on_disk = (options.disk_cache_bytes > 0).then(|| DiskCache::start(dir, options.disk_cache_bytes));
+        // A disk without room for one more file must keep no node from starting.
+        let on_disk = on_disk.and_then(|started| {
+            started
+                .inspect_err(
+                    |error| tracing::warn!(%error, "no page is cached on the disk until the next start"),
+                )
+                .ok()
+        });
+        let cache = PageCache::over(options.page_cache_bytes, on_disk);
+        let pages = Pages::new(cache, bases, Handle::current(), options.base_timeout);
+        let pages = Arc::new(pages.with_warming(options.base.waking_bytes > 0));
         let (stop_peers, answers_peers) = (CancellationToken::new(), TaskTracker::new());
         let of_upkeep = Threads::of_upkeep().map_err(io("start the threads of upkeep for", dir))?;
         let upkeep = of_upkeep.handle();

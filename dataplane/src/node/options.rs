@@ -25,6 +25,8 @@ pub struct Options {
     pub base: base::Options,
     /// Bytes of the page cache.
     pub page_cache_bytes: u64,
+    /// Bytes of pages that are kept on the local disk.
+    pub disk_cache_bytes: u64,
     /// How long a read waits for the object store.
     pub base_timeout: Duration,
     /// Threads that run SQLite.
@@ -117,6 +119,7 @@ impl Options {
             log: log::Options::default(),
             base: base::Options::default(),
             page_cache_bytes: 128 << 20,
+            disk_cache_bytes: 0,
             base_timeout: Duration::from_secs(10),
             // More than cores, because a thread that waits for the object store runs nothing.
             sql_threads: 16,

@@ -1,9 +1,11 @@
 //! Page images of all databases of the node, up to a limit in bytes.
 
+use super::disk_cache::DiskCache;
 use crate::page::{Image, PageNo};
 use orion_api::{DatabaseId, Epoch, Version};
 use quick_cache::sync::Cache;
-use quick_cache::{OptionsBuilder, Weighter};
+use quick_cache::{DefaultHashBuilder, Lifecycle, OptionsBuilder, Weighter};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 /// The part of a full cache for pages that were used again. The rest holds what was read ahead until its reader comes to it: in the
@@ -11,16 +13,16 @@ use std::sync::atomic::{AtomicU64, Ordering};
 const HOT: f64 = 0.8;
 
 /// One content for ever: the page as the version left it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-struct Key {
-    database: DatabaseId,
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(super) struct Key {
+    pub(super) database: DatabaseId,
     epoch: Epoch,
-    version: Version,
-    no: PageNo,
+    pub(super) no: PageNo,
+    pub(super) version: Version,
 }
 
 impl Key {
-    fn new((database, epoch): (DatabaseId, Epoch), no: PageNo, version: Version) -> Key {
+    pub(super) fn new((database, epoch): (DatabaseId, Epoch), no: PageNo, version: Version) -> Key {
         Key {
             database,
             epoch,
@@ -40,10 +42,25 @@ impl Weighter<Key, Image> for Bytes {
     }
 }
 
+/// Where what is pushed out goes. Not what is removed: versions that nobody asks for any more would be most of it.
+#[derive(Clone, Debug)]
+struct Below(Option<Arc<DiskCache>>);
+
+impl Lifecycle<Key, Image> for Below {
+    type RequestState = ();
+
+    fn on_evict(&self, (): &mut (), key: Key, image: Image) {
+        if let Some(disk) = &self.0 {
+            disk.put(key, image);
+        }
+    }
+}
+
 /// The node's page cache.
 #[derive(Debug)]
 pub(crate) struct PageCache {
-    images: Cache<Key, Image, Bytes>,
+    images: Cache<Key, Image, Bytes, DefaultHashBuilder, Below>,
+    disk: Option<Arc<DiskCache>>,
     hits: AtomicU64,
     misses: AtomicU64,
 }
@@ -51,6 +68,11 @@ pub(crate) struct PageCache {
 impl PageCache {
     /// A cache of at most `bytes_max`.
     pub(crate) fn new(bytes_max: u64) -> PageCache {
+        PageCache::over(bytes_max, None)
+    }
+
+    /// The same, which leaves to `disk` what it has no room for.
+    pub(crate) fn over(bytes_max: u64, disk: Option<Arc<DiskCache>>) -> PageCache {
         let expected = (bytes_max / 4224).clamp(16, 1 << 20) as usize;
         let options = OptionsBuilder::new()
             .estimated_items_capacity(expected)
@@ -59,7 +81,8 @@ impl PageCache {
             .build();
         let options = options.expect("both capacities are given");
         PageCache {
-            images: Cache::with_options(options, Bytes, Default::default(), Default::default()),
+            images: Cache::with_options(options, Bytes, Default::default(), Below(disk.clone())),
+            disk,
             hits: AtomicU64::new(0),
             misses: AtomicU64::new(0),
         }
@@ -76,6 +99,15 @@ impl PageCache {
     /// Whether that is there. It counts as no use of it.
     pub(super) fn has(&self, of: (DatabaseId, Epoch), no: PageNo, version: Version) -> bool {
         self.images.contains_key(&Key::new(of, no, version))
+    }
+
+    /// The same in memory or on the disk.
+    pub(super) fn has_anywhere(&self, key: Key) -> bool {
+        self.images.contains_key(&key) || self.disk().is_some_and(|disk| disk.has(key))
+    }
+
+    pub(crate) fn disk(&self) -> Option<&Arc<DiskCache>> {
+        self.disk.as_ref()
     }
 
     /// Keeps an image whose checksum was verified.

@@ -27,7 +27,12 @@ impl Pages {
         let (Some(checkpoint), Some(size)) = (&snapshot.checkpoint, snapshot.extent.page_size) else {
             return images;
         };
-        let cold: Vec<PageNo> = changed.filter(|no| self.is_cold(snapshot, *no)).collect();
+        let is_near = |no| {
+            snapshot
+                .stored_key(no)
+                .is_some_and(|key| self.cache.has_anywhere(key))
+        };
+        let cold = Vec::from_iter(changed.filter(|no| self.is_cold(snapshot, *no) && !is_near(*no)));
         let requests = self.read_ahead.together(&cold, size).into_iter();
         let requests: Vec<_> = requests
             .map(|wanted| self.read_cold(snapshot, checkpoint, wanted))
@@ -39,7 +44,7 @@ impl Pages {
         images
     }
 
-    /// Whether a changed page needs the object store.
+    /// Whether a changed page needs more than what is in memory.
     pub(super) fn is_cold(&self, snapshot: &Snapshot, no: PageNo) -> bool {
         let lacks = |version| !self.cache.has((snapshot.database, snapshot.epoch), no, version);
         let slot = snapshot.slot(no);

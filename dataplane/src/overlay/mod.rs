@@ -13,7 +13,8 @@
 //!    zeros, because what the base holds there was cut off; else the base as of the checkpoint has it.
 //!
 //! Images are cached for the node under (database, epoch, page, version that wrote it). That key names
-//! exactly one content for ever, so nothing in the cache is ever invalid.
+//! exactly one content for ever, so nothing in the cache is ever invalid. What memory has no room for goes to the local disk, where the
+//! object store is a remote one.
 //!
 //! INVARIANT: applying a commit never reads the base and never waits for the object store: differences against
 //! it are kept as they came, and resolved at a read or at materialization.
@@ -21,6 +22,7 @@
 
 mod cache;
 mod cold;
+mod disk_cache;
 mod expiries;
 mod pages;
 mod read_ahead;
@@ -32,12 +34,14 @@ mod sum;
 mod tests;
 mod waits;
 mod walk;
+mod warming;
 
 pub(crate) use cache::PageCache;
+pub(crate) use disk_cache::DiskCache;
 pub(crate) use expiries::Expiries;
 pub(crate) use pages::{Pages, Patience, SnapshotView};
 pub(crate) use slot::{Content, Prior, Slot};
-pub(crate) use snapshot::{CHAIN_MAX, Footprint, Snapshot, StoredRecord};
+pub(crate) use snapshot::{CHAIN_MAX, Footprint, Snapshot, StoredRecord, remove_above};
 pub(crate) use sum::sum;
 pub(crate) use waits::LONG_MAX as LONG_WAITS_MAX;
 pub(crate) use walk::{Walk, WalkError};

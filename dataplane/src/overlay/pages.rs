@@ -1,13 +1,14 @@
-//! Getting the image of a page of a snapshot: cache, overlay, base.
+//! Getting the image of a page of a snapshot: cache, overlay, disk cache, base.
 
 use super::Expiries;
-use super::cache::PageCache;
+use super::cache::{Key, PageCache};
 use super::read_ahead::ReadAhead;
 use super::slot::{Content, Prior, Slot};
 use super::snapshot::Snapshot;
 use super::stored_keys::StoredKeys;
 use super::waits::Waits;
 use super::walk::Walked;
+use super::warming::Warming;
 use crate::base::{self, Bases, Checkpoint, StoredPage};
 use crate::page::{self, Delta, Extent, Image, PageNo};
 use crate::vfs::{ReadError, View};
@@ -27,6 +28,9 @@ const DISCARD_FROM: u64 = 128 << 10;
 /// By then brief readers, the materializer and the writer of a busy database have let go of the version.
 const DISCARD_AFTER: Duration = Duration::from_millis(20);
 
+/// LIMIT: records that are read for those who hold no thread meanwhile. Each may have 256 KiB.
+const RECORDS_AT_ONCE: usize = 256;
+
 /// What reading a page needs besides the snapshot; one for the node.
 pub(crate) struct Pages {
     pub(crate) cache: PageCache,
@@ -34,10 +38,13 @@ pub(crate) struct Pages {
     pub(crate) walked: Walked,
     pub(crate) stored_keys: StoredKeys,
     pub(super) read_ahead: ReadAhead,
+    /// None on a slow link.
+    pub(super) warming: Option<Arc<Warming>>,
     runtime: Handle,
     pub(super) waits: Waits,
     pub(super) cold_reads: Semaphore,
     spans: Semaphore,
+    records: Semaphore,
 }
 
 impl std::fmt::Debug for Pages {
@@ -56,10 +63,20 @@ impl Pages {
             bases,
             walked: Walked::default(),
             stored_keys: StoredKeys::new(),
+            warming: None,
             runtime,
             waits: Waits::new(base_timeout),
             cold_reads: Semaphore::new(super::cold::AT_ONCE),
             spans: Semaphore::new(super::read_ahead::SPANS_AT_ONCE),
+            records: Semaphore::new(RECORDS_AT_ONCE),
+        }
+    }
+
+    /// The same, which fetch large databases into the disk cache if the link to the object store `is_fast`.
+    pub(crate) fn with_warming(self, is_fast: bool) -> Pages {
+        Pages {
+            warming: is_fast.then(Arc::default),
+            ..self
         }
     }
 
@@ -242,6 +259,11 @@ impl Pages {
         if patience == Patience::None {
             return Err(ReadError::WouldWait { page: no });
         }
+        let (key, disk) = (Key::new(of, no, version), self.cache.disk());
+        if let Some(image) = disk.and_then(|disk| disk.get(key, zeros_len(snapshot))) {
+            self.cache.put(of, no, version, image.clone());
+            return Ok(image);
+        }
         let image = match self.fetch(snapshot, checkpoint, no)? {
             Some(page) if page.image.len() == zeros_len(snapshot) => page.image,
             Some(page) => {
@@ -267,6 +289,9 @@ impl Pages {
             let (bases, at) = (Arc::clone(&self.bases), *checkpoint);
             self.runtime.spawn(async move { bases.wake(&at).await });
         }
+        if let Some(warming) = self.warming(snapshot, no) {
+            self.runtime.spawn(warming);
+        }
         if let Some(span) = self.read_ahead.missed(snapshot.database, snapshot.extent, no) {
             let read = async {
                 let _turn = self.spans.acquire().await;
@@ -290,18 +315,13 @@ impl Pages {
     /// INVARIANT: under the version that a read of this snapshot would ask for, and not at all where it would not ask the base: what
     /// was overwritten or cut off since is no page of it. Tested by `every_page_of_every_pinned_version_is_what_was_committed`.
     pub(super) fn keep_stored(&self, snapshot: &Snapshot, pages: &[(PageNo, StoredPage)]) {
-        for (no, page) in pages {
-            let version = match snapshot.slot(*no) {
-                Some(slot) => slot.stored_version(),
-                None => snapshot.stored_version(*no),
-            };
-            if let Some(version) = version.filter(|_| page.image.len() == zeros_len(snapshot)) {
-                self.cache.put(
-                    (snapshot.database, snapshot.epoch),
-                    *no,
-                    version,
-                    page.image.clone(),
-                );
+        let of = (snapshot.database, snapshot.epoch);
+        for (no, page) in pages
+            .iter()
+            .filter(|(_, page)| page.image.len() == zeros_len(snapshot))
+        {
+            if let Some(key) = snapshot.stored_key(*no) {
+                self.cache.put(of, *no, key.version, page.image.clone());
             }
         }
     }
@@ -327,10 +347,11 @@ impl Pages {
     ) -> Result<Option<Bytes>, ReadError> {
         let read = self.waits.bounded_without_thread(async {
             self.stored_keys.learn(&self.bases, at, counted, now_ms).await?;
-            match self.stored_keys.lacks(at, key) {
-                true => Ok(None),
-                false => self.bases.record(at, key).await,
+            if self.stored_keys.lacks(at, key) {
+                return Ok(None);
             }
+            let _turn = self.records.acquire().await;
+            self.bases.record(at, key).await
         });
         // Connections to the object store belong to the runtime that opens them, which is not to be a client's loop.
         let read = TokioContext::new(read, self.runtime.clone());

@@ -7,7 +7,7 @@
 //!
 //! INVARIANT: the latest misses of the thread that asks can show a scan too: among those of many scans at once the node's show none. Tested by
 //! `many_scans_at_once_cost_what_each_does_alone`.
-//! LIMIT: a query that jumps about in a larger database takes a round trip for each page.
+//! LIMIT: a query that jumps about in a larger database takes a round trip for each page, until the disk cache has it (`warming.rs`).
 //!
 //! Only decides; `pages.rs` and `cold.rs` read.
 
@@ -28,7 +28,7 @@ const RECENT_OWN: usize = 16;
 pub(super) const SPANS_AT_ONCE: usize = 32;
 
 /// Misses in a span that are read one by one: a point query has about as many.
-const SINGLE_MAX: usize = 4;
+pub(super) const SINGLE_MAX: usize = 4;
 
 /// Misses of a thread in one database that a point query does not have, also where nothing is cached.
 const WAKING_MISSES: usize = 6;
@@ -81,10 +81,21 @@ impl Misses {
         self.was_read(miss, 1) || in_span.count() >= SINGLE_MAX
     }
 
+    /// Of the node's: each of many databases may have all misses of its thread.
+    fn are_mostly_of(&self, database: DatabaseId) -> bool {
+        self.of(database).count() >= RECENT / 2
+    }
+
     fn note(&mut self, miss: Miss, most: usize) {
         self.0.truncate(most - 1);
         self.0.push_front(miss);
     }
+}
+
+/// Into half of a cache.
+fn fits(extent: Extent, cache_bytes: u64) -> bool {
+    let page_bytes = extent.page_size.map_or(0, |size| size.bytes());
+    u64::from(extent.page_count) * u64::from(page_bytes) <= cache_bytes / 2
 }
 
 impl ReadAhead {
@@ -117,6 +128,11 @@ impl ReadAhead {
         no == PageNo::FIRST || OWN.with_borrow(|own| own.of(database).count() >= WAKING_MISSES)
     }
 
+    /// Whether a database has most of the node's misses, and is too large to come to the page cache by that.
+    pub(super) fn is_busy_and_large(&self, database: DatabaseId, extent: Extent) -> bool {
+        !fits(extent, self.cache_bytes) && self.recent.lock().are_mostly_of(database)
+    }
+
     /// Notes a miss. Answers the pages to read for it, if those are more than the one.
     pub(super) fn missed(
         &self,
@@ -125,12 +141,8 @@ impl ReadAhead {
         no: PageNo,
     ) -> Option<RangeInclusive<PageNo>> {
         let size = extent.page_size?;
-        let pages = self.span_pages(size);
-        if pages < 2 {
-            return None;
-        }
+        let pages = self.span_pages(size).max(1);
         let span = (no.get() - 1) / pages;
-        let fits = u64::from(extent.page_count) * u64::from(size.bytes()) <= self.cache_bytes / 2;
         let mut miss = Miss {
             database,
             span,
@@ -140,9 +152,9 @@ impl ReadAhead {
             let all = &mut *self.recent.lock();
             // Not twice: another reader is at it, or it cannot be read as a whole.
             let is_new = !all.was_read(miss, 0) && !own.was_read(miss, 0);
-            // Of the node's: each of many databases may fit, and have all misses of its thread.
-            let is_busy = fits && all.of(database).count() >= RECENT / 2;
-            miss.was_read_whole = is_new && (is_busy || all.show_scan(miss) || own.show_scan(miss));
+            let is_busy = fits(extent, self.cache_bytes) && all.are_mostly_of(database);
+            miss.was_read_whole =
+                pages > 1 && is_new && (is_busy || all.show_scan(miss) || own.show_scan(miss));
             all.note(miss, RECENT);
             own.note(miss, RECENT_OWN);
         });

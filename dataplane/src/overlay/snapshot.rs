@@ -1,6 +1,7 @@
 //! One version of one database.
 
 use super::Expiries;
+use super::cache::Key;
 use super::slot::{Content, Prior, Slot};
 use crate::base::{Checkpoint, Header};
 use crate::entry::CommitBody;
@@ -137,6 +138,15 @@ impl Snapshot {
         (no.get() <= self.base_limit).then(|| self.notes.get(&no).map_or(self.origin, |noted| *noted))
     }
 
+    /// Under which a read would look for what the checkpoint has of a page. None where it would not: that was overwritten or cut off since.
+    pub(super) fn stored_key(&self, no: PageNo) -> Option<Key> {
+        let version = match self.slot(no) {
+            Some(slot) => slot.stored_version(),
+            None => self.stored_version(no),
+        };
+        Some(Key::new((self.database, self.epoch), no, version?))
+    }
+
     /// It has so many slots and notes that going through all of them takes a millisecond or more.
     pub(crate) fn is_large(&self) -> bool {
         self.slots.len() + self.notes.len() >= LARGE_SLOTS
@@ -163,6 +173,7 @@ impl Snapshot {
                 .as_ref()
                 .map_or(self.origin, |stored| stored.version),
             notes: OrdMap::new(),
+            replaced: Arc::new([]),
             ..self.clone()
         }
     }
@@ -317,10 +328,6 @@ impl Snapshot {
             next.notes.extend(stored.map(|version| (no, version)));
         }
         next.replaced = replaced.into();
-        // LIMIT: a note costs about 30 bytes. With more than `NOTES_MAX` they go, and with them what the page cache has of this database's base.
-        if next.notes.len() > NOTES_MAX {
-            (next.origin, next.notes) = (upto, OrdMap::new());
-        }
         next.records = self
             .records
             .iter()
@@ -370,11 +377,8 @@ impl Snapshot {
 }
 
 /// Not by the map's own split, which goes through all of it: a database that vacuums itself is cut by each commit.
-fn remove_above<T: Clone>(pages: &mut OrdMap<PageNo, T>, page_count: u32) -> Vec<T> {
+pub(crate) fn remove_above<T: Clone>(pages: &mut OrdMap<PageNo, T>, page_count: u32) -> Vec<T> {
     let above = pages.keys().rev().take_while(|no| no.get() > page_count);
     let above: Vec<PageNo> = above.copied().collect();
     above.iter().filter_map(|no| pages.remove(no)).collect()
 }
-
-/// Few in tests, so that they go there too.
-const NOTES_MAX: usize = if cfg!(test) { 30 } else { 100_000 };

@@ -1,5 +1,6 @@
 //! Random histories of one database against a model that keeps every page of every version.
 
+use super::disk_cache::Ring;
 use super::{CHAIN_MAX, PageCache, Pages, Snapshot, sum};
 use crate::base::{Bases, Checkpoint, Options, Writer};
 use crate::entry::{Commit, CommitBody, PageChange, PageContent, Record};
@@ -34,6 +35,8 @@ struct Run<'a> {
     runtime: &'a Runtime,
     bases: Arc<Bases>,
     pages: Arc<Pages>,
+    /// Of their disk cache, if they have one.
+    ring: Option<Ring>,
     database: DatabaseId,
     model: Version,
     current: Arc<Snapshot>,
@@ -55,6 +58,7 @@ impl<'a> Run<'a> {
             runtime,
             bases,
             pages,
+            ring: None,
             database,
             model: Version::default(),
             current: Arc::new(Snapshot::empty(database, EPOCH)),
@@ -67,6 +71,7 @@ impl<'a> Run<'a> {
 
     fn step(&mut self) {
         self.now += self.random.random_range(0..10);
+        while self.ring.as_mut().is_some_and(Ring::write_next) {}
         match self.random.random_range(0..100) {
             0..60 => self.commit(),
             60..70 => self.store(),
@@ -77,9 +82,27 @@ impl<'a> Run<'a> {
                 let restored = crate::group::tests::round_trip(&self.current);
                 self.current = Arc::new(restored);
                 self.pages = pages(&mut self.random, &self.bases, self.runtime);
+                if self.random.random() {
+                    let bytes = (
+                        self.random.random_range(2_000..10_000),
+                        self.random.random_range(0..1 << 20),
+                    );
+                    self.cache_on_disk(bytes, 16 << 10);
+                }
             }
             _ => self.give_up(),
         }
+    }
+
+    /// From now on with empty caches of so many bytes, in memory and on the disk.
+    fn cache_on_disk(&mut self, (in_memory, on_disk): (u64, u64), segment_bytes: u64) {
+        let mut ring = Ring::new(tempfile::tempfile().expect("a file"), on_disk, segment_bytes);
+        ring.fit(u64::MAX);
+        let cache = PageCache::over(in_memory, Some(Arc::clone(&ring.cache)));
+        let (bases, handle) = (Arc::clone(&self.bases), self.runtime.handle().clone());
+        let pages = Pages::new(cache, bases, handle, Duration::from_secs(30));
+        self.pages = Arc::new(pages.with_warming(true));
+        self.ring = Some(ring);
     }
 
     fn commit(&mut self) {
@@ -723,4 +746,89 @@ fn what_cold_differences_need_is_read_at_once() {
         (cold / 64..20).contains(&in_a_row),
         "{in_a_row} requests in a row"
     );
+}
+
+/// A stored database of so many pages, no two alike.
+fn stored(runtime: &Runtime, count: u32) -> Run<'_> {
+    let mut run = Run::new(runtime, 1);
+    let page = |no: u32| (no, no.to_be_bytes().repeat(PAGE / 4));
+    commit(&mut run, count, &Vec::from_iter((1..=count).map(page)));
+    run.store();
+    run.materialized();
+    run
+}
+
+fn read(run: &Run<'_>, no: u32) {
+    let image = run.pages.page(&run.current, PageNo::new(no).expect("from 1"));
+    assert!(
+        image.expect("it reads") == run.model.pages[no as usize - 1],
+        "page {no}"
+    );
+}
+
+fn disk_misses(run: &Run<'_>) -> u64 {
+    run.pages.cache.disk().expect("a disk cache").counts().misses
+}
+
+#[test]
+fn what_the_disk_has_is_read_and_materialized_without_the_object_store() {
+    let runtime = Runtime::new().expect("a runtime");
+    let mut run = stored(&runtime, 300);
+    // Too small for stretches.
+    run.cache_on_disk((10_000, 4 << 20), 16 << 10);
+    for no in 1..=300 {
+        read(&run, no);
+        run.ring.as_mut().map(Ring::write_next);
+    }
+    let changed = (1..=20).map(|no| (no, [&[0xff], &run.model.pages[no as usize - 1][1..]].concat()));
+    let changed = Vec::from_iter(changed);
+    commit(&mut run, 300, &changed);
+    run.bases.close_idle(Duration::ZERO);
+    let requests = run.bases.store().metrics().requests();
+    runtime
+        .block_on(crate::materialize::check(&run.pages, &run.current))
+        .expect("resolved");
+    for no in 1..=300 {
+        read(&run, no);
+        run.ring.as_mut().map(Ring::write_next);
+    }
+    assert_eq!(run.bases.store().metrics().requests(), requests);
+}
+
+#[test]
+fn a_miss_in_a_busy_database_brings_its_stretch_to_the_disk() {
+    let runtime = Runtime::new().expect("a runtime");
+    let mut run = stored(&runtime, 5000);
+    let changed = [&[0xff], &run.model.pages[2999][1..]].concat();
+    commit(&mut run, 5000, &[(3000, changed), (3001, vec![9; PAGE])]);
+    let warming = |run: &Run<'_>| {
+        run.pages
+            .warming(&run.current, PageNo::new(4000).expect("a page"))
+    };
+    for (on_disk, pays) in [(32 << 20, false), (64 << 20, true)] {
+        run.cache_on_disk((10_000, on_disk), 4 << 20);
+        for no in 1..=32 {
+            assert!(warming(&run).is_none(), "after {no} misses");
+            read(&run, no);
+        }
+        assert_eq!(warming(&run).is_some(), pays);
+    }
+    read(&run, 4000);
+    let all = run.pages.warming.as_ref().expect("it may");
+    runtime.block_on(crate::node::tests::until("the stretch is read", || {
+        Arc::strong_count(all) == 1
+    }));
+    assert!(run.ring.as_mut().is_some_and(Ring::write_next));
+    let misses = disk_misses(&run);
+    (2049..=4096).for_each(|no| read(&run, no));
+    assert_eq!(disk_misses(&run), misses);
+    let requests = run.bases.store().metrics().requests();
+    runtime.block_on(warming(&run).expect("it pays"));
+    assert_eq!(
+        run.bases.store().metrics().requests(),
+        requests,
+        "none is read twice"
+    );
+    read(&run, 2048);
+    assert_eq!(disk_misses(&run), misses + 1);
 }

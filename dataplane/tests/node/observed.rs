@@ -3,7 +3,7 @@
 use crate::running::{Running, config};
 
 /// The sum of the samples whose line begins so.
-fn sum(metrics: &str, beginning: &str) -> f64 {
+pub fn sum(metrics: &str, beginning: &str) -> f64 {
     let lines = metrics.lines().filter(|line| line.starts_with(beginning));
     let values = lines.map(|line| line.rsplit_once(' ').expect("a value").1.parse::<f64>());
     values.map(|value| value.expect("a number")).sum()

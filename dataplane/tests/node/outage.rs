@@ -160,6 +160,14 @@ async fn a_troubled_object_store_stops_only_writes_and_only_at_the_limit() {
             garbage: 1000,
             ..quiet
         },
+        Trouble {
+            no_bucket: 1000,
+            ..quiet
+        },
+        Trouble {
+            foreign: 1000,
+            ..quiet
+        },
         Trouble { hung: 1000, ..quiet },
     ];
     let server = S3Server::start(40).await.expect("a server");
@@ -181,6 +189,42 @@ async fn a_troubled_object_store_stops_only_writes_and_only_at_the_limit() {
         .await
         .expect("starts again");
     oracle.check(&node, "after all").await;
+    node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn what_memory_has_no_room_for_is_read_from_the_disk_while_the_object_store_is_away() {
+    let server = S3Server::start(47).await.expect("a server");
+    let dir = tempfile::tempdir().expect("a folder");
+    let settings = "page_cache_bytes: 1048576\nmaterialize:\n  age_seconds: 1\n";
+    let node = Running::start(on_s3(dir.path(), &server, settings))
+        .await
+        .expect("starts");
+    node.create("large").await;
+    let metrics = node.client.text("/metrics").await.expect("metrics");
+    let room = crate::observed::sum(&metrics, "orion_disk_cache_room_bytes");
+    assert!(
+        room > 32e6,
+        "the folder for temporary files needs more than 3 GiB of room"
+    );
+    let fill = "CREATE TABLE t AS WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 5000) \
+                SELECT i, randomblob(3900) AS content FROM n";
+    node.run("large", fill).await.expect("20 MB");
+    node.materialized().await;
+    server.make(Trouble {
+        lost_request: 1000,
+        ..Trouble::default()
+    });
+    let found = node
+        .run("large", "SELECT sum(i) FROM t WHERE length(hex(content)) = 7800")
+        .await;
+    assert_eq!(found.expect("read"), [[Value::Integer(5000 * 5001 / 2)]]);
+    let metrics = node.client.text("/metrics").await.expect("metrics");
+    assert!(
+        crate::observed::sum(&metrics, "orion_disk_cache_hits_total") > 4000.0,
+        "{metrics}"
+    );
+    server.make(Trouble::default());
     node.stop().await;
 }
 

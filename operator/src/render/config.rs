@@ -93,6 +93,9 @@ fn lasting(context: &Context<'_>, node: NodeConfig<'_>) -> Value {
         if let Some(bytes) = cache.page_bytes.as_ref().and_then(Quantity::units) {
             config["page_cache_bytes"] = json!(bytes);
         }
+        if let Some(bytes) = cache.disk_bytes.as_ref().and_then(Quantity::units) {
+            config["disk_cache_bytes"] = json!(bytes);
+        }
         if let Some(bytes) = cache.waking_bytes.as_ref().and_then(Quantity::units) {
             config["waking_bytes"] = json!(bytes);
         }

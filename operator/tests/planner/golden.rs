@@ -220,12 +220,15 @@ fn wishes_for_caches_and_peers_reach_the_nodes_by_a_restart() {
     let before = restart_hash(&context(&group), node);
     (group.spec.cache, group.spec.peers) = (Some(Default::default()), Some(Default::default()));
     assert_eq!(restart_hash(&context(&group), node), before, "nothing is wished");
-    group.spec.cache = serde_json::from_value(json!({"pageBytes": "1Gi", "wakingBytes": 0})).expect("a wish");
+    group.spec.cache =
+        serde_json::from_value(json!({"pageBytes": "1Gi", "diskBytes": "16Gi", "wakingBytes": 0}))
+            .expect("a wish");
     group.spec.peers = serde_json::from_value(json!({"timeout": "3s"})).expect("a wish");
     assert_ne!(restart_hash(&context(&group), node), before);
     let text = config_text(&context(&group), node, &[]);
     for wanted in [
         "\npage_cache_bytes: 1073741824\n",
+        "\ndisk_cache_bytes: 17179869184\n",
         "\nwaking_bytes: 0\n",
         "\n  peer_timeout_ms: 3000\n",
     ] {
