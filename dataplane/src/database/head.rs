@@ -19,7 +19,7 @@ use super::Error;
 use super::answer::Answers;
 use super::unpublished::Charge;
 use crate::entry::Record;
-use crate::overlay::{Pages, Patience, Prior, Snapshot};
+use crate::overlay::{Pages, Patience, Prior, Snapshot, remove_above};
 use crate::page::{Chain, Extent, Image, PageNo, PageSize, zeros};
 use crate::vfs::{Batch, ReadError, View};
 use bytes::Bytes;
@@ -34,7 +34,7 @@ pub(super) const PAGE_HEAD: u64 = 32;
 /// Pages of one layer.
 #[derive(Clone, Debug)]
 pub(super) struct Layer {
-    pub(super) images: OrdMap<u32, Image>,
+    pub(super) images: OrdMap<PageNo, Image>,
     /// Fewest pages of any step in it: what is below shines through only up to here.
     limit: u32,
     /// A step in it made the database shorter.
@@ -54,7 +54,8 @@ impl Layer {
         let Some(size) = self.extent.page_size else {
             return;
         };
-        for no in self.limit.saturating_add(1)..=before.page_count.min(self.extent.page_count) {
+        let gap = self.limit.saturating_add(1)..=before.page_count.min(self.extent.page_count);
+        for no in gap.filter_map(PageNo::new) {
             if !self.images.contains_key(&no) {
                 self.images.insert(no, zeros(size.len()));
             }
@@ -126,7 +127,7 @@ impl Below {
             if no.get() > layer.extent.page_count {
                 return zeros();
             }
-            if let Some(image) = layer.images.get(&no.get()) {
+            if let Some(image) = layer.images.get(&no) {
                 let depth = flight.entry.get().and_then(|entry| entry.depths.get(&no.get()));
                 return Some((image.clone(), depth.copied().unwrap_or(0)));
             }
@@ -254,7 +255,7 @@ impl Head {
     /// Bytes of `fresh` after [`Head::step`].
     pub(super) fn bytes_with(&self, batch: &Batch) -> u64 {
         let known = self.fresh.as_ref().map(|layer| &layer.images);
-        let is_new = |no: &PageNo| known.is_none_or(|images| !images.contains_key(&no.get()));
+        let is_new = |no: &PageNo| known.is_none_or(|images| !images.contains_key(no));
         let added = batch.pages.iter().filter(|(no, _)| is_new(no)).count() as u64;
         self.fresh_bytes + added * u64::from(batch.page_size.bytes())
     }
@@ -273,16 +274,15 @@ impl Head {
             extent,
         });
         if batch.page_count < layer.extent.page_count.max(before.page_count) {
-            let (kept, _) = layer.images.split(&(batch.page_count + 1));
-            let cut = (layer.images.len() - kept.len()) as u64 * u64::from(batch.page_size.bytes());
+            let removed = remove_above(&mut layer.images, batch.page_count);
+            let cut = removed.len() as u64 * u64::from(batch.page_size.bytes());
             self.fresh_bytes = self.fresh_bytes.saturating_sub(cut);
-            layer.images = kept;
             layer.has_cut = true;
         }
         layer.limit = layer.limit.min(batch.page_count);
         layer.extent = extent;
         for (no, image) in batch.pages {
-            let before = layer.images.insert(no.get(), image);
+            let before = layer.images.insert(no, image);
             self.fresh_bytes += if before.is_some() {
                 0
             } else {
@@ -425,7 +425,7 @@ impl View for HeadView {
     fn page(&self, no: PageNo) -> Result<Image, ReadError> {
         let flying = self.flights.iter().rev().map(|flight| &flight.layer);
         for layer in self.fresh.iter().chain(flying) {
-            if let Some(image) = layer.images.get(&no.get()) {
+            if let Some(image) = layer.images.get(&no) {
                 return Ok(image.clone());
             }
             if no.get() > layer.limit {

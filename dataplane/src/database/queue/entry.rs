@@ -26,8 +26,7 @@ impl Queue {
         let mut pages = Vec::with_capacity(layer.images.len());
         let mut images = Vec::with_capacity(layer.images.len());
         let mut depths = BTreeMap::new();
-        for (no, image) in &layer.images {
-            let Some(no) = PageNo::new(*no) else { continue };
+        for (&no, image) in &layer.images {
             let (content, depth) = self.content(below, no, image);
             depths.insert(no.get(), depth);
             let checksum = checksum(self.database.id, no, image).0;
