@@ -71,10 +71,10 @@ impl Connection {
             sqlite.set_db_config(SQLITE_DBCONFIG_DEFENSIVE, true)?;
             moved
         });
-        // The client's commit stands, and old plans give right answers.
+        // The client's commit stands, and old plans give right answers. No warning: a client can bring it about, by `query_only`.
         if let Err(error) = moved {
             let fault = self.link.take_fault();
-            tracing::warn!(%error, ?fault, "open connections go on with the statistics that they have");
+            tracing::debug!(%error, ?fault, "open connections go on with the statistics that they have");
         }
     }
 }
