@@ -29,6 +29,7 @@ mod unit;
 pub use dump::Dump;
 pub use plan::Plan;
 pub use request_hash::request_hash;
+pub use seats::{Seat, Seats};
 pub use service::{Answer, Outcomes, Service, idempotency_key};
 pub use streams::StreamLimits;
 pub use target::{Databases, StreamTarget, Target};

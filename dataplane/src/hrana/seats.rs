@@ -1,4 +1,4 @@
-//! Counts connections that streams hold, by database and in all, against their limits.
+//! Counts connections, those of SQLite that streams hold or those of clients that wait for an answer, by database and in all, against their limits.
 
 use orion_api::{Code, DatabaseId};
 use parking_lot::Mutex;

@@ -121,6 +121,12 @@ impl<T: Target> Service<T> {
         Share::for_database(&self.replies, Some(database.id()))
     }
 
+    /// Whether the stream of a baton rests within a transaction, or is another node's.
+    pub fn may_be_in_transaction(&self, database: &T, baton: &str) -> bool {
+        self.streams
+            .may_be_in_transaction(baton, database.id(), database.secret())
+    }
+
     /// Open streams, with and without a connection.
     pub fn stream_count(&self) -> usize {
         self.streams.count()

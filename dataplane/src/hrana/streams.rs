@@ -9,7 +9,7 @@
 //! would lock everybody out; else one whose transaction was rolled back; else, if it is the node that is full,
 //! one of the database that has the most at rest. Where there is none, a new one is refused. A stream that
 //! holds no connection is a number and costs about two hundred bytes: past their limit the one that was idle
-//! for longest goes, but none with texts while there is one without.
+//! for longest goes, but none with texts while there is one without, and then one of the database that has the most.
 //!
 //! A stream that holds nothing, no stored text either, is not missed: where it is not (it has expired, it is another node's), its
 //! baton gives a new one. Clients in use keep a baton whatever it is answered with, and could do nothing any more.
@@ -20,6 +20,7 @@
 
 use super::baton::Baton;
 use super::spent::Spent;
+use crate::room::Tally;
 use crate::secret::Secret;
 use orion_api::{Code, DatabaseId, NodeId};
 use parking_lot::Mutex;
@@ -124,8 +125,12 @@ pub struct Streams<S: Kept> {
 struct Table<S> {
     next: u64,
     streams: HashMap<u64, Entry<S>>,
-    /// Idle streams without a connection, by whether they keep texts, the longest idle first.
-    unconnected: BTreeMap<(bool, u64), u64>,
+    /// Idle streams that hold nothing, the longest idle first.
+    empty: BTreeMap<u64, u64>,
+    /// Idle streams with texts but no connection, by database, likewise.
+    unconnected: BTreeMap<(DatabaseId, u64), u64>,
+    /// How many of those.
+    unconnected_tally: Tally,
     /// Idle streams with a connection but no transaction, by database, the longest idle first.
     connected: BTreeMap<(DatabaseId, u64), u64>,
     /// Idle streams that were within a transaction, likewise.
@@ -147,7 +152,7 @@ struct Idle<S> {
     state: S,
     since: Instant,
     rest: Rest,
-    /// Its place in `unconnected`, `connected` or `transactions`.
+    /// Its place in `empty`, `unconnected`, `connected` or `transactions`.
     place: (DatabaseId, u64),
 }
 
@@ -158,7 +163,9 @@ impl<S: Kept> Streams<S> {
             // At random, so that batons of an earlier life of the process do not fit by chance.
             next: rand::random::<u64>() >> 1,
             streams: HashMap::new(),
+            empty: BTreeMap::new(),
             unconnected: BTreeMap::new(),
+            unconnected_tally: Tally::default(),
             connected: BTreeMap::new(),
             transactions: BTreeMap::new(),
             ticks: 0,
@@ -209,6 +216,22 @@ impl<S: Kept> Streams<S> {
         };
         lease.spends = Some(baton).filter(|baton| baton.is_empty);
         Ok((lease, state))
+    }
+
+    /// Whether the stream of a baton rests within a transaction, or is another node's and holds something.
+    pub fn may_be_in_transaction(&self, baton: &str, database: DatabaseId, secret: &Secret) -> bool {
+        let Ok(baton) = Baton::verify(baton, database, secret) else {
+            return false;
+        };
+        let table = self.table.lock();
+        let idle = table
+            .streams
+            .get(&baton.stream)
+            .and_then(|entry| entry.idle.as_ref());
+        match baton.node == self.node {
+            true => idle.is_some_and(|idle| idle.rest == Rest::Transaction),
+            false => !baton.is_empty,
+        }
     }
 
     /// The state of the baton's stream, which nobody else gets from now on.
@@ -319,8 +342,11 @@ impl<S: Kept> Table<S> {
         self.ticks += 1;
         let (rest, place) = (state.rest(), (database, self.ticks));
         match rest {
-            Rest::Empty => self.unconnected.insert((false, self.ticks), stream),
-            Rest::Unconnected => self.unconnected.insert((true, self.ticks), stream),
+            Rest::Empty => self.empty.insert(self.ticks, stream),
+            Rest::Unconnected => {
+                self.unconnected_tally.add(Some(database), 1);
+                self.unconnected.insert(place, stream)
+            }
             Rest::Connected => self.connected.insert(place, stream),
             Rest::Transaction => self.transactions.insert(place, stream),
         };
@@ -340,9 +366,24 @@ impl<S: Kept> Table<S> {
         idle.is_some_and(|idle| idle.state.rest() != Rest::Transaction)
     }
 
+    /// The stream without a connection that is missed least.
+    fn least_missed(&self) -> Option<u64> {
+        let of_most = || {
+            Some(
+                self.unconnected
+                    .range((self.unconnected_tally.most()?, 0)..)
+                    .next()?
+                    .1,
+            )
+        };
+        self.empty.values().next().or_else(of_most).copied()
+    }
+
     fn forget_place(&mut self, place: (DatabaseId, u64)) {
-        self.unconnected.remove(&(false, place.1));
-        self.unconnected.remove(&(true, place.1));
+        self.empty.remove(&place.1);
+        if self.unconnected.remove(&place).is_some() {
+            self.unconnected_tally.remove(Some(place.0), 1);
+        }
         self.connected.remove(&place);
         self.transactions.remove(&place);
     }
@@ -380,10 +421,10 @@ impl<S: Kept> Lease<S> {
         let (sequence, rest) = table
             .give_back(self.stream, self.database, state, now)
             .unwrap_or((0, Rest::Unconnected));
-        let evicted = (table.unconnected.len() > self.unconnected_max)
-            .then(|| table.unconnected.pop_first())
+        let evicted = (table.empty.len() + table.unconnected.len() > self.unconnected_max)
+            .then(|| table.least_missed())
             .flatten()
-            .and_then(|(_, oldest)| table.end(oldest));
+            .and_then(|stream| table.end(stream));
         let entry = table.streams.get_mut(&self.stream);
         if let Some(before) = entry.and_then(|entry| std::mem::replace(&mut entry.spends, self.spends.take()))
         {
@@ -561,6 +602,21 @@ mod tests {
         assert!(streams.take(&batons[1], database, &secret(), now).is_ok());
         assert!(streams.take(&batons[2], database, &secret(), now).is_ok());
         assert!(streams.take(&connected, database, &secret(), now).is_ok());
+    }
+
+    #[test]
+    fn a_database_with_many_streams_pushes_out_its_own() {
+        let (streams, now) = (streams(3), Instant::now());
+        let rest = |database| {
+            streams
+                .open(database, &secret())
+                .give_back(State(Rest::Unconnected), now)
+        };
+        let (modest, greedy) = (DatabaseId::random(), DatabaseId::random());
+        let baton = rest(modest);
+        (0..10).for_each(|_| drop(rest(greedy)));
+        assert_eq!(streams.count(), 3);
+        assert!(streams.take(&baton, modest, &secret(), now).is_ok());
     }
 
     #[test]

@@ -102,6 +102,7 @@ pub(super) async fn batch<D: Databases>(
             *values
         })
         .await?;
+    let _seat = http.seat(&admitted.database, None)?;
     let count = statements.len();
     let batch = match count > 1 {
         true => in_transaction(statements),

@@ -55,6 +55,7 @@ pub(super) async fn answer<D: Databases>(
 ) -> Result<Response, HttpError> {
     let (admitted, request) = http.receive(path, parts, body, understand, parts_of).await?;
     let (database, options) = (&admitted.database, &admitted.asked.options);
+    let _seat = http.seat(database, request.baton.as_deref())?;
     let answer = cohort::stage(pin!(http.service.pipeline(database, request, options))).await;
     let answer = match answer {
         Ok(answer) => answer,

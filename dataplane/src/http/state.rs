@@ -10,7 +10,7 @@ use super::status::HttpError;
 use crate::alone;
 use crate::auth::{AuthError, Grant, SharedAuth};
 use crate::database::{Access, Admission, Elsewhere, Error, Position, Purpose, Recheck, Recorded};
-use crate::hrana::{Answer, Databases, Service, Target, token};
+use crate::hrana::{Answer, Databases, Seat, Seats, Service, Target, token};
 use crate::http::Pace;
 use crate::peer::Forwarded;
 use crate::room::{Room, Share};
@@ -74,6 +74,8 @@ pub struct Http<D: Databases> {
     pub readiness: Readiness,
     /// Room of the bodies that arrive and of what was made of them.
     pub bodies: Arc<Room>,
+    /// Requests that are under way.
+    pub requests: Seats,
     /// What its clients were refused.
     pub errors: super::status::Errors,
     /// Settings.
@@ -182,6 +184,27 @@ impl<D: Databases> Http<D> {
             asked,
             body_share: Share::of(&self.bodies),
         })
+    }
+
+    /// Counts a request that goes on with the stream of `baton` as under way.
+    ///
+    /// INVARIANT: those of one database leave connections to the others, and to probes: one that waits is not closed for a new one. But an open
+    /// transaction goes on, for which they all may be waiting. Tested by `requests_that_wait_leave_connections_to_other_databases`.
+    pub(super) fn seat(
+        &self,
+        database: &D::Database,
+        baton: Option<&str>,
+    ) -> Result<Option<Seat>, HttpError> {
+        match self.requests.take(database.id()) {
+            Ok(seat) => Ok(Some(seat)),
+            Err(_) if baton.is_some_and(|baton| self.service.may_be_in_transaction(database, baton)) => {
+                Ok(None)
+            }
+            Err(_) => Err(HttpError::new(
+                Code::Overloaded,
+                "the database has as many requests under way as it may; nothing was done, send fewer at once",
+            )),
+        }
     }
 
     /// INVARIANT: a token counts as it does when the body is there: a client can hold that back for minutes. Tested by

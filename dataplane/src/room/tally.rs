@@ -1,4 +1,4 @@
-//! Bytes that are held, in all and by database. A database that holds none costs nothing here.
+//! Bytes, or things, that are held, in all and by database. A database that holds none costs nothing here.
 
 use orion_api::DatabaseId;
 use std::collections::HashMap;
@@ -17,6 +17,11 @@ impl Tally {
 
     pub(crate) fn of(&self, database: DatabaseId) -> u64 {
         self.by_database.get(&database).copied().unwrap_or(0)
+    }
+
+    /// The database that holds the most. Goes through all.
+    pub(crate) fn most(&self) -> Option<DatabaseId> {
+        Some(*self.by_database.iter().max_by_key(|(_, held)| **held)?.0)
     }
 
     pub(crate) fn add(&mut self, database: Option<DatabaseId>, bytes: u64) {

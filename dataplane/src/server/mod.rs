@@ -223,7 +223,7 @@ impl Server {
         for hosted in node.hosted() {
             tokio::spawn(Arc::clone(&reconciler).run(Arc::clone(hosted), stop.clone()));
         }
-        let front = front(&node, &config, (admin, auth.clone()), &connections, &stop);
+        let front = front(&node, &config, (admin, auth.clone()), (&connections, most), &stop);
         let (home, until) = (Arc::clone(&loops), stop.clone());
         let serving = match config.certificate.clone() {
             None => tokio::spawn(connections::serve(listener, front, connections, home, until)),
@@ -327,7 +327,7 @@ fn front(
     node: &Arc<Node>,
     config: &Config,
     (admin, auth): (Arc<dyn Admin>, SharedAuth),
-    connections: &Arc<Connections>,
+    (connections, most): (&Arc<Connections>, usize),
     stop: &CancellationToken,
 ) -> Arc<Front<Arc<Databases>>> {
     let streams = StreamLimits {
@@ -367,6 +367,7 @@ fn front(
             body_bytes_max as u64 + GRAIN,
             ROOM_WAIT,
         ),
+        requests: crate::hrana::Seats::new(usize::MAX, most - most / 4),
         errors: Default::default(),
         settings: HttpSettings {
             body_bytes_max,

@@ -1,10 +1,12 @@
 //! A process with few file descriptors, and strangers who want all of them.
 
-use super::running::PATIENCE;
+use super::running::{PATIENCE, Running, config};
+use futures::future::select_all;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 /// The process, killed at the end.
 struct Server {
@@ -125,4 +127,44 @@ fn temporary_files_leave_descriptors_to_the_log() {
         let reply = sort(30);
         assert!(reply.contains(r#""value":"70""#), "{reply}");
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn requests_that_wait_leave_connections_to_other_databases() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let node = Running::start(config(dir.path(), "limits: {connections_max: 16}"))
+        .await
+        .expect("starts");
+    for name in ["greedy", "other"] {
+        node.create(name).await;
+    }
+    let greedy = node.client.with_database("greedy");
+    let on_stream = async |baton: Option<String>, sql: &str| {
+        let request =
+            serde_json::json!({"baton": baton, "requests": [{"type": "execute", "stmt": {"sql": sql}}]});
+        let request = serde_json::from_value(request).expect("a pipeline");
+        greedy
+            .pipeline(&request, &Default::default())
+            .await
+            .map(|reply| reply.baton)
+    };
+    let baton = on_stream(None, "BEGIN").await.expect("begun");
+    let waits =
+        "/greedy/v2/pipeline HTTP/1.1\r\nx-orion-min-applied-index: 999999\r\nx-orion-read-timeout-ms: 60000";
+    let request = pipeline(&["SELECT 1"]).replace("/v2/pipeline HTTP/1.1", waits);
+    let ask = async || {
+        let mut stream = tokio::net::TcpStream::connect(node.url().replace("http://", "")).await?;
+        stream.write_all(request.as_bytes()).await?;
+        let mut reply = String::new();
+        stream.read_to_string(&mut reply).await.map(|_| reply)
+    };
+    let (first, _, waiting) = select_all((0..13).map(|_| Box::pin(ask()))).await;
+    let first = first.expect("a reply");
+    assert!(first.contains("as many requests under way as it may"), "{first}");
+    node.run("other", "SELECT 1").await.expect("there is room");
+    on_stream(baton, "COMMIT")
+        .await
+        .expect("an open transaction goes on");
+    drop(waiting);
+    node.stop().await;
 }

@@ -147,6 +147,7 @@ fn http<D: Databases>(databases: D, settings: HttpSettings, auth: Auth, wait: Du
         auth: SharedAuth::new(auth),
         readiness: Arc::new(|| Err("no leader yet".to_owned())),
         bodies: bodies(&settings, wait),
+        requests: crate::hrana::Seats::new(usize::MAX, usize::MAX),
         errors: Default::default(),
         settings,
     })
