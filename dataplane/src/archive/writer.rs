@@ -327,8 +327,12 @@ impl Archiver {
         if self.follows.0 != applied {
             self.follows = (applied, Instant::now());
         }
-        // The leader archives the note after as long.
-        if applied < self.group.archived_below() || self.follows.1.elapsed() < 2 * self.options.quiet {
+        if applied < self.group.archived_below() {
+            return;
+        }
+        // The leader archives the note after half as long, or at once.
+        let waited = self.follows.1.elapsed();
+        if waited < 2 * self.options.quiet && !(waited >= self.options.tell && self.is_in_the_way()) {
             return;
         }
         self.follows.1 = Instant::now();
@@ -339,6 +343,12 @@ impl Archiver {
                 tracing::debug!(group = %self.group.name, error = causes::text(&error), "how far the archive is cannot be seen");
             }
         }
+    }
+
+    /// Whether what is not known to be archived keeps much of the log of other groups.
+    fn is_in_the_way(&self) -> bool {
+        self.group
+            .keeps_log_of_others(self.group.archived_below().saturating_sub(1))
     }
 
     /// The index behind the newest object, if there is one.
@@ -443,7 +453,8 @@ impl Archiver {
         }
         let last = entries.last().map_or(lead.next, RaftEntry::index);
         let are_notes = entries.iter().all(is_note);
-        if last == applied && are_notes && lead.told.1.elapsed() < self.options.quiet {
+        if last == applied && are_notes && lead.told.1.elapsed() < self.options.quiet && !self.is_in_the_way()
+        {
             // Nobody misses these; with them a group would never come to rest.
             self.complete(lead, now);
             return Ok(false);

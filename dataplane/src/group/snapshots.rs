@@ -102,7 +102,7 @@ impl Group {
             let applied = self.catalog.applied_bytes.load(Ordering::Relaxed);
             let since = applied - self.snapshot_bytes.load(Ordering::Relaxed);
             let is_old = last.elapsed() >= options.snapshot_age;
-            if is_old && since == 0 {
+            if (is_old && since == 0) || self.keeps_log_of_others(before) {
                 before = newest;
             }
             // Each time: what a member lacked, or the archive, it may have by now.
@@ -113,7 +113,7 @@ impl Group {
             let least = options.snapshot_log_bytes;
             let enough =
                 (2 * self.catalog.overlay_bytes()).clamp(least, least.saturating_mul(LARGE_OVERLAYS));
-            if since < enough && !(since > 0 && (is_old || lacks_room)) {
+            if since < enough && !(since > 0 && (is_old || lacks_room || self.keeps_log_of_others(newest))) {
                 continue;
             }
             if !lacks_room && !attempts.is_time(self.catalog.overlay_bytes()) {
@@ -125,6 +125,17 @@ impl Group {
                 tracing::error!(group = %self.name, %error, "no local snapshot");
             }
         }
+    }
+
+    /// Whether its entries behind `index` keep much of the log of other groups on the disk.
+    ///
+    /// INVARIANT: such a group does not wait for its own bytes or time: beside 23 MB/s those ten minutes were 14 GB. Tested by
+    /// `a_quiet_group_keeps_little_log_of_a_busy_one`.
+    pub(crate) fn keeps_log_of_others(&self, index: u64) -> bool {
+        let much = self.options.snapshot_log_bytes.saturating_mul(LARGE_OVERLAYS);
+        // Well before the archive's limit would let them go unarchived.
+        let of_archive = self.options.archive_log_bytes_max.map_or(much, |bytes| bytes / 4);
+        self.log.bytes_of_others(index) > much.min(of_archive)
     }
 
     /// With other members the log is kept for one more snapshot than this one needs itself, unless all have it or the disk is

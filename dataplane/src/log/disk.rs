@@ -73,6 +73,19 @@ pub(super) struct Core {
 }
 
 impl Core {
+    /// Where the log is of several groups: the bytes of the segments between one and the newest, by its sequence. Else nothing.
+    pub(super) fn bytes_since(&self) -> impl Fn(u64) -> u64 + use<> {
+        let is_shared = self.groups.lock().len() > 1;
+        let mut files = Vec::from_iter(is_shared.then(|| self.files.lock().clone()).into_iter().flatten());
+        files.sort_unstable_by_key(|(sequence, _)| std::cmp::Reverse(*sequence));
+        let (mut since, mut bytes) = (BTreeMap::new(), 0);
+        for (sequence, file) in files.iter().skip(1) {
+            since.insert(*sequence, bytes);
+            bytes += file.metadata().map_or(0, |file| file.len());
+        }
+        move |segment| since.get(&segment).copied().unwrap_or(0)
+    }
+
     /// What the last flush left is enough for what is in flight, or there is a spare, or will be. Asked anew each
     /// time: while the answer is no, nothing is proposed, so no flush would find out that there is room again.
     pub(super) fn is_writable(&self) -> bool {

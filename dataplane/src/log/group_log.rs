@@ -168,8 +168,11 @@ pub(crate) trait LocalLog: Debug + Send + Sync + 'static {
     /// Entries of `range`, as many as have `bytes_max`, but one at least. They begin later where the first ones were purged.
     fn some(&self, range: Range<u64>, bytes_max: usize) -> Result<Vec<Entry>, Error>;
 
-    /// The index before which everything can go if the newest `bytes` are kept.
+    /// The index before which everything can go if the newest `bytes` are kept, of which other groups of the node may have written most.
     fn index_before(&self, bytes: u64) -> u64;
+
+    /// Bytes that other groups have written since the first entry behind `index`, or a segment or two less. None of them goes before that does.
+    fn bytes_of_others(&self, index: u64) -> u64;
 }
 
 /// One group's log: appends, reads, vote, purge.
@@ -303,15 +306,29 @@ impl LocalLog for GroupLog {
     }
 
     fn index_before(&self, bytes: u64) -> u64 {
+        let since = self.core.bytes_since();
         let state = self.shared.state.lock();
         let mut kept = 0;
         let newest = state.positions.iter().rev();
         let many = newest.take_while(|position| {
             kept += u64::from(position.len);
-            kept <= bytes
+            kept.max(since(position.segment)) <= bytes
         });
         let many = many.count() as u64;
         (state.first + state.positions.len() as u64).saturating_sub(many + 1)
+    }
+
+    fn bytes_of_others(&self, index: u64) -> u64 {
+        let since = self.core.bytes_since();
+        let state = self.shared.state.lock();
+        let behind = state
+            .positions
+            .iter()
+            .skip((index + 1).saturating_sub(state.first) as usize);
+        match behind.clone().next().map_or(0, |first| since(first.segment)) {
+            0 => 0,
+            all => all.saturating_sub(behind.map(|position| u64::from(position.len)).sum()),
+        }
     }
 }
 

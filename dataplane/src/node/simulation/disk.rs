@@ -233,6 +233,10 @@ impl LocalLog for Log {
         });
         gone.map_or(0, |(index, _)| *index)
     }
+
+    fn bytes_of_others(&self, _: u64) -> u64 {
+        0
+    }
 }
 
 fn bytes_of(entry: &Entry) -> usize {

@@ -199,6 +199,36 @@ async fn an_idle_group_keeps_no_log_of_a_busy_one() {
     node.stop().await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_quiet_group_keeps_little_log_of_a_busy_one() {
+    const SEGMENT: u64 = 1 << 20;
+    for runs_archiver in [true, false] {
+        let dir = tempfile::tempdir().expect("a folder");
+        let mut options = options_of(dir.path(), &[free_address()], 0);
+        options.more_groups = vec![second()];
+        (options.log.segment_bytes, options.snapshot_log_bytes) = (SEGMENT, SEGMENT);
+        // Without it, as where the object store is away, the archive's limit counts.
+        options.runs_archiver = runs_archiver;
+        options.archive = Some(archive::Options {
+            interval: Duration::from_millis(50),
+            tell: Duration::from_millis(100),
+            log_bytes_max: if runs_archiver { u64::MAX } else { 4 * SEGMENT },
+            ..archive::Options::default()
+        });
+        let home = options.group.clone();
+        let node = Node::start(options).await.expect("starts");
+        for group in node.groups.all().iter() {
+            group.wait_until_serving().await.expect("it leads alone");
+        }
+        create(&node, &second(), "quiet").await;
+        create(&node, &home, "busy").await;
+        for _ in 0..2 {
+            log_shrinks(&node, 12 * SEGMENT).await;
+        }
+        node.stop().await;
+    }
+}
+
 /// Writes twice as much into `busy`, and goes on until the log has no more bytes than this.
 async fn log_shrinks(node: &Node, most: u64) {
     let write = async |bytes: usize| {
