@@ -60,8 +60,12 @@ pub struct Counters {
     pub writers: Arc<AtomicUsize>,
 }
 
-/// Connections from which on their caches cost more memory than they are worth: what they hold is in the node's page cache too.
+/// Connections from which on none keeps pages while it rests, and that of a stream is not kept for the next one.
 const MANY_CONNECTIONS: usize = 1000;
+
+/// LIMIT: shared evenly by the connections that there are when one comes to rest; beyond its part it keeps no pages, which the node's page cache has too.
+/// Those that rested when there were fewer have more: with a thousand about four times this. Tested by `many_idle_connections_keep_few_pages`.
+const IDLE_HEAP_BYTES: u64 = 64 << 20;
 
 impl Counters {
     /// What is passed on to another node has not failed.
@@ -83,9 +87,20 @@ impl Counters {
         self.pauses_micros.fetch_add(micros, Ordering::Relaxed);
     }
 
-    /// Whether a connection is to keep no pages while nobody uses it.
+    fn connections(&self) -> usize {
+        self.readers.load(Ordering::Relaxed) + self.writers.load(Ordering::Relaxed)
+    }
+
     pub(super) fn has_many_connections(&self) -> bool {
-        self.readers.load(Ordering::Relaxed) + self.writers.load(Ordering::Relaxed) > MANY_CONNECTIONS
+        self.connections() > MANY_CONNECTIONS
+    }
+
+    /// With how much of the heap a connection keeps its pages while nobody uses it.
+    pub(super) fn idle_heap_bytes(&self) -> u64 {
+        match self.has_many_connections() {
+            true => 0,
+            false => IDLE_HEAP_BYTES / self.connections().max(1) as u64,
+        }
     }
 }
 

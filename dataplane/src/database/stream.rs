@@ -272,8 +272,10 @@ impl Stream {
                     return Err(Error::in_doubt(&error));
                 }
                 session.connection.take_wants_turn();
-                if session.connection.is_autocommit() && database.counters.has_many_connections() {
-                    session.connection.release_cached_pages();
+                if session.connection.is_autocommit() {
+                    session
+                        .connection
+                        .release_cached_pages_beyond(database.counters.idle_heap_bytes());
                 }
                 Ok((session, work, progress))
             });

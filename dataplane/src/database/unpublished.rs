@@ -1,7 +1,7 @@
 //! Pages that SQLite has committed and the group has not applied yet, of all databases of the node. They have left SQLite's heap and
 //! are in no overlay, so neither's limit counts them. Members get what the leader has, and are bounded with it.
 //!
-//! LIMIT: only those of more than one entry's bytes count. What is small beside the limit is never refused, nor is the oldest charge, so
+//! LIMIT: only those of more than one entry's bytes count. What is small beside the limit may pass it by half, and the oldest charge is never refused, so
 //! that of many that grow together one gets to its end. Tested by `large_commits_of_all_databases_have_a_limit_together`.
 
 use parking_lot::Mutex;
@@ -52,7 +52,12 @@ impl Charge {
         let more = bytes.saturating_sub(self.bytes);
         let all = &mut *self.all.0.lock();
         let is_oldest = all.holders.first().is_none_or(|first| *first == self.number);
-        let fits = more == 0 || bytes <= limit / SMALL_PARTS || is_oldest || all.bytes + more <= limit;
+        let beyond = if bytes <= limit / SMALL_PARTS {
+            limit / 2
+        } else {
+            0
+        };
+        let fits = more == 0 || is_oldest || all.bytes + more <= limit.saturating_add(beyond);
         if fits && more > 0 {
             if self.bytes == 0 {
                 all.made += 1;
@@ -97,5 +102,15 @@ mod tests {
         drop(first);
         assert!(second.try_grow_to(200, 100));
         assert_eq!(all.bytes(), 200);
+    }
+
+    #[test]
+    fn many_small_ones_have_a_limit_too() {
+        let all = Arc::default();
+        let mut charges = [(); 100].map(|()| Charge::new(&all));
+        for charge in &mut charges {
+            charge.try_grow_to(3, 100);
+        }
+        assert_eq!(all.bytes(), 150);
     }
 }

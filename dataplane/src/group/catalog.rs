@@ -307,6 +307,10 @@ pub(crate) struct Catalog {
     urgent_changed: Notify,
     /// Bytes of all overlays.
     overlay_bytes: AtomicU64,
+    /// Those of them that databases have beyond their own limit, by a large transaction.
+    excess_bytes: AtomicU64,
+    /// That limit.
+    overlay_bytes_max: Option<u64>,
     /// Those of them that no materialization makes fewer.
     pub(crate) stuck_bytes: AtomicU64,
     /// The last local snapshot that was tried had no room on the disk.
@@ -331,6 +335,14 @@ pub(crate) struct Catalog {
 }
 
 impl Catalog {
+    /// An empty one, whose databases take no writes while their overlay has so many bytes.
+    pub(super) fn new(overlay_bytes_max: Option<u64>) -> Catalog {
+        Catalog {
+            overlay_bytes_max,
+            ..Catalog::default()
+        }
+    }
+
     /// What signs batons and session tokens; pending until the group has one.
     pub(crate) fn secret(&self) -> &Secret {
         &self.secret
@@ -403,15 +415,38 @@ impl Catalog {
         self.overlay_bytes.load(Ordering::Relaxed)
     }
 
+    /// Those of them that are to hold up their own database only. The larger of two sums, which may have the same bytes.
+    pub(super) fn excused_bytes(&self) -> u64 {
+        self.stuck_bytes
+            .load(Ordering::Relaxed)
+            .max(self.excess_bytes.load(Ordering::Relaxed))
+    }
+
+    /// The sums that a version is a part of, and its parts.
+    fn sums(&self, snapshot: &Snapshot) -> [(&AtomicU64, u64); 3] {
+        let excess = self
+            .overlay_bytes_max
+            .map_or(0, |most| snapshot.overlay_bytes.saturating_sub(most));
+        [
+            (&self.overlay_bytes, snapshot.overlay_bytes),
+            (&self.excess_bytes, excess),
+            (&self.notes, snapshot.notes()),
+        ]
+    }
+
+    fn count(&self, snapshot: &Snapshot) {
+        for (sum, part) in self.sums(snapshot) {
+            sum.fetch_add(part, Ordering::Relaxed);
+        }
+    }
+
     /// Makes `next` what everybody reads. Only the state machine calls it, one entry after the other.
     pub(super) fn publish(&self, database: &Database, next: Snapshot) {
-        self.overlay_bytes
-            .fetch_add(next.overlay_bytes, Ordering::Relaxed);
-        self.notes.fetch_add(next.notes(), Ordering::Relaxed);
+        self.count(&next);
         let before = database.published.swap(Arc::new(next));
-        self.notes.fetch_sub(before.notes(), Ordering::Relaxed);
-        self.overlay_bytes
-            .fetch_sub(before.overlay_bytes, Ordering::Relaxed);
+        for (sum, part) in self.sums(&before) {
+            sum.fetch_sub(part, Ordering::Relaxed);
+        }
     }
 
     /// Notes of pages that are in the base, of all databases.
@@ -503,8 +538,9 @@ impl Catalog {
         let mut listed = self.listed.write();
         listed.clear();
         self.dirty.lock().clear();
-        self.overlay_bytes.store(0, Ordering::Relaxed);
-        self.notes.store(0, Ordering::Relaxed);
+        for sum in [&self.overlay_bytes, &self.excess_bytes, &self.notes] {
+            sum.store(0, Ordering::Relaxed);
+        }
         for arrived in arrived {
             let database = match known.remove(&arrived.id) {
                 Some(database) => {
@@ -516,9 +552,7 @@ impl Catalog {
                 None => arrived,
             };
             let snapshot = database.published.load();
-            self.overlay_bytes
-                .fetch_add(snapshot.overlay_bytes, Ordering::Relaxed);
-            self.notes.fetch_add(snapshot.notes(), Ordering::Relaxed);
+            self.count(&snapshot);
             if database.is_active() && snapshot.changed_since.is_some() {
                 self.mark(database.id, true);
             }

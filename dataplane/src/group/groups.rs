@@ -9,7 +9,6 @@ use futures::future;
 use orion_api::{DatabaseId, GroupName};
 use parking_lot::Mutex;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 /// All of them. They come while the node starts and when somebody makes one, and stay until it stops.
 #[derive(Debug, Default)]
@@ -78,23 +77,24 @@ impl Groups {
         led.map(|group| group.catalog.overlay_bytes()).sum()
     }
 
-    /// The same, without those of databases that cannot be materialized: others must not wait for them.
+    /// The same, without those of databases that cannot be materialized, and what one has beyond its own limit: others must not wait for them. Tested by
+    /// `a_large_transaction_leaves_room_to_other_databases`.
     ///
     /// LIMIT: at most half of `most` is left out, so that memory has a limit where a whole bucket is gone.
     pub(crate) fn overlay_bytes_before(&self, most: u64) -> u64 {
         let all = self.all.load();
         let led = all.iter().filter(|group| group.serves());
-        let stuck: u64 = led
-            .map(|group| group.catalog.stuck_bytes.load(Ordering::Relaxed))
-            .sum();
+        let excused: u64 = led.map(|group| group.catalog.excused_bytes()).sum();
         self.led_overlay_bytes(|_| true)
-            .saturating_sub(stuck.min(most / 2))
+            .saturating_sub(excused.min(most / 2))
     }
 
-    /// Waits until `condition` holds; looks whenever any of the groups applied something.
+    /// Waits until `condition` holds; looks when any of the groups applied something, [as for a client](Group::wait_applied_for_client).
     pub(crate) async fn wait_applied(&self, condition: impl Fn() -> bool) {
         let all = self.all();
-        let waits = all.iter().map(|group| Box::pin(group.wait_applied(&condition)));
+        let waits = all
+            .iter()
+            .map(|group| Box::pin(group.wait_applied_for_client(&condition)));
         future::select_all(waits).await;
     }
 }

@@ -23,10 +23,16 @@ use orion_api::{DatabaseId, GroupName, LogIndex, NodeId, Version};
 use std::collections::{BTreeMap, HashMap};
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::sync::{Notify, oneshot, watch};
 use tokio::time::Instant;
+
+/// A wait for a client is woken so often by what is applied. Then it looks by the clock: after an eighth of the time that it has waited.
+const QUICK_LOOKS: u32 = 16;
+
+/// And that is this at most.
+const LOOKS_APART_MAX: Duration = Duration::from_millis(100);
 
 /// What became of a proposal.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -158,7 +164,7 @@ impl Group {
             path: dir.clone(),
             source,
         })?;
-        let catalog = Arc::new(Catalog::default());
+        let catalog = Arc::new(Catalog::new(options.overlay_bytes_max));
         let snapshot_path = dir.join(snapshot_file::NAME);
         // CRASH: the last life may have ended before the name of its snapshot was durable, and this one purges the log up to it.
         if snapshot_path.exists() {
@@ -526,6 +532,18 @@ impl Group {
                 // Raft stopped: nothing will be applied any more, and the caller's time-out decides.
                 std::future::pending::<()>().await;
             }
+        }
+    }
+
+    /// The same for what a client can make long, thousands of times at once.
+    ///
+    /// INVARIANT: then it looks less often, or each commit of others would wake them all. Tested by `who_waits_for_long_is_not_woken_by_each_commit`.
+    pub(crate) async fn wait_applied_for_client(&self, condition: impl Fn() -> bool) {
+        let (began, looks) = (Instant::now(), AtomicU32::new(0));
+        let is_over = || condition() || looks.fetch_add(1, Ordering::Relaxed) >= QUICK_LOOKS;
+        self.wait_applied(is_over).await;
+        while !condition() {
+            tokio::time::sleep((began.elapsed() / 8).min(LOOKS_APART_MAX)).await;
         }
     }
 

@@ -39,6 +39,8 @@ pub(crate) struct Options {
     pub(crate) member_lag_bytes_max: u64,
     /// Bytes of log that are kept for an archive that lags; none: there is no archive.
     pub(crate) archive_log_bytes_max: Option<u64>,
+    /// Bytes of a database's overlay at which its writes wait.
+    pub(crate) overlay_bytes_max: Option<u64>,
 }
 
 impl Default for Options {
@@ -50,6 +52,7 @@ impl Default for Options {
             // Twice the largest transaction.
             member_lag_bytes_max: 512 << 20,
             archive_log_bytes_max: None,
+            overlay_bytes_max: None,
         }
     }
 }

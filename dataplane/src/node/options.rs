@@ -154,6 +154,7 @@ impl Options {
             snapshot_age: self.snapshot_age,
             member_lag_bytes_max: self.member_lag_bytes_max,
             archive_log_bytes_max: self.archive.as_ref().map(|archive| archive.log_bytes_max),
+            overlay_bytes_max: Some(self.database.overlay_bytes),
         }
     }
 

@@ -540,6 +540,18 @@ impl Connection {
         let _ = self.link.run(|| self.inner.release_memory());
     }
 
+    /// The same, if it has more of the heap than this.
+    pub fn release_cached_pages_beyond(&self, heap_bytes: u64) {
+        if self.link.heap_used() > heap_bytes {
+            self.release_cached_pages();
+        }
+    }
+
+    /// Whether closing it may take a millisecond and more, as for a schema of megabytes.
+    pub fn is_slow_to_close(&self) -> bool {
+        self.link.heap_used() > 2 * self.options.limits.cache_bytes
+    }
+
     /// For other threads, to cancel what runs here.
     pub fn interrupt_handle(&self) -> InterruptHandle {
         InterruptHandle {

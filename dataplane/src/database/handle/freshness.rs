@@ -123,7 +123,7 @@ impl Database {
         if !behind() {
             return Ok(());
         }
-        let wait = self.group.wait_applied(|| !behind());
+        let wait = self.group.wait_applied_for_client(|| !behind());
         tokio::time::timeout(options.read_timeout, wait)
             .await
             .map_err(|_| Error {

@@ -3,6 +3,7 @@
 //! INVARIANT: a reader is out of the pool only while it runs, not while its request waits for a thread or for its answer to be taken.
 //! Else a burst would open one for each request. Tested by `reads_that_wait_hold_no_reader`.
 
+use crate::alone::aside_if;
 use crate::database::backend::ConnectionBackend;
 use crate::database::counters::{Counted, Counters};
 use crate::database::queue::Queue;
@@ -66,19 +67,18 @@ impl Readers {
 
     /// Keeps a reader for the next unit, if nothing is left behind on it that this could see, and there is room.
     pub(super) fn give_back(&self, reader: Reader) {
-        if !reader.connection.is_shareable() {
-            return;
+        let has_room = self.counters.readers.load(Ordering::Relaxed) <= self.options.readers_node_max;
+        if has_room && reader.connection.is_shareable() {
+            reader
+                .connection
+                .release_cached_pages_beyond(self.counters.idle_heap_bytes());
+            let mut idle = self.idle.lock();
+            if idle.len() < self.options.idle_readers_max {
+                return idle.push(reader);
+            }
         }
-        if self.counters.readers.load(Ordering::Relaxed) > self.options.readers_node_max {
-            return;
-        }
-        if self.counters.has_many_connections() {
-            reader.connection.release_cached_pages();
-        }
-        let mut idle = self.idle.lock();
-        if idle.len() < self.options.idle_readers_max {
-            idle.push(reader);
-        }
+        // This may be a thread that serves connections.
+        aside_if(reader.connection.is_slow_to_close(), || drop(reader));
     }
 
     pub(super) fn close_idle(&self) {

@@ -96,9 +96,12 @@ impl Queue {
         writer.used = Instant::now();
         let is_shareable = writer.connection.is_shareable();
         if !is_shareable || matches!(ran, Ran::Undone(_)) || self.is_spare(writer) {
-            *slot = None;
-        } else if self.counters.has_many_connections() {
-            writer.connection.release_cached_pages();
+            // This may be a thread that serves connections.
+            crate::alone::aside_if(writer.connection.is_slow_to_close(), || *slot = None);
+        } else {
+            writer
+                .connection
+                .release_cached_pages_beyond(self.counters.idle_heap_bytes());
         }
         match ran {
             Ran::Done | Ran::Undone(None) => None,

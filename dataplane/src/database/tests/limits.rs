@@ -1,16 +1,16 @@
 //! Limits: typed errors, and nothing half done.
 
 use super::{Setup, on, run};
-use crate::database::Access;
 use crate::database::counters::Counted;
 use crate::database::unpublished::Charge;
+use crate::database::{Access, Progress, Work};
 use crate::entry::Limits;
-use crate::sql::Kind;
+use crate::sql::{Connection, Kind};
 use futures::future::{join_all, maybe_done};
 use orion_api::Code;
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 const COUNT: &str = "SELECT count(*) FROM t";
@@ -77,11 +77,11 @@ async fn large_commits_of_all_databases_have_a_limit_together() {
     let unpublished = &queue.counters.unpublished;
     // Another database's, beyond the limit as it is alone.
     let mut others = Charge::new(unpublished);
-    assert!(others.try_grow_to(100 << 20, 64 << 20));
+    assert!(others.try_grow_to(80 << 20, 64 << 20));
     let (small, large) = (many(400, 4_000), many(1_000, 4_000));
     let refused = setup.try_run(&[&small, &large]).await.expect_err("no room");
     assert_eq!(refused.code, Code::Overloaded, "{refused}");
-    assert_eq!((setup.number(COUNT).await, unpublished.bytes()), (0, 100 << 20));
+    assert_eq!((setup.number(COUNT).await, unpublished.bytes()), (0, 80 << 20));
     // What a stream has committed stays.
     let results = on(&setup.stream(), &[&small, &large]).await.expect("it runs");
     results[0].as_ref().expect("small beside the limit");
@@ -91,6 +91,95 @@ async fn large_commits_of_all_databases_have_a_limit_together() {
     others.shrink_to(50 << 20);
     setup.run(&[&large]).await[0].as_ref().expect("there is room");
     assert_eq!(unpublished.bytes(), 50 << 20, "what has landed counts no more");
+    setup.node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_large_transaction_leaves_room_to_other_databases() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let setup = Setup::start(dir.path(), |options| {
+        (
+            options.database.overlay_bytes,
+            options.database.overlay_node_bytes,
+        ) = (1 << 20, 4 << 20);
+        // Nothing is materialized meanwhile.
+        options.flush_bytes = u64::MAX;
+    })
+    .await;
+    setup
+        .node
+        .create(None, "other", Limits::default(), None)
+        .await
+        .expect("created");
+    let other = setup.node.databases.find("other").expect("there");
+    setup.run(&[&many(1_200, 4_000)]).await[0]
+        .as_ref()
+        .expect("inserted");
+    assert!(setup.node.groups.overlay_bytes() > 4 << 20);
+    assert!(setup.database.queue.is_overlay_full() && !other.queue.is_overlay_full());
+    run(&other, &["CREATE TABLE t AS SELECT randomblob(4000000)"])
+        .await
+        .expect("there is room");
+    assert!(
+        setup.node.groups.overlay_bytes_before(4 << 20) >= 4 << 20,
+        "half of the limit is excused"
+    );
+    setup.node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn many_idle_connections_keep_few_pages() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let setup = Setup::start(dir.path(), |_| {}).await;
+    setup.run(&[&many(400, 4_000)]).await[0]
+        .as_ref()
+        .expect("inserted");
+    let kept = async || {
+        assert_eq!(setup.number(COUNT).await, 400);
+        let heap = setup.database.run(Heap(0), &Default::default()).await;
+        heap.expect("it runs").work.0
+    };
+    assert!(kept().await > 1 << 20);
+    let others = [(); 100].map(|()| Counted::new(&setup.database.counters.readers));
+    assert!(kept().await < 300 << 10);
+    drop(others);
+    setup.node.stop().await;
+}
+
+/// Finds out what a connection that was idle has of the heap.
+struct Heap(u64);
+
+impl Work for Heap {
+    fn statements(&self, _: &mut dyn FnMut(&str)) {}
+
+    fn resume(&mut self, connection: &mut Connection) -> Progress {
+        self.0 = connection.memory_used();
+        Progress::Done
+    }
+
+    fn restart(&mut self) {}
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn who_waits_for_long_is_not_woken_by_each_commit() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let setup = Setup::start(dir.path(), |_| {}).await;
+    let (group, looks) = (&setup.node.home.group, AtomicU64::new(0));
+    let end = group.applied_index().0 + 1000;
+    let waits = group.wait_applied_for_client(|| {
+        looks.fetch_add(1, Ordering::Relaxed);
+        group.applied_index().0 >= end
+    });
+    let writes = async {
+        for _ in 0..1000 {
+            setup.run(&["INSERT INTO t (v) VALUES (1)"]).await;
+        }
+    };
+    let began = std::time::Instant::now();
+    tokio::join!(waits, writes);
+    // Some dozens until they are a tenth of a second apart.
+    let most = 100 + began.elapsed().as_millis() as u64 / 100;
+    assert!(looks.into_inner() <= most);
     setup.node.stop().await;
 }
 
