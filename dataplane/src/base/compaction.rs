@@ -36,6 +36,10 @@ const AT_ONCE: usize = 2;
 /// be eight times their stored size. Tested by `many_tables_are_merged_a_few_at_a_time`.
 const SOURCES_MAX: usize = 8;
 
+/// LIMIT: beyond so many runs the newest are merged whatever their sizes; the tiers of a TB have fewer. Large and small ones in turn, as a nightly job
+/// leaves them, never are otherwise: a thousand in a year, each of which a cold read asks. Tested by `runs_of_unlike_sizes_do_not_pile_up`.
+pub(super) const RUNS_MAX: usize = 24;
+
 /// Polls that find a merge waiting for its worker, at which it is taken for failing: one that does not fail is taken up at the next.
 const WAITS_MAX: usize = 20;
 
@@ -92,6 +96,7 @@ fn options(options: &Options) -> CompactorOptions {
         min_compaction_sources: options.tables_max.clamp(2, 4),
         // Not `SOURCES_MAX`: with so many runs of one size SlateDB merges no new tables, and the writer would stop.
         max_compaction_sources: 64,
+        sorted_run_consolidation_threshold: RUNS_MAX,
         ..SizeTieredCompactionSchedulerOptions::default()
     };
     CompactorOptions {

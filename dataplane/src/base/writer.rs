@@ -351,6 +351,12 @@ impl Writer {
         self.slate.manifest().l0().len()
     }
 
+    /// Into which tables were merged.
+    #[cfg(test)]
+    pub(super) fn runs(&self) -> usize {
+        self.slate.manifest().compacted().len()
+    }
+
     /// Of all tables, about.
     pub fn bytes(&self) -> u64 {
         let manifest = self.slate.manifest();

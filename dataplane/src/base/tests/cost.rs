@@ -262,6 +262,22 @@ async fn a_materialization_of_many_tables_ends() {
     assert_page(&bases, &after, 7, 2).await;
 }
 
+#[tokio::test(start_paused = true)]
+async fn runs_of_unlike_sizes_do_not_pile_up() {
+    use crate::base::compaction::RUNS_MAX;
+    let bases = Bases::new(Store::memory(), options());
+    let mut writer = bases.writer(DatabaseId::random(), EPOCH).await.expect("open");
+    let (mut versions, mut most) = (1.., 0);
+    for pages in [20, 1, 1].repeat(RUNS_MAX / 3 + 2) {
+        for version in versions.by_ref().take(4) {
+            materialize(&mut writer, version, 1..=pages).await;
+        }
+        writer.compact().await.expect("merged");
+        most = most.max(writer.runs());
+    }
+    assert_eq!(most, RUNS_MAX);
+}
+
 #[tokio::test]
 async fn expired_records_cost_no_more_after_many_days() {
     let store = Store::memory();
