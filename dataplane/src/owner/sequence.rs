@@ -56,15 +56,34 @@ impl<'a, T: Serialize + DeserializeOwned> Sequence<'a, T> {
         }
     }
 
-    /// The highest entry and its number: a list (one request up to 1,000 entries) and a read.
+    /// The highest entry and its number: a list and a read; beyond 1,000 entries some dozen reads more.
     pub(super) async fn highest(&self) -> Result<Option<(u64, T)>, Error> {
-        let paths = self.store.list(&self.path).await?;
+        let (paths, is_all) = self.store.list_some(&self.path).await?;
         let numbers = paths.iter().filter_map(|path| path.filename()?.parse().ok());
-        let Some(number) = numbers.max() else {
+        let Some(mut number) = numbers.max() else {
             return Ok(None);
         };
+        if !is_all {
+            number = self.last_from(number).await?;
+        }
         // Listed and gone: a purge is under way.
         Ok(self.get(number).await?.map(|entry| (number, entry)))
+    }
+
+    /// The last number, by exponential search from one that is there: numbers have no gaps.
+    ///
+    /// INVARIANT: a long chain is not listed. A name that tests use once a minute has a million entries in a year. Tested by
+    /// `a_name_that_was_used_thousands_of_times_costs_few_requests`.
+    async fn last_from(&self, mut there: u64) -> Result<u64, Error> {
+        let mut missing = None;
+        while missing != Some(there + 1) {
+            let next = missing.map_or(2 * there + 1, |missing| there.midpoint(missing));
+            match self.store.get(&self.entry(next)).await? {
+                Some(_) => there = next,
+                None => missing = Some(next),
+            }
+        }
+        Ok(there)
     }
 
     /// The highest entry above `number`, if there is one: one request if there is none, which is the usual answer.

@@ -222,3 +222,25 @@ async fn no_group_begins_before_the_end_of_a_recovered_one_is_over() {
     let refused = chains.begin(&next).await;
     assert!(matches!(refused, Err(Error::Leftover { .. })), "{refused:?}");
 }
+
+#[tokio::test]
+async fn a_name_that_was_used_thousands_of_times_costs_few_requests() {
+    let store = Store::memory();
+    let chain = sequence::Sequence::<u64>::new(&store, "names/app".into());
+    for number in 1..=50_000 {
+        chain.add(number, &number).await.expect("added");
+        if [999, 1000, 1001, 2001, 2002, 50_000].contains(&number) {
+            let before = store.metrics().requests();
+            assert_eq!(chain.highest().await.expect("read"), Some((number, number)));
+            let requests = store.metrics().requests() - before;
+            assert!(
+                if number < 1000 {
+                    requests == 2
+                } else {
+                    (10..30).contains(&requests)
+                },
+                "{requests} at {number}"
+            );
+        }
+    }
+}

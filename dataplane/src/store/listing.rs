@@ -40,6 +40,10 @@ impl<'a> Listing<'a> {
         }
     }
 
+    pub(super) fn is_over(&self) -> bool {
+        self.objects.is_none()
+    }
+
     pub(super) async fn next_page(&mut self) -> Result<Option<Vec<ObjectMeta>>, Error> {
         let Some(mut objects) = self.objects.take() else {
             return Ok(None);

@@ -121,6 +121,16 @@ impl Store {
         Ok(paths)
     }
 
+    /// The first 1,000 of those in any order, by one request, and whether that is all.
+    pub(crate) async fn list_some(&self, prefix: &Path) -> Result<(Vec<Path>, bool), Error> {
+        let mut listing = Listing::new(self, prefix, self.objects.list(Some(prefix)));
+        let page = listing.next_page().await?.unwrap_or_default();
+        Ok((
+            page.into_iter().map(|meta| meta.location).collect(),
+            listing.is_over(),
+        ))
+    }
+
     /// What `take` makes of the paths and sizes of the objects below `prefix` that come after `after`, in any order. One
     /// request per 1,000 objects behind `after`; a local directory is walked as a whole.
     pub async fn list_after<T>(
