@@ -379,6 +379,11 @@ impl Catalog {
         self.names.read().len()
     }
 
+    /// With its tombstones it has so many that going through them takes milliseconds.
+    pub(super) fn is_large(&self) -> bool {
+        self.databases.read().len() > 20_000
+    }
+
     /// All databases and tombstones.
     pub(crate) fn all(&self) -> Vec<Arc<Database>> {
         self.listed.read().values().cloned().collect()
@@ -505,8 +510,14 @@ impl Catalog {
 
     /// False if the id or the name is taken.
     pub(super) fn insert(&self, database: Arc<Database>) -> bool {
-        let (mut databases, mut names) = (self.databases.write(), self.names.write());
-        insert(&mut databases, &mut names, &mut self.listed.write(), database)
+        // First the one that is read for long: meanwhile requests find their databases. Only the state machine takes several.
+        let mut listed = self.listed.write();
+        insert(
+            &mut self.databases.write(),
+            &mut self.names.write(),
+            &mut listed,
+            database,
+        )
     }
 
     /// The name of a dropped database may be given to another.
@@ -519,10 +530,10 @@ impl Catalog {
 
     /// Lets go of those of these databases that are purged.
     pub(super) fn forget(&self, ids: &[DatabaseId]) {
-        let mut databases = self.databases.write();
+        let (mut listed, mut databases) = (self.listed.write(), self.databases.write());
         for id in ids {
             if let Some(purged) = databases.get(id).filter(|it| it.purged_at_ms().is_some()) {
-                self.listed.write().remove(&place(&purged.name, *id));
+                listed.remove(&place(&purged.name, *id));
                 databases.remove(id);
             }
         }

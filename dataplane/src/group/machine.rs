@@ -92,7 +92,7 @@ impl Machine {
         let applied = match &entry.payload {
             EntryPayload::Blank => {
                 // A new term: what a writer of an earlier one left of a transaction will never be committed.
-                self.catalog.drop_parts();
+                aside_if(self.catalog.is_large(), || self.catalog.drop_parts());
                 Applied::Nothing
             }
             EntryPayload::Membership(membership) => {
@@ -412,7 +412,9 @@ impl RaftStateMachine<Types> for Machine {
             archived_below: self.catalog.archived_below.load(Ordering::Relaxed),
             has_ended: self.catalog.has_ended(),
             objects: self.catalog.objects.all(),
-            databases: self.catalog.all().iter().map(Captured::database).collect(),
+            databases: aside_if(self.catalog.is_large(), || {
+                self.catalog.all().iter().map(Captured::database).collect()
+            }),
             path: self.path.clone(),
         };
         let catalog = Arc::clone(&self.catalog);
@@ -428,7 +430,7 @@ impl RaftStateMachine<Types> for Machine {
         let loaded = durable::aside(move || snapshot.adopt(&path)).await?;
         let loaded = loaded.map_err(io::Error::other)?;
         self.check_level(loaded.format_level).map_err(io::Error::other)?;
-        self.take_over(meta, loaded);
+        aside_if(self.catalog.is_large(), || self.take_over(meta, loaded));
         Ok(())
     }
 
@@ -465,7 +467,7 @@ impl RaftSnapshotBuilder<Types> for Builder {
     type SnapshotData = SnapshotFile;
 
     async fn build_snapshot(&mut self) -> io::Result<SnapshotOf<Types, SnapshotFile>> {
-        let captured = self.captured.clone();
+        let captured = aside_if(self.catalog.is_large(), || self.captured.clone());
         let written = durable::aside(move || captured.write()).await?;
         let lacks_room = written.as_ref().is_err_and(|error| error.is_for_lack_of_room());
         self.catalog

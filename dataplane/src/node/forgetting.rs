@@ -18,6 +18,9 @@ use std::time::Duration;
 /// So long a list can say what became of a purged database.
 const KEPT_FOR: Duration = Duration::from_secs(7 * 24 * 3600);
 
+/// LIMIT: but only of the newest so many: each is in the memory of all members, and in each snapshot. Tested by `only_the_newest_tombstones_stay_for_a_week`, for which they are few.
+const KEPT_MAX: usize = if cfg!(test) { 20 } else { 10_000 };
+
 /// LIMIT: of one entry, and of requests to the object store at a time.
 const AT_ONCE: usize = 16;
 
@@ -30,7 +33,10 @@ impl Hosted {
         let catalog = &self.group.catalog;
         let is_over = |at_ms| Duration::from_millis(now_ms.saturating_sub(at_ms)) >= KEPT_FOR;
         let mut due = catalog.all();
-        due.retain(|database| database.purged_at_ms().is_some_and(is_over));
+        due.retain(|database| database.purged_at_ms().is_some());
+        due.sort_by_cached_key(|database| database.purged_at_ms());
+        let over = due.partition_point(|database| database.purged_at_ms().is_some_and(is_over));
+        due.truncate(over.max(due.len().saturating_sub(KEPT_MAX)));
         if let Some(default) = &self.default_database
             && catalog.find(default.as_str()).is_none()
         {
@@ -114,6 +120,20 @@ mod tests {
         drop(node);
         let node = started(options(dir.path())).await;
         assert_eq!(names_at(&node, before).await, ["dropped", "served"]);
+        node.stop().await;
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn only_the_newest_tombstones_stay_for_a_week() {
+        let dir = tempfile::tempdir().expect("a folder");
+        let node = started(options(dir.path())).await;
+        for name in ["old"; 2].into_iter().chain(["new"; KEPT_MAX]) {
+            create(&node, name, None).await.expect("created");
+            drop_and_purge(&node, name).await;
+            let purged_ms = now_ms();
+            super::super::tests::until("the clock goes on", || now_ms() > purged_ms).await;
+        }
+        assert_eq!(names_at(&node, now_ms()).await, ["new"; KEPT_MAX]);
         node.stop().await;
     }
 

@@ -27,6 +27,9 @@ use tokio::time::MissedTickBehavior;
 use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
 
+/// LIMIT: drops that a turn looks whether they are finished, the newest first. A new leader knows it of none, and purges would wait for a day's.
+const FINISHED_IN_A_TURN: usize = 1000;
+
 /// After that nobody tries any more to say in the object store that a database is dropped, until it is purged.
 const FINISHED_WITHIN: Duration = Duration::from_secs(24 * 3600);
 
@@ -681,27 +684,34 @@ impl Hosted {
 
     /// One turn. Answers what is `finished` for the next one: the drops that left nothing to be tried again.
     async fn tidy_dropped(&self, finished: &HashSet<DatabaseId>) -> HashSet<DatabaseId> {
-        let dropped = self.dropped().into_iter();
-        let tidied = stream::iter(dropped).map(|(database, at_ms)| async move {
+        let (mut due, mut unfinished, mut still_finished) = (Vec::new(), Vec::new(), HashSet::new());
+        for (database, at_ms) in self.dropped() {
             let age = Duration::from_millis(now_ms().saturating_sub(at_ms));
-            let retention = database.policy().retention().unwrap_or(self.drop_retention);
-            let result = if age >= retention {
-                self.purge(&database).await
-            } else if age < FINISHED_WITHIN && !finished.contains(&database.id) {
-                self.finish_drop(&database).await.map_err(Into::into)
-            } else {
-                Ok(())
+            if age >= database.policy().retention().unwrap_or(self.drop_retention) {
+                due.push((database, true));
+            } else if age < FINISHED_WITHIN && finished.contains(&database.id) {
+                still_finished.insert(database.id);
+            } else if age < FINISHED_WITHIN {
+                unfinished.push((age, database));
+            }
+        }
+        unfinished.sort_by_key(|(age, _)| *age);
+        unfinished.truncate(FINISHED_IN_A_TURN);
+        due.extend(unfinished.into_iter().map(|(_, database)| (database, false)));
+        let due = stream::iter(due).take_while(|_| future::ready(self.group.serves()));
+        let tidied = due.map(|(database, is_over)| async move {
+            let result = match is_over {
+                true => self.purge(&database).await,
+                false => self.finish_drop(&database).await.map_err(Into::into),
             };
             let warn = |error: Box<dyn Error + Send + Sync>| {
                 tracing::warn!(database = %database.id, error = causes::text(&*error), "a dropped database was not tidied up; it will be tried again");
             };
             result.map_err(warn).ok().map(|()| database.id)
         });
-        tidied
-            .buffer_unordered(PURGES_AT_ONCE)
-            .filter_map(future::ready)
-            .collect()
-            .await
+        let tidied = tidied.buffer_unordered(PURGES_AT_ONCE).filter_map(future::ready);
+        still_finished.extend(tidied.collect::<Vec<_>>().await);
+        still_finished
     }
 
     /// Those that are not purged yet, and when they were dropped.

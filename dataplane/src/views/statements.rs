@@ -4,7 +4,6 @@ use super::{integer, text};
 use crate::clock::now_ms;
 use crate::node::Node;
 use rusqlite::types::Value;
-use std::collections::HashMap;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
@@ -17,8 +16,8 @@ pub(super) const KEYS: &str = "database_id TEXT, database_name TEXT, live_keys I
 /// A row for each shape of statements. Statements beyond the bound of shapes are one row without database
 /// and fingerprint.
 pub(super) fn queries(node: &Node) -> Vec<Vec<Value>> {
-    let infos = node.list(true).into_iter();
-    let names: HashMap<_, _> = infos.map(|info| (info.id, info.name)).collect();
+    let groups = node.groups.all();
+    let database_of = |id| groups.iter().find_map(|group| group.catalog.get(id));
     let shapes = node.databases.counters().statements.shapes();
     let rows = shapes.into_iter().map(|(shape, cost)| {
         let (database, fingerprint) = match shape.fingerprint {
@@ -28,7 +27,7 @@ pub(super) fn queries(node: &Node) -> Vec<Vec<Value>> {
         let mean = cost.total.div_f64(cost.calls.max(1) as f64);
         vec![
             database,
-            names.get(&shape.database).map_or(Value::Null, text),
+            database_of(shape.database).map_or(Value::Null, |database| text(&database.name)),
             fingerprint,
             integer(cost.calls),
             integer(cost.errors),
