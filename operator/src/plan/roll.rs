@@ -25,7 +25,7 @@ pub(super) enum Roll {
 ///
 /// INVARIANT: a pod that runs is restarted only when all others are ready, Raft's membership is known and settled, and
 /// somebody leads; one that is not ready itself and does not vote, also where others are like it. One that does not run may be
-/// deleted at any time: so a bad image is always taken back. Tested by `a_bad_image_halts_the_roll_and_can_be_taken_back` and
+/// deleted at any time, unless it [is better off](is_better_off): so a bad image is always taken back. Tested by `a_bad_image_halts_the_roll_and_can_be_taken_back` and
 /// `those_that_cannot_join_get_the_mended_template`.
 pub(super) fn step(entries: &[Entry<'_>], membership: Option<&Membership>, is_settled: bool) -> Roll {
     // Broken and outdated: nothing is taken away. Those that leave too: the others may need its vote to let it go.
@@ -34,7 +34,11 @@ pub(super) fn step(entries: &[Entry<'_>], membership: Option<&Membership>, is_se
         .filter(|entry| entry.fate != Fate::Lost && is_outdated(entry))
         .find(|entry| {
             let is_broken = |pod: &super::PodSeen| !pod.is_running && !pod.is_terminating;
-            entry.seen.pod.as_ref().is_some_and(is_broken)
+            entry
+                .seen
+                .pod
+                .as_ref()
+                .is_some_and(|pod| is_broken(pod) && !is_better_off(pod, entries))
         });
     if let Some(entry) = broken {
         return restart(entry, Restart::Delete);
@@ -75,6 +79,17 @@ pub(super) fn step(entries: &[Entry<'_>], membership: Option<&Membership>, is_se
         _ => return Roll::Waiting,
     };
     next(&staying, &candidates, membership)
+}
+
+/// Whether an outdated pod that does not run is to keep its template: that one works, as far as is known, and the newest has only failed.
+///
+/// INVARIANT: a roll that is halted takes no second voter, also when its container ends once. Tested by `a_halted_roll_leaves_a_pod_that_restarts_alone`.
+fn is_better_off(pod: &super::PodSeen, entries: &[Entry<'_>]) -> bool {
+    let ready = || entries.iter().filter(|entry| entry.is_ready());
+    let only_fails =
+        |failing: &Entry<'_>| !ready().any(|entry| entry.name.set == failing.name.set && !is_outdated(entry));
+    let own_works = pod.trouble.is_none() || ready().any(is_outdated);
+    own_works && entries.iter().any(|entry| is_failing(entry) && only_fails(entry))
 }
 
 fn next(staying: &[&Entry<'_>], candidates: &[&&Entry<'_>], membership: &Membership) -> Roll {

@@ -539,6 +539,22 @@ fn a_bad_image_halts_the_roll_and_can_be_taken_back() {
 }
 
 #[test]
+fn a_halted_roll_leaves_a_pod_that_restarts_alone() {
+    let mut world = settled(3);
+    world.group.spec.image = Some(BROKEN.into());
+    for step in 0..30 {
+        world.step();
+        if step == 20 {
+            let good = world.pods.values_mut().find(|pod| pod.image != BROKEN);
+            good.expect("there are two").age = 0;
+        }
+        world.reconcile(usize::MAX);
+    }
+    assert_eq!(world.pods.values().filter(|pod| pod.image == BROKEN).count(), 1);
+    assert!(world.has_majority());
+}
+
+#[test]
 fn no_voter_restarts_half_way_through_a_change_of_voters() {
     let mut world = settled(3);
     world.is_changing = true;
