@@ -311,17 +311,11 @@ impl<'a> Look<'a> {
 
     /// When its tokens need another look; spread, so that not all come at once.
     fn again_ready(&self) -> Duration {
-        let lifetime = self
-            .group
-            .as_ref()
-            .and_then(|group| group.spec.auth.token_lifetime.clone());
-        let lifetime = lifetime.and_then(|lifetime| lifetime.std());
+        let lifetime = self.group.as_deref().and_then(token_lifetime);
         let longest = lifetime.map_or(AGAIN_READY, |lifetime| AGAIN_READY.min(lifetime / 4));
         let uid = self.database.metadata.uid.as_deref().unwrap_or_default();
         let share = f64::from(blake3::hash(uid.as_bytes()).as_bytes()[0]) / 255.0;
-        longest
-            .mul_f64(0.75 + share / 4.0)
-            .max(Duration::from_millis(500))
+        longest.mul_f64(0.75 + share / 4.0)
     }
 
     async fn carry_out(&mut self, api: &Api<Database>, action: DatabaseAction) -> Result<(), Error> {
@@ -485,22 +479,28 @@ impl<'a> Look<'a> {
         let Some(key) = self.signer() else {
             return String::new();
         };
-        let lifetime = group
-            .spec
-            .auth
-            .token_lifetime
-            .as_ref()
-            .and_then(|lifetime| lifetime.std());
+        let lifetime = token_lifetime(group);
         // The same for half of a lifetime, so that a Secret is not written at each look; then another one.
         let expires = lifetime.map(|lifetime| {
-            let half = i64::try_from(lifetime.as_secs() / 2)
-                .unwrap_or(i64::MAX / 4)
-                .max(1);
+            let half = i64::try_from(lifetime.as_secs() / 2).unwrap_or(i64::MAX / 4);
             (unix_now() / half + 2).saturating_mul(half)
         });
         let access = if access == Access::ReadWrite { "rw" } else { "ro" };
         key.database_token(&made.id.to_string(), access, expires)
     }
+}
+
+/// LIMIT: ten minutes at least. Each half of it costs a write for each Secret, and a kubelet takes a minute or two to show that to a pod.
+fn token_lifetime(group: &ReplicationGroup) -> Option<Duration> {
+    Some(
+        group
+            .spec
+            .auth
+            .token_lifetime
+            .as_ref()?
+            .std()?
+            .max(Duration::from_secs(600)),
+    )
 }
 
 async fn found(node: &Client, name: &str) -> Seen<Option<Made>> {

@@ -1,6 +1,5 @@
 //! The script that a database begins with: read from its ConfigMap, Secret or URL, and run as `orion_plan::Load` says.
 
-use super::nodes::LIST_BYTES_MAX;
 use super::{Error, Shared};
 use crate::plan::SourceSeen;
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
@@ -104,10 +103,8 @@ async fn run(shared: &Shared, database: &Database, node: &Client, made: &Made) -
         idempotency_key: Some(load.idempotency_key.clone()),
         ..SqlOptions::default()
     };
-    let client = node
-        .with_database(made.name.as_str())
-        .within(RUN)
-        .taking(LIST_BYTES_MAX);
+    // LIMIT: the reply is as small as any, though a script can make an error of 32 MiB: its result has no rows.
+    let client = node.with_database(made.name.as_str()).within(RUN);
     match client.pipeline(&load.request, &options).await {
         Ok(reply) => Ok(load.ran(&reply.results, before)),
         Err(error) => load
