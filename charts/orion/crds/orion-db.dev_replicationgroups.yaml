@@ -92,7 +92,7 @@ spec:
                     - message: write a time as 500ms, 30s, 5m or 1h30m; a day is 24h
                       rule: "self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$')"
                   tokenLifetime:
-                    description: How long tokens of the operator live; absent for ever.
+                    description: How long tokens of the operator live, ten minutes at least; absent for ever.
                     maxLength: 32
                     type: string
                     x-kubernetes-validations:
@@ -147,11 +147,11 @@ spec:
                 - message: "bootstrap: dropLost needs policy Recover"
                   rule: "!has(self.dropLost) || self.dropLost.size() == 0 || self.policy == 'Recover'"
               cache:
-                description: What each node keeps in memory of the object store.
+                description: What each node keeps of the object store.
                 properties:
                   diskBytes:
                     description: |-
-                      Pages that memory has no room for, on the member's disk, as far as 3Gi of that stay free; 4Gi where it is left out, 0 for none. The pods'
+                      Pages that memory has no room for, on the member's disk, as far as 3Gi of that stay free; 4Gi where it is left out, 0 for none. Best twice what is in use. The pods'
                       memory needs a hundredth of it.
                     maxLength: 32
                     x-kubernetes-int-or-string: true
@@ -159,7 +159,7 @@ spec:
                     - message: write an amount as 10Gi, 500Mi, 500m or 1024
                       rule: "string(self).matches('^[+]?([0-9]+([.][0-9]*)?|[.][0-9]+)(([KMGTPE]i)|[numkMGTPE]|([eE][-+]?[0-9]+))?$')"
                   pageBytes:
-                    description: Pages of all databases; 128Mi where it is left out. Best twice what is in use. The pods' memory needs room for it.
+                    description: Pages of all databases; 128Mi where it is left out. The pods' memory needs room for it.
                     maxLength: 32
                     x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
@@ -567,7 +567,7 @@ spec:
                     type: string
                     x-kubernetes-validations:
                     - message: "write https://host or http://host:port"
-                      rule: "self.matches('^https?://[^/ ?#@]+(/[^ ?#]*)?$')"
+                      rule: "self.matches('^https?://([^/ ?#@:]+|.[0-9a-fA-F:.]+])(:([1-5]?[0-9]{1,4}|6[0-4][0-9]{3}|65[0-4][0-9]{2}|655[0-2][0-9]|6553[0-5]))?(/[^ ?#]*)?$')"
                   pathStyle:
                     default: false
                     description: Whether the bucket stands in the path and not in the host's name, as MinIO wants it.
@@ -585,6 +585,8 @@ spec:
                       rule: "self.matches('^((s3|gs|az)://[^/]+(/.*)?|file:///.+)$')"
                     - message: no part of the prefix may be empty, . or ..
                       rule: "!self.matches('^[a-z0-9]+://[^/]+.*(//|/[.][.]?(/|$))')"
+                    - message: "no password, ? or #; credentials go into credentialsSecret"
+                      rule: "!self.matches('[?#]|^[a-z0-9]+://[^/]*[@ ]')"
                   workloadIdentity:
                     description: "A ServiceAccount that the cloud knows, instead of a Secret. On Azure the pods also need the label `azure.workload.identity/use: \"true\"`."
                     properties:

@@ -26,6 +26,14 @@ spec:
     message: >-
       a group's spec chooses the image, ServiceAccount and Secrets of its pods, so it needs the right to create pods or StatefulSets
       in this namespace; a Database needs neither
+  - expression: >-
+      !has(object.spec.tls) || !has(object.spec.tls.issuerRef) || !has(object.spec.tls.issuerRef.kind) ||
+      object.spec.tls.issuerRef.kind != 'ClusterIssuer' ||
+      authorizer.group('cert-manager.io').resource('certificates').namespace(request.namespace).check('create').allowed()
+    reason: Forbidden
+    message: >-
+      with a ClusterIssuer a group's pods get a certificate that other groups of that issuer believe, so it needs the right to create
+      Certificates in this namespace
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

@@ -141,7 +141,7 @@ pub struct ReplicationGroupSpec {
     /// Pages that are committed and not yet in the object store.
     #[serde(default)]
     pub overlay: Overlay,
-    /// What each node keeps in memory of the object store.
+    /// What each node keeps of the object store.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cache: Option<Cache>,
     /// Connections between the members.

@@ -186,7 +186,7 @@ pub struct Auth {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 8), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["name"]))]
     pub trusted_keys: Vec<LocalRef>,
-    /// How long tokens of the operator live; absent for ever.
+    /// How long tokens of the operator live, ten minutes at least; absent for ever.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub token_lifetime: Option<Duration>,
     /// How long a key signs tokens before another one takes its place, an hour at least; absent until the annotation `orion-db.dev/rotate-token` asks.
@@ -398,10 +398,10 @@ fn of_a_node() -> Quantity {
 #[serde(rename_all = "camelCase")]
 #[schemars(extend("x-kubernetes-validations" = CACHE_RULES))]
 pub struct Cache {
-    /// Pages of all databases; 128Mi where it is left out. Best twice what is in use. The pods' memory needs room for it.
+    /// Pages of all databases; 128Mi where it is left out. The pods' memory needs room for it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub page_bytes: Option<Quantity>,
-    /// Pages that memory has no room for, on the member's disk, as far as 3Gi of that stay free; 4Gi where it is left out, 0 for none. The pods'
+    /// Pages that memory has no room for, on the member's disk, as far as 3Gi of that stay free; 4Gi where it is left out, 0 for none. Best twice what is in use. The pods'
     /// memory needs a hundredth of it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub disk_bytes: Option<Quantity>,

@@ -5,7 +5,7 @@ use crate::schema::{Rule, rule};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-const URL_RULES: [Rule; 2] = [
+const URL_RULES: [Rule; 3] = [
     rule(
         "self.matches('^((s3|gs|az)://[^/]+(/.*)?|file:///.+)$')",
         "write s3://bucket/prefix, gs://bucket/prefix, az://container/prefix or file:///folder; the server's address goes into endpoint",
@@ -14,10 +14,14 @@ const URL_RULES: [Rule; 2] = [
         "!self.matches('^[a-z0-9]+://[^/]+.*(//|/[.][.]?(/|$))')",
         "no part of the prefix may be empty, . or ..",
     ),
+    rule(
+        "!self.matches('[?#]|^[a-z0-9]+://[^/]*[@ ]')",
+        "no password, ? or #; credentials go into credentialsSecret",
+    ),
 ];
 
 const ENDPOINT_RULES: [Rule; 1] = [rule(
-    "self.matches('^https?://[^/ ?#@]+(/[^ ?#]*)?$')",
+    "self.matches('^https?://([^/ ?#@:]+|.[0-9a-fA-F:.]+])(:([1-5]?[0-9]{1,4}|6[0-4][0-9]{3}|65[0-4][0-9]{2}|655[0-2][0-9]|6553[0-5]))?(/[^ ?#]*)?$')",
     "write https://host or http://host:port",
 )];
 

@@ -67,6 +67,20 @@ async fn groups_are_taken_or_refused_with_a_sentence() {
             Some("at least 64Ki"),
         ),
         (store(json!({"endpoint": "http://minio:9000"})), None),
+        (store(json!({"endpoint": "http://[fd00::1]:65535/s3"})), None),
+        (
+            store(json!({"endpoint": "https://minio:port"})),
+            Some("write https://host"),
+        ),
+        (
+            store(json!({"endpoint": "https://minio:65536"})),
+            Some("write https://host"),
+        ),
+        (store(json!({"url": "s3://bucket/a#b"})), Some("no password")),
+        (
+            store(json!({"url": "s3://key:secret@bucket/a"})),
+            Some("no password"),
+        ),
         (
             store(json!({"endpoint": "minio:9000"})),
             Some("write https://host"),
@@ -226,7 +240,10 @@ async fn groups_are_taken_or_refused_with_a_sentence() {
             })),
             None,
         ),
-        (cache(json!({"pageBytes": 1048576, "wakingBytes": 0})), None),
+        (
+            cache(json!({"pageBytes": 1048576, "diskBytes": 0, "wakingBytes": 0})),
+            None,
+        ),
         (cache(json!({"pageBytes": "64Gi", "wakingBytes": "2Gi"})), None),
         (cache(json!({"pageBytes": "500m"})), Some("at least 1Mi")),
         (cache(json!({"wakingBytes": "4Gi"})), Some("at most 2Gi")),

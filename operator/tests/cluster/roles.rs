@@ -290,4 +290,13 @@ async fn who_may_not_create_pods_cannot_have_the_operator_create_them() {
     allow("pods").expect("it is allowed");
     until("the new role holds", || async { create() }).await;
     assert_eq!(change(), Ok(()));
+
+    let with_issuer = |kind: &str| {
+        let mut group = group.clone();
+        group["spec"]["tls"] = json!({"issuer": "CertManager", "issuerRef": {"name": "all", "kind": kind}});
+        run("create --as=author --dry-run=server -f -", &group.to_string())
+    };
+    assert_eq!(with_issuer("Issuer"), Ok(()));
+    let said = with_issuer("ClusterIssuer").expect_err("not theirs");
+    assert!(said.contains("the right to create Certificates"), "{said}");
 }
