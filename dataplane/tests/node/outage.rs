@@ -211,6 +211,10 @@ async fn what_memory_has_no_room_for_is_read_from_the_disk_while_the_object_stor
                 SELECT i, randomblob(3900) AS content FROM n";
     node.run("large", fill).await.expect("20 MB");
     node.materialized().await;
+    // That may be said before the version without its overlay is published; a commit is applied behind that.
+    node.run("large", "PRAGMA user_version = 1")
+        .await
+        .expect("written");
     server.make(Trouble {
         lost_request: 1000,
         ..Trouble::default()
