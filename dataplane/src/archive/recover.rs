@@ -223,7 +223,7 @@ impl Recovery {
     async fn settle(&self, taking: &Taking, known: u64) -> Result<(Replayed, Plan), Error> {
         let old = taking.incarnation;
         let sealed = self.chain(old).seal(taking.operation).await?;
-        // INVARIANT: an attempt that goes on from another one's plans by no single look that ends early. Tested by
+        // INVARIANT: a second attempt, to which nothing is `known`, believes a gap or damage only after several looks. Tested by
         // `a_second_attempt_does_not_end_the_archive_where_it_was_garbled`.
         let is_short = |seen: &Replayed| known == 0 && matches!(seen.end, End::Gap { .. } | End::Damaged(_));
         let replayed = until_believed(|| self.look(old), |seen| seen.as_ref().is_ok_and(is_short)).await?;

@@ -27,7 +27,7 @@ use tokio::time::MissedTickBehavior;
 use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
 
-/// LIMIT: drops that a turn looks whether they are finished, the newest first. A new leader knows it of none, and purges would wait for a day's.
+/// LIMIT: drops that are finished in one turn, the newest first. A new leader does that again for a whole day's, and purges would wait.
 const FINISHED_IN_A_TURN: usize = 1000;
 
 /// After that nobody tries any more to say in the object store that a database is dropped, until it is purged.
