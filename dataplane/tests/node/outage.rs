@@ -341,8 +341,8 @@ async fn voters(dir: &Path, many: usize) -> Vec<(Running, S3Server)> {
         };
         let way = way.expect("served");
         let peers = Vec::from_iter(peers.iter().map(ToString::to_string));
-        let settings =
-            format!("{SETTINGS}page_cache_bytes: 1048576\ncluster: {{listen: '{own}', peers: {peers:?}}}\n");
+        let few_pages = "page_cache_bytes: 1048576\ndisk_cache_bytes: 0\n";
+        let settings = format!("{SETTINGS}{few_pages}cluster: {{listen: '{own}', peers: {peers:?}}}\n");
         let config = on_s3(&dir.join(own.port().to_string()), &way, &settings);
         let node = Running::start(config).await.expect("starts");
         let members = nodes.len() + 1;
