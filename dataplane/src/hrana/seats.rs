@@ -1,8 +1,8 @@
 //! Counts connections, those of SQLite that streams hold or those of clients that wait for an answer, by database and in all, against their limits.
 
+use crate::room::Tally;
 use orion_api::{Code, DatabaseId};
 use parking_lot::Mutex;
-use std::collections::HashMap;
 use std::sync::Arc;
 
 /// The counters.
@@ -10,8 +10,7 @@ use std::sync::Arc;
 pub struct Seats(Arc<Mutex<Counts>>);
 
 struct Counts {
-    by_database: HashMap<DatabaseId, usize>,
-    total: usize,
+    taken: Tally,
     per_database: usize,
     per_node: usize,
 }
@@ -47,8 +46,7 @@ impl Seats {
     /// No connection is held.
     pub fn new(per_node: usize, per_database: usize) -> Seats {
         Seats(Arc::new(Mutex::new(Counts {
-            by_database: HashMap::new(),
-            total: 0,
+            taken: Tally::default(),
             per_database,
             per_node,
         })))
@@ -57,15 +55,14 @@ impl Seats {
     /// A seat for one more connection of a database.
     pub fn take(&self, database: DatabaseId) -> Result<Seat, Full> {
         let mut counts = self.0.lock();
-        if counts.total >= counts.per_node {
-            return Err(Full::Node(counts.total));
+        let (total, taken) = (counts.taken.all() as usize, counts.taken.of(database) as usize);
+        if total >= counts.per_node {
+            return Err(Full::Node(total));
         }
-        let taken = counts.by_database.get(&database).copied().unwrap_or(0);
         if taken >= counts.per_database {
             return Err(Full::Database(taken));
         }
-        counts.by_database.insert(database, taken + 1);
-        counts.total += 1;
+        counts.taken.add(Some(database), 1);
         Ok(Seat {
             seats: self.clone(),
             database,
@@ -74,20 +71,13 @@ impl Seats {
 
     /// Connections held in all.
     pub fn total(&self) -> usize {
-        self.0.lock().total
+        self.0.lock().taken.all() as usize
     }
 }
 
 impl Drop for Seat {
     fn drop(&mut self) {
-        let mut counts = self.seats.0.lock();
-        counts.total -= 1;
-        if let Some(taken) = counts.by_database.get_mut(&self.database) {
-            *taken -= 1;
-            if *taken == 0 {
-                counts.by_database.remove(&self.database);
-            }
-        }
+        self.seats.0.lock().taken.remove(Some(self.database), 1);
     }
 }
 

@@ -286,18 +286,17 @@ impl<S: Kept> Streams<S> {
 
     /// The same where the node is full: for a stream of the database that has the most of them at rest.
     pub fn make_room_on_node(&self) -> bool {
-        let mut at_rest: HashMap<DatabaseId, usize> = HashMap::new();
+        let mut at_rest = Tally::default();
         let table = self.table.lock();
         let rolled_back = table
             .transactions
             .iter()
             .filter(|(_, stream)| table.is_rolled_back(**stream));
         for ((database, _), _) in table.connected.iter().chain(rolled_back) {
-            *at_rest.entry(*database).or_default() += 1;
+            at_rest.add(Some(*database), 1);
         }
         drop(table);
-        let most = at_rest.into_iter().max_by_key(|(_, count)| *count);
-        most.is_some_and(|(database, _)| self.make_room(database))
+        at_rest.most().is_some_and(|database| self.make_room(database))
     }
 
     /// Streams that are open, lent out or idle.
