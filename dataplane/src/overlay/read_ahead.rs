@@ -94,8 +94,7 @@ impl Misses {
 
 /// Into half of a cache.
 fn fits(extent: Extent, cache_bytes: u64) -> bool {
-    let page_bytes = extent.page_size.map_or(0, |size| size.bytes());
-    u64::from(extent.page_count) * u64::from(page_bytes) <= cache_bytes / 2
+    extent.bytes() <= cache_bytes / 2
 }
 
 impl ReadAhead {

@@ -103,6 +103,7 @@ impl Pages {
         snapshot: &Snapshot,
         no: PageNo,
     ) -> Option<impl Future<Output = ()> + use<>> {
+        let warming = self.warming.as_ref()?;
         let (disk, at) = (Arc::clone(self.cache.disk()?), **snapshot.checkpoint.as_ref()?);
         let (size, room_bytes) = (snapshot.extent.page_size?, disk.counts().room_bytes);
         let fits = u64::from(snapshot.extent.page_count) * room_for(size.len()) <= room_bytes / 2;
@@ -115,10 +116,7 @@ impl Pages {
         }
         let pages = REQUEST_PAGES.min(REQUEST_BYTES / size.bytes());
         let stretch = (no.get() - 1) / (pages * REQUESTS);
-        let turn = self
-            .warming
-            .as_ref()?
-            .begin((snapshot.database, stretch), room_bytes, Instant::now())?;
+        let turn = warming.begin((snapshot.database, stretch), room_bytes, Instant::now())?;
         let lacking = |request: u32| {
             let numbers =
                 (1..=pages).filter_map(|within| PageNo::new((request * pages).checked_add(within)?));
