@@ -20,6 +20,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::OnceCell;
 
+/// The default of [`Options::read_ahead_max`].
+pub(crate) const READ_AHEAD_MAX: u32 = 256;
+
 /// Limits and sizes, with their reasons.
 #[derive(Clone, Debug)]
 pub struct Options {
@@ -68,7 +71,7 @@ impl Default for Options {
             table_bytes: 16 << 20,
             unflushed_bytes_max: 48 << 20,
             tables_max: 8,
-            read_ahead_max: 256,
+            read_ahead_max: READ_AHEAD_MAX as usize,
             waking_bytes: 0,
             read_timeout: Duration::from_secs(30),
             write_timeout: Duration::from_secs(60),

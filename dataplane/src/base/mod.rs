@@ -45,6 +45,7 @@ mod sealed;
 mod waking;
 mod writer;
 
+pub(crate) use bases::READ_AHEAD_MAX;
 pub use bases::{Bases, Options};
 pub use checkpoint::Checkpoint;
 pub use compaction::Tables;

@@ -11,6 +11,7 @@
 //!
 //! Only decides; `pages.rs` and `cold.rs` read.
 
+use crate::base;
 use crate::page::{Extent, PageNo, PageSize};
 use orion_api::DatabaseId;
 use parking_lot::Mutex;
@@ -36,15 +37,17 @@ const WAKING_MISSES: usize = 6;
 /// The page cache has room for so many spans at least: twice as many as the latest misses can be in.
 const SPANS_MIN: u64 = 2 * RECENT as u64;
 
-const SPAN_BYTES_MAX: u64 = 1 << 20;
+/// Of the pages of one request, at most.
+pub(super) const REQUEST_BYTES: u32 = 1 << 20;
 
-/// As many as the base gives at once.
-const SPAN_PAGES_MAX: u64 = 256;
+/// Pages that are best asked of the base at once: as many as it gives, or fewer large ones.
+pub(super) fn request_pages(size: PageSize) -> u32 {
+    (REQUEST_BYTES / size.bytes()).min(base::READ_AHEAD_MAX)
+}
 
 /// The latest misses of a node.
 #[derive(Debug)]
 pub(super) struct ReadAhead {
-    span_bytes: u64,
     cache_bytes: u64,
     recent: Mutex<Misses>,
 }
@@ -101,14 +104,14 @@ impl ReadAhead {
     /// For a page cache of this size.
     pub(super) fn new(cache_bytes: u64) -> ReadAhead {
         ReadAhead {
-            span_bytes: (cache_bytes / SPANS_MIN).min(SPAN_BYTES_MAX),
             cache_bytes,
             recent: Mutex::default(),
         }
     }
 
     fn span_pages(&self, size: PageSize) -> u32 {
-        (self.span_bytes / u64::from(size.bytes())).min(SPAN_PAGES_MAX) as u32
+        let fitting = self.cache_bytes / SPANS_MIN / u64::from(size.bytes());
+        fitting.min(request_pages(size).into()) as u32
     }
 
     /// Pages that are known to be `wanted`, in order, as they are best asked for: those of a span together if they are many.

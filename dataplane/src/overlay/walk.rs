@@ -4,6 +4,7 @@
 //! too. The base is read in ranges, beside the page cache: going through a whole database must not empty it for everybody.
 
 use super::pages::zeros;
+use super::read_ahead::request_pages;
 use super::{Pages, Snapshot};
 use crate::base::{self, Checkpoint};
 use crate::page::{Image, PageNo, PageSize};
@@ -14,13 +15,7 @@ use std::ops::RangeInclusive;
 use std::sync::{Arc, Weak};
 use tokio_util::task::AbortOnDropHandle;
 
-/// Pages that are given at a time. As many as the base gives at once.
-const AT_ONCE: u32 = 256;
-
-/// Fewer of large pages: a client that does not read keeps them in memory.
-const BYTES_AT_ONCE: u32 = 1 << 20;
-
-/// Such ranges are asked for together up to this. One after the other a store 60 ms away gives 8 MB a second; with more, a slow link lets all of them run out of their time.
+/// Ranges are asked for together up to this. One after the other a store 60 ms away gives 8 MB a second; with more, a slow link lets all of them run out of their time.
 const AHEAD_BYTES: usize = 4 << 20;
 
 type Images = HashMap<PageNo, Image>;
@@ -104,7 +99,7 @@ impl Walk {
             return Ok(Vec::new());
         };
         let page_size = self.snapshot.extent.page_size.unwrap_or(PageSize::DEFAULT);
-        let at_once = AT_ONCE.min(BYTES_AT_ONCE / page_size.bytes());
+        let at_once = request_pages(page_size);
         let last_of = |first: u32| count.min(first.saturating_add(at_once - 1));
         let last = last_of(first);
         // Who fails or leaves half-way asks for all of them again.

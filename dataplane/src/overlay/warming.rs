@@ -7,7 +7,7 @@
 
 use super::cache::Key;
 use super::disk_cache::{DiskCache, room_for};
-use super::read_ahead::SINGLE_MAX;
+use super::read_ahead::{REQUEST_BYTES, SINGLE_MAX, request_pages};
 use super::{Pages, Snapshot};
 use crate::base::{Bases, Checkpoint};
 use crate::page::PageNo;
@@ -16,12 +16,6 @@ use orion_api::DatabaseId;
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-
-/// Pages of a request: as many as the base gives at once.
-const REQUEST_PAGES: u32 = 256;
-
-/// Fewer of large pages.
-const REQUEST_BYTES: u32 = 1 << 20;
 
 /// Of a stretch, which are sent together.
 const REQUESTS: u32 = 8;
@@ -114,7 +108,7 @@ impl Pages {
         if !pays || disk.takes_bytes() < UNDER_WAY_BYTES {
             return None;
         }
-        let pages = REQUEST_PAGES.min(REQUEST_BYTES / size.bytes());
+        let pages = request_pages(size);
         let stretch = (no.get() - 1) / (pages * REQUESTS);
         let turn = warming.begin((snapshot.database, stretch), room_bytes, Instant::now())?;
         let lacking = |request: u32| {
