@@ -1,6 +1,6 @@
 //! A temporary file: TEMP tables, large sorts, VACUUM's copy. Local, without a name, counted in a quota.
 //!
-//! CRASH: nothing is left behind, the file was unlinked when it was made.
+//! CRASH: nothing is left behind, the file has no name.
 
 use super::link::{Fault, Link};
 use super::quota::Quota;
@@ -8,13 +8,10 @@ use rusqlite::ffi::{
     SQLITE_CANTOPEN, SQLITE_FULL, SQLITE_IOERR_READ, SQLITE_IOERR_SHORT_READ, SQLITE_IOERR_WRITE,
 };
 use std::ffi::c_int;
-use std::fs::{File, OpenOptions};
+use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt;
-use std::path::Path;
-use std::process;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 
 /// One open temporary file.
 pub(super) struct TempFile {
@@ -34,7 +31,7 @@ impl TempFile {
             link.set_fault(Fault::TempFull);
             return Err(SQLITE_FULL);
         }
-        match unnamed(&temp.directory) {
+        match tempfile::tempfile_in(&temp.directory) {
             Ok(file) => Ok(TempFile { file, size: 0, link }),
             Err(error) => {
                 temp.files.shrink(1);
@@ -114,32 +111,5 @@ impl Drop for TempFile {
     fn drop(&mut self) {
         self.quota().shrink(self.size);
         self.link.settings().temp.files.shrink(1);
-    }
-}
-
-/// A file in `directory` that has no name any more.
-fn unnamed(directory: &Path) -> io::Result<File> {
-    static NEXT: AtomicU64 = AtomicU64::new(0);
-    loop {
-        let name = format!(
-            ".orion-{}-{}",
-            process::id(),
-            NEXT.fetch_add(1, Ordering::Relaxed)
-        );
-        let path = directory.join(name);
-        match OpenOptions::new()
-            .read(true)
-            .write(true)
-            .create_new(true)
-            .open(&path)
-        {
-            Ok(file) => {
-                std::fs::remove_file(&path)?;
-                return Ok(file);
-            }
-            // Left by a process of the same number that died in between.
-            Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
-            Err(error) => return Err(error),
-        }
     }
 }
