@@ -261,6 +261,7 @@ fn decode(path: &Path, found: &Bytes) -> Result<Head, Error> {
 mod tests {
     use super::super::object::tests::life;
     use super::*;
+    use crate::store::Garbled;
 
     #[tokio::test]
     async fn a_snapshot_comes_back_as_it_went_and_damage_is_found() {
@@ -280,6 +281,18 @@ mod tests {
         assert!(download(&store, &stored, &to).await.is_err(), "a part is gone");
         store.put_if_absent(&part, "x".into()).await.expect("put");
         assert!(download(&store, &stored, &to).await.is_err(), "a part is another");
+    }
+
+    #[tokio::test]
+    async fn an_upload_that_fails_leaves_no_part() {
+        let store = Store::wrap(Arc::new(Garbled {
+            refuses: Some(format!("{:020}", 1)),
+            ..Garbled::new(Store::memory().objects())
+        }));
+        let file = tempfile::tempfile().expect("a file");
+        file.set_len(PART_BYTES as u64 + 1).expect("two parts");
+        upload(&store, &life(), file, 77, 5).await.expect_err("refused");
+        assert_eq!(store.list(&root(&life())).await.expect("listed"), []);
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! For tests: an object store whose answers are garbled on their way, or held.
+//! For tests: an object store whose answers are garbled on their way, held or refused.
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -21,6 +21,8 @@ pub(crate) struct Garbled {
     pub(crate) next: Mutex<Vec<Path>>,
     /// Conditions of writes get lost.
     pub(crate) overwrites: bool,
+    /// Writes of objects of this name fail.
+    pub(crate) refuses: Option<String>,
     /// Reads of these wait, each with a receiver.
     pub(crate) held: watch::Sender<Vec<Path>>,
 }
@@ -32,6 +34,7 @@ impl Garbled {
             inner,
             next: Mutex::default(),
             overwrites: false,
+refuses: None,
             held: watch::Sender::default(),
         }
     }
@@ -52,6 +55,10 @@ impl fmt::Display for Garbled {
 #[async_trait]
 impl ObjectStore for Garbled {
     async fn put_opts(&self, path: &Path, payload: PutPayload, options: PutOptions) -> Result<PutResult> {
+        if path.filename() == self.refuses.as_deref() {
+            let (path, source) = (path.to_string(), "refused".into());
+            return Err(object_store::Error::PermissionDenied { path, source });
+        }
         let options = if self.overwrites {
             PutOptions::default()
         } else {

@@ -492,15 +492,8 @@ impl<'a> Look<'a> {
 
 /// LIMIT: ten minutes at least. Each half of it costs a write for each Secret, and a kubelet takes a minute or two to show that to a pod.
 fn token_lifetime(group: &ReplicationGroup) -> Option<Duration> {
-    Some(
-        group
-            .spec
-            .auth
-            .token_lifetime
-            .as_ref()?
-            .std()?
-            .max(Duration::from_secs(600)),
-    )
+    let wished = group.spec.auth.token_lifetime.as_ref()?.std()?;
+    Some(wished.max(Duration::from_secs(600)))
 }
 
 async fn found(node: &Client, name: &str) -> Seen<Option<Made>> {
@@ -521,6 +514,18 @@ async fn found(node: &Client, name: &str) -> Seen<Option<Made>> {
 mod tests {
     use super::*;
     use serde_json::json;
+
+    #[test]
+    fn tokens_live_ten_minutes_at_least() {
+        let seconds = |auth: serde_json::Value| {
+            let spec = json!({"auth": auth, "objectStore": {"url": "s3://bucket"}});
+            let group = ReplicationGroup::new("group", serde_json::from_value(spec).expect("a spec"));
+            token_lifetime(&group).map(|lifetime| lifetime.as_secs())
+        };
+        assert_eq!(seconds(json!({})), None);
+        assert_eq!(seconds(json!({"tokenLifetime": "0s"})), Some(600));
+        assert_eq!(seconds(json!({"tokenLifetime": "1h"})), Some(3600));
+    }
 
     #[test]
     fn who_has_waited_long_is_looked_at_less_often() {

@@ -1,7 +1,7 @@
 //! Several groups in one process: each has a log, a leader and databases of its own; names and room are the node's.
 
-use super::several::options_of;
-use super::{drop_and_purge, materialize, options, run};
+use super::several::{group_of, leader, options_of};
+use super::{drop_and_purge, materialize, options, run, until};
 use crate::archive;
 use crate::entry::Limits;
 use crate::node::{LifecycleError, Node, Options};
@@ -11,6 +11,9 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 use uuid::Uuid;
+
+/// Of logs that are to shrink.
+const SEGMENT: u64 = 1 << 20;
 
 fn second() -> GroupName {
     "second".parse().expect("a name")
@@ -165,7 +168,6 @@ async fn overlays_of_all_groups_share_the_nodes_room() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_idle_group_keeps_no_log_of_a_busy_one() {
-    const SEGMENT: u64 = 1 << 20;
     let dir = tempfile::tempdir().expect("a folder");
     // With other nodes to be: the log is kept for members that lag.
     let mut options = options_of(dir.path(), &[free_address()], 0);
@@ -190,31 +192,35 @@ async fn an_idle_group_keeps_no_log_of_a_busy_one() {
     let node = start().await;
     create(&node, &second(), "idle").await;
     create(&node, &home, "busy").await;
-    log_shrinks(&node, 10 * SEGMENT).await;
+    log_shrinks(&node, &node, 10 * SEGMENT).await;
     node.stop().await;
     drop(node);
     // The idle group has a leader of another term now, and an entry that says so.
     let node = start().await;
-    log_shrinks(&node, 10 * SEGMENT).await;
+    log_shrinks(&node, &node, 10 * SEGMENT).await;
     node.stop().await;
+}
+
+/// Of a log of two groups, in which one that is quiet waits for minutes by itself.
+fn with_quiet_group(mut options: Options, runs_archiver: bool) -> Options {
+    options.more_groups = vec![second()];
+    (options.log.segment_bytes, options.snapshot_log_bytes) = (SEGMENT, SEGMENT);
+    // Without it, as where the object store is away, the archive's limit counts.
+    options.runs_archiver = runs_archiver;
+    options.archive = Some(archive::Options {
+        interval: Duration::from_millis(50),
+        tell: Duration::from_millis(100),
+        log_bytes_max: if runs_archiver { u64::MAX } else { 4 * SEGMENT },
+        ..archive::Options::default()
+    });
+    options
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_quiet_group_keeps_little_log_of_a_busy_one() {
-    const SEGMENT: u64 = 1 << 20;
     for runs_archiver in [true, false] {
         let dir = tempfile::tempdir().expect("a folder");
-        let mut options = options_of(dir.path(), &[free_address()], 0);
-        options.more_groups = vec![second()];
-        (options.log.segment_bytes, options.snapshot_log_bytes) = (SEGMENT, SEGMENT);
-        // Without it, as where the object store is away, the archive's limit counts.
-        options.runs_archiver = runs_archiver;
-        options.archive = Some(archive::Options {
-            interval: Duration::from_millis(50),
-            tell: Duration::from_millis(100),
-            log_bytes_max: if runs_archiver { u64::MAX } else { 4 * SEGMENT },
-            ..archive::Options::default()
-        });
+        let options = with_quiet_group(options_of(dir.path(), &[free_address()], 0), runs_archiver);
         let home = options.group.clone();
         let node = Node::start(options).await.expect("starts");
         for group in node.groups.all().iter() {
@@ -223,17 +229,35 @@ async fn a_quiet_group_keeps_little_log_of_a_busy_one() {
         create(&node, &second(), "quiet").await;
         create(&node, &home, "busy").await;
         for _ in 0..2 {
-            log_shrinks(&node, 12 * SEGMENT).await;
+            log_shrinks(&node, &node, 12 * SEGMENT).await;
         }
         node.stop().await;
     }
 }
 
-/// Writes twice as much into `busy`, and goes on until the log has no more bytes than this.
-async fn log_shrinks(node: &Node, most: u64) {
+#[tokio::test(flavor = "multi_thread")]
+async fn nor_does_a_follower_of_a_quiet_group() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let addresses = [free_address(), free_address()];
+    let member = |number| with_quiet_group(options_of(dir.path(), &addresses, number), true);
+    let nodes = group_of((0..2).map(member)).await;
+    let quiet = |node: &Node| Arc::clone(&node.hosted_named(&second()).expect("hosted").group);
+    let is_up = |node: &Arc<Node>| quiet(node).has_its_role();
+    until("both are members", || nodes.iter().all(is_up)).await;
+    let follower = nodes.iter().find(|node| !quiet(node).serves());
+    let leader = leader(&nodes).await;
+    create(leader, &leader.home.group.name, "busy").await;
+    log_shrinks(leader, follower.expect("one follows"), 12 * SEGMENT).await;
+    for node in nodes {
+        node.stop().await;
+    }
+}
+
+/// Writes twice as much into `busy`, and goes on until the log of `node` has no more bytes than this.
+async fn log_shrinks(leader: &Node, node: &Node, most: u64) {
     let write = async |bytes: usize| {
         let insert = format!("INSERT INTO t VALUES (randomblob({bytes}))");
-        run(node, "busy", &[&insert, "DELETE FROM t"]).await;
+        run(leader, "busy", &[&insert, "DELETE FROM t"]).await;
     };
     for _ in 0..40 {
         write(500_000).await;

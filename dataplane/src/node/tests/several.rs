@@ -54,7 +54,7 @@ async fn group(dir: &Path, addresses: &[SocketAddr]) -> Vec<Arc<Node>> {
     group_of((0..addresses.len()).map(|number| options_of(dir, addresses, number))).await
 }
 
-async fn group_of(members: impl Iterator<Item = Options>) -> Vec<Arc<Node>> {
+pub(super) async fn group_of(members: impl Iterator<Item = Options>) -> Vec<Arc<Node>> {
     let mut nodes = Vec::new();
     for options in members {
         nodes.push(Node::start(options).await.expect("starts"));
@@ -80,7 +80,7 @@ pub(super) async fn wait(node: &Node, what: &str, condition: impl Fn() -> bool) 
 }
 
 /// The one that leads.
-async fn leader(nodes: &[Arc<Node>]) -> &Arc<Node> {
+pub(super) async fn leader(nodes: &[Arc<Node>]) -> &Arc<Node> {
     let serving = nodes
         .iter()
         .map(|node| Box::pin(node.home.group.wait_until_serving()));
