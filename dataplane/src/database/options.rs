@@ -4,7 +4,7 @@
 use super::{Error, Position};
 use crate::entry::TokenKeys;
 use crate::sql::Access;
-use orion_api::LogIndex;
+use orion_api::Version;
 use orion_api::hrana::ReadPolicy;
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,8 +16,8 @@ pub struct RequestOptions {
     pub read_policy: ReadPolicy,
     /// Under `session`: at least as new as this.
     pub session: Option<Position>,
-    /// At least this much of the group's log must be applied.
-    pub min_applied: Option<LogIndex>,
+    /// At least this version of the database, as `freshness.applied` of a reply says it.
+    pub min_applied: Option<Version>,
     /// How long a read may wait until its policy holds.
     pub read_timeout: Duration,
     /// Under `bounded_staleness`: at most this old.

@@ -6,7 +6,7 @@ use crate::hrana::token::{self, TokenError};
 use crate::secret::Secret;
 use http::{HeaderMap, HeaderName};
 use orion_api::hrana::ReadPolicy;
-use orion_api::{Code, DatabaseId, LogIndex, NodeId};
+use orion_api::{Code, DatabaseId, NodeId, Version};
 use std::str::FromStr;
 use std::time::Duration;
 
@@ -91,7 +91,7 @@ pub fn parse(
     let options = RequestOptions {
         read_policy: read_policy(headers, unsaid.read_policy)?,
         session,
-        min_applied: number(headers, &MIN_APPLIED)?.map(LogIndex),
+        min_applied: number(headers, &MIN_APPLIED)?.map(Version),
         read_timeout: number(headers, &READ_TIMEOUT)?.map_or(RequestOptions::READ_TIMEOUT, |ms| {
             Duration::from_millis(ms).min(READ_TIMEOUT_MAX)
         }),
@@ -257,7 +257,7 @@ mod tests {
         .expect("good headers");
         assert_eq!(asked.options.read_policy, ReadPolicy::Session);
         assert_eq!(asked.options.session.map(|at| at.version), Some(Version(9)));
-        assert_eq!(asked.options.min_applied, Some(LogIndex(77)));
+        assert_eq!(asked.options.min_applied, Some(Version(77)));
         assert_eq!(asked.options.read_timeout, Duration::from_millis(250));
         assert_eq!(asked.idempotency_key.as_deref(), Some("k"));
     }

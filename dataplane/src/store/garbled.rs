@@ -34,7 +34,7 @@ impl Garbled {
             inner,
             next: Mutex::default(),
             overwrites: false,
-refuses: None,
+            refuses: None,
             held: watch::Sender::default(),
         }
     }

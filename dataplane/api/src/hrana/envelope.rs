@@ -116,7 +116,7 @@ pub enum IdempotencyStatus {
 /// How fresh the copy was that answered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Freshness {
-    /// Version of the database that was applied here.
+    /// Version of the database that was applied here; `x-orion-min-applied-index` waits for one.
     pub applied: u64,
     /// Bound on its age by this node's clock; 0 under `strong`.
     pub staleness_ms: u64,

@@ -101,8 +101,10 @@ impl Database {
                     && session.epoch == position.epoch
                     && session.version > position.version
             });
-            let index = self.group.applied_index();
-            session || options.min_applied.is_some_and(|wanted| wanted > index)
+            session
+                || options
+                    .min_applied
+                    .is_some_and(|wanted| wanted > position.version)
         };
         if let Some(session) = options.session
             && (session.database != self.entry.id || session.epoch > self.entry.epoch)

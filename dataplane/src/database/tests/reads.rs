@@ -95,7 +95,7 @@ async fn the_leaders_wait_for_an_index_is_the_last() {
     let dir = tempfile::tempdir().expect("a folder");
     let setup = Setup::start(dir.path(), |_| {}).await;
     let options = RequestOptions {
-        min_applied: Some(orion_api::LogIndex(u64::MAX)),
+        min_applied: Some(orion_api::Version(u64::MAX)),
         read_timeout: Duration::ZERO,
         ..RequestOptions::default()
     };

@@ -10,7 +10,7 @@ use crate::node::tests::options;
 use crate::node::{self, Node};
 use axum::body::Body;
 use futures::future::join_all;
-use orion_api::{Code, LogIndex};
+use orion_api::{Code, Version};
 use serde_json::json;
 use std::pin::pin;
 use std::sync::Arc;
@@ -396,15 +396,15 @@ async fn a_token_that_reads_cannot_go_on_with_a_transaction_that_writes() {
     running.node.stop().await;
 }
 
-/// An index that the node does not reach by itself.
-fn far_index(running: &Running) -> LogIndex {
-    LogIndex(running.node.home.group.applied_index().0 + 20)
+/// One that the database does not reach by itself.
+fn far_index(running: &Running) -> Version {
+    Version(running.node.get("app").expect("there").version.0 + 20)
 }
 
 /// Answers a pipeline of the token "old" that waits for this index.
 async fn at_index(
     server: &Server<Arc<Databases>>,
-    index: LogIndex,
+    index: Version,
     pipeline: serde_json::Value,
 ) -> Result<(), Code> {
     let request = http::Request::post("/app/v2/pipeline")
@@ -415,6 +415,28 @@ async fn at_index(
     let (parts, body) = request.expect("a request").into_parts();
     let reply = pipeline::answer(&server.http, Some("app"), &parts, &mut Arrival::of(&parts, body)).await;
     reply.map(drop).map_err(|error| error.code)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_index_to_wait_for_is_the_one_that_replies_say() {
+    let running = start().await;
+    let insert = closed(&["INSERT INTO t VALUES (1)"]);
+    let written = running.server.pipeline(&insert).await.json();
+    let applied = written["orion"]["freshness"]["applied"]
+        .as_u64()
+        .expect("a number");
+    let count = || closed(&["SELECT count(*) FROM t"]);
+    assert_eq!(at_index(&running.server, Version(applied), count()).await, Ok(()));
+    let next = at_index(&running.server, Version(applied + 1), count());
+    let mut next = pin!(next);
+    let early = tokio::time::timeout(Duration::from_millis(200), &mut next).await;
+    assert!(
+        early.is_err(),
+        "it is answered before the write that it waits for"
+    );
+    running.server.pipeline(&insert).await;
+    assert_eq!(next.await, Ok(()));
+    running.node.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
