@@ -92,7 +92,7 @@ http:
 transactions:
   idle_timeout_ms: {idle_ms}                  # an open transaction waits so long for its next request
   total_timeout_ms: {open_ms}
-  commit_deadline_ms: {commit_ms}               # past it a write is answered with ORION_COMMIT_UNKNOWN
+  commit_deadline_ms: {commit_ms}               # for the writer's turn (TRANSACTION_BUSY), then for the commit (ORION_COMMIT_UNKNOWN)
 
 # When committed pages go to the object store. Each time costs requests; what has not gone is in the log.
 materialize:

@@ -8,7 +8,7 @@ use std::future::Future;
 use std::pin::pin;
 use std::time::Duration;
 
-const PARTS: u32 = 8;
+pub(super) const PARTS: u32 = 8;
 
 /// What `answer` comes to; none if it is not there in time.
 pub(super) async fn within<F: Future>(time: Duration, answer: F) -> Option<F::Output> {

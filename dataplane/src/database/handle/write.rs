@@ -1,7 +1,7 @@
 //! Writes as their clients see them: the wait for room, the place in the commit queue, and what is said when time runs out.
 
 use super::{Database, stopped};
-use crate::database::deadline;
+use crate::database::deadline::PARTS;
 use crate::database::hints::Unit;
 use crate::database::queue::disk_full;
 use crate::database::request::{Erased, GivenUp, Phase, Reply, Request, Ticket, Wait};
@@ -102,14 +102,17 @@ impl Database {
         };
         let deadline = self.options.commit_deadline;
         let runs_until = Instant::now() + deadline + self.queue.statement_time();
-        let (mut ran_already, mut arrived) = (false, self.queue.parts_arrived());
+        // In parts of the deadline, as in `deadline::within`: since it joined the line, and since it was seen to be over.
+        let (mut waited, mut over_for, mut arrived) = (0, 0, self.queue.parts_arrived());
         loop {
-            if let Some(result) = deadline::within(deadline, &mut receiver).await {
+            if let Ok(result) = tokio::time::timeout(deadline / PARTS, &mut receiver).await {
                 return result.unwrap_or_else(|_| Err(stopped()));
             }
+            waited += 1;
             match wait.ticket.phase() {
+                Phase::Queued if waited < PARTS => {}
                 // A statement has its own time, which ends it in time.
-                Phase::Running if Instant::now() < runs_until => {}
+                Phase::Running if waited < PARTS || Instant::now() < runs_until => {}
                 Phase::Queued | Phase::Running => match wait.give_up() {
                     GivenUp::NotBegun => return Err(Error::busy()),
                     GivenUp::Undone => return Err(ran_too_long()),
@@ -118,10 +121,10 @@ impl Database {
                 // The wait for its turn and its run are not held against its commit, nor the parts that it is behind.
                 Phase::Over => {
                     let before = std::mem::replace(&mut arrived, self.queue.parts_arrived());
-                    if ran_already && arrived == before {
+                    over_for = if arrived == before { over_for + 1 } else { 1 };
+                    if over_for > PARTS {
                         return Err(deadline_passed());
                     }
-                    ran_already = true;
                 }
             }
         }

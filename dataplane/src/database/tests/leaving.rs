@@ -290,6 +290,22 @@ async fn what_has_run_for_a_client_that_left_is_not_kept() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_commit_that_is_not_confirmed_in_time_is_unknown_and_goes_on() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let setup = Setup::start(dir.path(), |options| {
+        options.database.commit_deadline = Duration::from_secs(2);
+    })
+    .await;
+    let stalls = Fault::inject("log::sync_error", "pause", dir.path());
+    let error = setup.try_run(&[INSERT]).await.expect_err("nothing lands");
+    assert_eq!(error.code, Code::CommitUnknown, "{error}");
+    drop(stalls);
+    until("it is applied", || setup.database.queue.is_idle()).await;
+    assert_eq!(setup.number(COUNT).await, 1);
+    setup.node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn no_more_run_than_may_wait_while_nothing_lands() {
     let dir = tempfile::tempdir().expect("a folder");
     let setup = Setup::start(dir.path(), |options| {
