@@ -76,9 +76,11 @@ fn names_of(host: &str) -> Option<Vec<String>> {
         return None;
     }
     let name = host.split_once(':').map_or(host, |(name, _)| name);
-    if name == "localhost" || name.parse::<IpAddr>().is_ok() {
+    if name.eq_ignore_ascii_case("localhost") || name.parse::<IpAddr>().is_ok() {
         return None;
     }
+    // Hosts have no case (RFC 3986, 3.2.2), and names no capitals.
+    let name = name.to_ascii_lowercase();
     let mut labels = name.split('.').filter(|label| !label.is_empty());
     let first = labels.next()?;
     let namespace = labels.next();
@@ -171,7 +173,7 @@ mod tests {
         ] {
             assert_eq!(resolve(&[("host", host)], None), Ok(Meant::Unsaid), "{host}");
         }
-        for host in ["app", "app:8091", "app."] {
+        for host in ["app", "app:8091", "app.", "App"] {
             let names = vec!["app".into()];
             assert_eq!(resolve(&[("host", host)], None), Ok(Meant::Host(names)), "{host}");
         }
