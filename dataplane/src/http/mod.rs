@@ -89,6 +89,11 @@ pub fn router<D: Databases>(http: Arc<Http<D>>, others: Router) -> Router {
         .route("/livez", get(health::alive))
         .route("/readyz", get(health::ready::<D>))
         .route("/version", get(health::version::<D>))
+        // For who has a database's URL only. They are about the node, and do not tell whether the name is there.
+        .route("/{database}/health", get(health::alive))
+        .route("/{database}/livez", get(health::alive))
+        .route("/{database}/readyz", get(health::ready::<D>))
+        .route("/{database}/version", get(health::version::<D>))
         .with_state(http)
         .merge(others)
         .fallback(no_such_path)

@@ -15,7 +15,16 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 async fn probes_answer() {
     let server = plain().await;
     for path in [
-        "/v1", "/v2", "/v3", "/app/v2", "/app/v3", "/health", "/livez", "/version",
+        "/v1",
+        "/v2",
+        "/v3",
+        "/app/v2",
+        "/app/v3",
+        "/health",
+        "/livez",
+        "/version",
+        "/app/health",
+        "/none/version",
     ] {
         let reply = server.send("GET", path, &[], "").await;
         assert_eq!(reply.status, 200, "{path}");
