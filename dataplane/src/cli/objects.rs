@@ -359,7 +359,9 @@ fn text(value: &Value) -> String {
 /// What is at a path such as `.status.group.name`. Of a time, how long ago it was.
 fn cell(item: &Value, path: &str) -> String {
     let pointer = path.replace('.', "/");
-    let value = item.pointer(&pointer).unwrap_or(&Value::Null);
+    // Without a cluster a member has no pod.
+    let of_node = || item.pointer(&format!("{}/nodeId", pointer.strip_suffix("/pod")?));
+    let value = item.pointer(&pointer).or_else(of_node).unwrap_or(&Value::Null);
     match path.ends_with("Timestamp") {
         true => text(value).parse().map_or_else(
             |_| text(value),
@@ -400,6 +402,13 @@ impl Server {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_leader_without_a_pod_is_shown_by_its_id() {
+        let shown = |leader| cell(&serde_json::json!({"leader": leader}), ".leader.pod");
+        assert_eq!(shown(serde_json::json!({"pod": "a-0", "nodeId": "07"})), "a-0");
+        assert_eq!(shown(serde_json::json!({"nodeId": "07"})), "07");
+    }
 
     #[test]
     fn documents_and_lists_become_objects() {

@@ -72,7 +72,7 @@ impl Dump {
             }
             Some(DumpError::Write(_)) => Err((
                 Code::ResponseTooLarge,
-                format!("the dump would be larger than {BYTES_MAX} bytes"),
+                format!("the dump would be larger than {BYTES_MAX} bytes: use `orion db export`"),
             )),
             Some(DumpError::Sql(error)) if error.code() == sql::Code::ResponseTooLarge => Err((
                 Code::ResponseTooLarge,

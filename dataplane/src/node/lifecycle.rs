@@ -68,6 +68,8 @@ pub struct DatabaseInfo {
     pub size_bytes: u64,
     /// Bytes that are not yet in the object store.
     pub overlay_bytes: u64,
+    /// This node could not add them to it: what it has of the database is damaged or gone.
+    pub is_stuck: bool,
     /// When it was created, by the clock of the node that did it.
     pub created_at_ms: u64,
     /// When it was dropped.
@@ -759,6 +761,7 @@ impl Hosted {
             version: snapshot.version,
             size_bytes: snapshot.extent.bytes(),
             overlay_bytes: snapshot.overlay_bytes,
+            is_stuck: database.is_stuck.load(Ordering::Relaxed),
             created_at_ms: database.created_at_ms,
             dropped_at_ms,
             purged_at_ms,

@@ -225,7 +225,7 @@ impl Admin for NodeAdmin {
             .map(|key| operation(&wish.name, key));
         let existing = || {
             let info = self.node.get(wish.name.as_str()).ok()?;
-            let is_same = info.group == *group
+            let is_same = wish.group.as_ref().is_none_or(|wished| *wished == info.group)
                 && match operation {
                     Some(operation) => info.id.as_bytes() == operation.as_bytes(),
                     None => info.limits == limits,

@@ -14,6 +14,8 @@ pub(super) const PLACEMENT: &str = "database_id TEXT, database_name TEXT, group_
     placement_mode TEXT, member_node_id TEXT, member_role TEXT, cloud TEXT, region TEXT, zone TEXT, \
     failover_automatic INTEGER, failover_promote_after_ms INTEGER";
 
+const STUCK: &str = "what the object store has of it is damaged or gone; the node's log says what";
+
 pub(super) fn catalog(node: &Node) -> Vec<Vec<Value>> {
     let rows = node.list(true).into_iter().map(|info| {
         let state = match (info.dropped_at_ms, info.purged_at_ms) {
@@ -32,7 +34,7 @@ pub(super) fn catalog(node: &Node) -> Vec<Vec<Value>> {
             integer(updated.unwrap_or(info.created_at_ms)),
             maybe(info.dropped_at_ms),
             maybe(info.purged_at_ms),
-            Value::Null,
+            info.is_stuck.then_some(STUCK).map_or(Value::Null, text),
             integer(info.size_bytes),
         ]
     });

@@ -158,9 +158,11 @@ async fn requests_go_to_the_leader_of_their_databases_group() {
         .await;
     assert_eq!(unknown.expect_err("unknown").code(), Some(Code::DatabaseNotFound));
     assert!(began.elapsed() < Duration::from_secs(2), "nobody was waited for");
-    // In the wrong group the name is taken all the same.
     let mut wish = CreateDatabase::named("two".parse().expect("a name"));
-    wish.group = None;
+    let found = client.create_database(&wish).await.expect("in whichever group");
+    assert_eq!(found.group, second());
+    // In the wrong group the name is taken all the same.
+    wish.group = Some("default".parse().expect("a name"));
     let taken = client.create_database(&wish).await.expect_err("taken");
     assert_eq!(taken.code(), Some(Code::DatabaseExists));
     let sums = same_everywhere::check_pages(

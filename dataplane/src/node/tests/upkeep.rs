@@ -239,6 +239,14 @@ async fn attempts_with_a_page_that_cannot_be_read_write_nothing() {
     let group = &node.home.group;
     let database = group.catalog.find("app").expect("there");
     database.is_stuck.store(true, Relaxed);
+    node.wait_for_secrets().await;
+    crate::views::install(&node, "http://here");
+    let damaged = "SELECT name FROM database_catalog WHERE error LIKE '%damaged%'";
+    let damaged = run(&node, "_orion", &[damaged]).await.remove(0);
+    assert_eq!(
+        damaged.expect("it reads").rows,
+        [[orion_api::Value::Text("app".into())]]
+    );
     let before = objects(&node).await.len();
     let failed = materialize(group, &database, &mut None).await;
     assert!(failed.expect_err("its base is gone").is_of_damage());
