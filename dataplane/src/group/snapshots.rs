@@ -80,6 +80,26 @@ impl Attempts {
     }
 }
 
+/// Up to where Raft was told that the log may go. It purges all of that or nothing, and nothing while a connected member lacks some.
+#[derive(Default)]
+struct Purges {
+    told: u64,
+}
+
+impl Purges {
+    /// What it is told now.
+    ///
+    /// INVARIANT: no more until that is done, but for what `must_go` whoever lacks it. A member that keeps pace a few snapshots behind would
+    /// never get there, and the log grow for ever. Tested by `a_member_that_keeps_its_distance_does_not_stop_purges`.
+    fn next(&mut self, wanted: u64, purged: u64, must_go: impl FnOnce() -> u64) -> u64 {
+        self.told = match self.told > purged {
+            true => wanted.min(self.told.max(must_go())),
+            false => wanted,
+        };
+        self.told
+    }
+}
+
 impl Group {
     /// Writes a local snapshot and lets the log up to it go, whenever there is enough of it.
     pub(crate) async fn keep_log_short(self: Arc<Group>, stop: CancellationToken) {
@@ -91,7 +111,7 @@ impl Group {
         // members that lag, or the newest itself where nothing has happened for long. The files of the log are all groups'
         // together, and an idle one must not keep those of a busy one.
         let (mut newest, mut before) = (0, 0);
-        let mut attempts = Attempts::default();
+        let (mut attempts, mut purges) = (Attempts::default(), Purges::default());
         let mut ticks = tokio::time::interval(Duration::from_secs(1));
         while stop.run_until_cancelled(ticks.tick()).await.is_some() {
             let written = self.metrics().snapshot.map_or(0, |id| id.index);
@@ -109,7 +129,7 @@ impl Group {
                 before = newest;
             }
             // Each time: what a member lacked, or the archive, it may have by now.
-            self.let_log_go(before, newest).await;
+            self.let_log_go(before, newest, &mut purges).await;
             // On a full disk the log's oldest segments may be all the room that there is.
             let lacks_room = !self.log.is_writable();
             // One that is larger than the log that it makes superfluous would write more than it saves.
@@ -144,37 +164,45 @@ impl Group {
     /// With other members the log is kept for one more snapshot than this one needs itself, unless all have it or the disk is
     /// full: who lags further than that gets a snapshot.
     ///
-    /// LIMIT: the log since the last local snapshot but one, or `member_lag_bytes_max` for a member that is connected. Tested by
+    /// LIMIT: the log since the last local snapshot but one, or twice `member_lag_bytes_max` for a member that is connected. Tested by
     /// `a_member_whose_disk_stalls_does_not_keep_the_leaders_log`.
-    async fn let_log_go(&self, before: u64, newest: u64) {
-        let replication = self.metrics().replication;
-        let all_have = replication.and_then(|members| {
+    async fn let_log_go(&self, before: u64, newest: u64, purges: &mut Purges) {
+        let metrics = self.metrics();
+        let all_have = metrics.replication.and_then(|members| {
             let indexes = members
                 .values()
                 .map(|matched| matched.as_ref().map_or(0, |id| id.index));
             indexes.min()
         });
         let upto = match (self.log.is_writable(), &self.peers) {
-            (true, Some(_)) => before.max(all_have.unwrap_or(0)).min(newest),
-            _ => newest,
+            (true, Some(_)) => purges.next(
+                self.archived_of(before.max(all_have.unwrap_or(0)).min(newest)),
+                metrics.purged.map_or(0, |id| id.index),
+                || self.log.index_before(self.options.member_lag_bytes_max),
+            ),
+            _ => self.archived_of(newest),
         };
         self.purge(upto).await;
     }
 
-    /// Lets the log up to an index go, but for what the archive lacks; on a full disk that too.
+    /// What may go of the log up to an index: not what the archive lacks; on a full disk that too.
     ///
-    /// INVARIANT: a leader's log is shortened here only, so that nobody makes a gap in the archive. Tested by
+    /// INVARIANT: a leader's log is shortened by this only, so that nobody makes a gap in the archive. Tested by
     /// `a_newcomer_makes_no_gap_in_the_archive`.
     ///
     /// LIMIT: `archive_log_bytes_max` of log, whatever becomes of the archive.
-    async fn purge(&self, upto: u64) {
-        let upto = match self.options.archive_log_bytes_max {
+    fn archived_of(&self, upto: u64) -> u64 {
+        match self.options.archive_log_bytes_max {
             Some(bytes) if self.log.is_writable() => {
                 let archived = self.archived_below().saturating_sub(1);
                 upto.min(archived.max(self.log.index_before(bytes)))
             }
             _ => upto,
-        };
+        }
+    }
+
+    /// Lets the log up to an index go, which is [archived](Group::archived_of).
+    async fn purge(&self, upto: u64) {
         if upto <= self.metrics().purged.map_or(0, |id| id.index) {
             return;
         }
@@ -203,7 +231,8 @@ impl Group {
         let _ = tokio::time::timeout(NEWCOMER_FLUSH, self.flush_overlays(NEWCOMER_BYTES)).await;
         if let Ok(Ok(())) = tokio::time::timeout(NEWCOMER_SNAPSHOT, self.snapshot()).await {
             let newest = self.metrics().snapshot;
-            self.purge(newest.map_or(0, |id| id.index)).await;
+            self.purge(self.archived_of(newest.map_or(0, |id| id.index)))
+                .await;
         }
     }
 
@@ -255,6 +284,24 @@ impl Group {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_member_that_keeps_its_distance_does_not_stop_purges() {
+        const KEPT: u64 = 13;
+        const LAG_MAX: u64 = 50;
+        // An entry a tick. The last one stands still.
+        for lag in [5, 20, 45, u64::MAX] {
+            let (mut purges, mut purged) = (Purges::default(), 0);
+            for last in LAG_MAX..1000 {
+                let (has, must_go) = (last.saturating_sub(lag), last - LAG_MAX);
+                let told = purges.next(last - KEPT, purged, || must_go);
+                if has >= told || has < must_go {
+                    purged = told;
+                }
+                assert!(last - purged <= 2 * LAG_MAX, "{lag} behind at {last}");
+            }
+        }
+    }
 
     #[test]
     fn a_snapshot_that_does_not_come_is_asked_for_less_often_until_it_would_be_smaller() {
