@@ -116,8 +116,7 @@ pub(crate) struct Group {
     pub(super) read_indexes: ReadIndexes,
     /// When somebody last had to wait for an entry to be applied.
     pub(super) awaited: parking_lot::Mutex<Option<Instant>>,
-    /// When a leader last called, unless it said that it has no quorum.
-    pub(super) called: Arc<parking_lot::Mutex<Option<Instant>>>,
+    pub(super) calls: Arc<super::contact::Calls>,
     /// Told of each write that is refused because the disk is full.
     pub(super) refused_for_room: Notify,
     has_led_until_stop: AtomicBool,
@@ -243,7 +242,7 @@ impl Group {
             refused_for_room: Notify::new(),
             has_led_until_stop: AtomicBool::new(false),
             changing_members: ChangeLock::default(),
-            called: Arc::default(),
+            calls: Arc::default(),
             votes_from,
             committed_below,
             assent: Assent::new(),

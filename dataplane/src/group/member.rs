@@ -68,9 +68,9 @@ impl Member for Group {
         &self,
         requests: BoxStream<'static, AppendEntriesRequest<Types>>,
     ) -> BoxStream<'static, Result<AppendResult<Types>, Gone>> {
-        let called = Arc::clone(&self.called);
+        let calls = Arc::clone(&self.calls);
         let requests = requests.inspect(move |request| {
-            *called.lock() = Some(Instant::now());
+            calls.note(request.leader_commit.map(|id| id.index));
             // Clients wait for this disk as for the leader's, and all members write their snapshots at about the same time.
             let small = request.entries.iter().filter(|entry| is_small_commit(entry));
             small.for_each(|_| pause::count_small());
@@ -87,8 +87,8 @@ impl Member for Group {
         Group::retire(self, why);
     }
 
-    fn note_call(&self) {
-        *self.called.lock() = Some(Instant::now());
+    fn note_call(&self, committed: Option<u64>) {
+        self.calls.note(committed);
     }
 
     fn is_patient(&self) -> bool {

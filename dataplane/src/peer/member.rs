@@ -36,8 +36,8 @@ pub(crate) trait Member: Send + Sync {
     /// Its leader serves no more, for a reason that holds for the whole group.
     fn retire(&self, why: String);
 
-    /// A leader has sent a heartbeat, and not said that it has lost its quorum.
-    fn note_call(&self);
+    /// A leader has sent a heartbeat with the index that is `committed`, and not said that it has lost its quorum.
+    fn note_call(&self, committed: Option<u64>);
 
     /// True if nothing has waited here of late for an entry to be applied.
     fn is_patient(&self) -> bool;

@@ -196,11 +196,12 @@ impl Peer for Service {
         if let Some(why) = heartbeat.retired.take() {
             member.retire(why);
         }
-        // INVARIANT: heartbeats of a leader that has lost its quorum keep no member ready. Tested by `no_member_is_ready_without_a_quorum`.
-        if !heartbeat.lacks_quorum {
-            member.note_call();
-        }
+        let lacks_quorum = heartbeat.lacks_quorum;
         let request = AppendEntriesRequest::try_from(heartbeat).map_err(malformed)?;
+        // INVARIANT: heartbeats of a leader that has lost its quorum keep no member ready. Tested by `no_member_is_ready_without_a_quorum`.
+        if !lacks_quorum {
+            member.note_call(request.leader_commit.map(|id| id.index));
+        }
         let mut appended = Appended::from(member.heartbeat(request).await.map_err(gone)?);
         appended.is_full = member.is_full();
         Ok(Response::new(appended))

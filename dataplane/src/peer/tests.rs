@@ -478,7 +478,7 @@ impl Member for InIncarnation {
 
     fn retire(&self, _: String) {}
 
-    fn note_call(&self) {}
+    fn note_call(&self, _: Option<u64>) {}
 
     fn is_patient(&self) -> bool {
         false

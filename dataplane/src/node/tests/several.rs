@@ -1363,6 +1363,32 @@ async fn a_node_with_a_new_disk_is_ready_only_when_it_votes() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_member_is_ready_only_with_what_it_has_missed() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let addresses = [free_address(), free_address()];
+    let without_archive = |options| Options {
+        archive: None,
+        ..options
+    };
+    let leads = group_of([without_archive(options_of(dir.path(), &addresses, 0))].into_iter()).await;
+    let options = without_archive(options_of_replica(dir.path(), &addresses, 1));
+    let replica = Node::start(options.clone()).await.expect("starts");
+    until("it is ready", || replica.is_ready()).await;
+    stop(vec![replica]).await;
+    stop(leads).await;
+    for missed in [0, 1] {
+        let replica = Node::start(options.clone()).await.expect("starts again");
+        let group = &replica.home.group;
+        let last = group.metrics().last_log_index.expect("it has a log");
+        Member::note_call(&**group, Some(last + missed));
+        // What is committed from then on it need not have yet.
+        Member::note_call(&**group, Some(last + 100));
+        assert_eq!(replica.is_ready(), missed == 0);
+        replica.stop().await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn no_member_is_ready_without_a_quorum() {
     let dir = tempfile::tempdir().expect("a folder");
     let addresses = [free_address(), free_address(), free_address()];
