@@ -14,7 +14,7 @@ use crate::overlay::{Pages, Snapshot};
 use crate::page::Chain;
 use crate::pause::Urgent;
 use crate::raft::{Applied, Entry, LogId, Refused, SnapshotFile, StoredMembership, Types, end_help};
-use futures::{Stream, TryStreamExt};
+use futures::{FutureExt, Stream, TryStreamExt};
 use openraft::entry::RaftEntry;
 use openraft::storage::{EntryResponder, RaftStateMachine};
 use openraft::type_config::alias::{SnapshotMetaOf, SnapshotOf};
@@ -24,6 +24,7 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use tokio::task::JoinHandle;
 
 /// LIMIT: notes of a group's materialized pages, of about 30 bytes each. Else every page that was ever written
 /// would cost memory. Tested by `notes_of_materialized_pages_are_bounded_over_all_databases`, for which they are few.
@@ -42,6 +43,8 @@ pub(crate) struct Machine {
     path: PathBuf,
     /// The newest format level that this release reads.
     reads_format: u32,
+    /// Of the local snapshot that was last sent.
+    check: Option<JoinHandle<io::Result<Result<(), Error>>>>,
 }
 
 impl Machine {
@@ -54,7 +57,23 @@ impl Machine {
             membership: StoredMembership::default(),
             path,
             reads_format,
+            check: None,
         }
+    }
+
+    /// An error if the file is known to be damaged.
+    ///
+    /// INVARIANT: it is checked while it is sent: nothing is applied during this call, and 500 MB took three seconds. Its receiver refuses a damaged
+    /// one, and a later attempt hears of it here. Tested by `a_damaged_local_snapshot_is_written_anew_after_it_was_sent`.
+    fn meta_to_send(&mut self, file: &SnapshotFile) -> Result<SnapshotMetaOf<Types>, Error> {
+        let checked = self.check.take_if(|check| check.is_finished());
+        if let Some(Ok(Ok(Err(damage)))) = checked.and_then(FutureExt::now_or_never) {
+            return Err(damage);
+        }
+        let (meta, file) = (file.meta()?, file.clone());
+        self.check
+            .get_or_insert_with(|| tokio::spawn(durable::aside(move || file.check())));
+        Ok(meta)
     }
 
     /// Becomes what a snapshot held.
@@ -441,18 +460,19 @@ impl RaftStateMachine<Types> for Machine {
         if !file.path.exists() {
             return Ok(None);
         }
-        let found = file.clone();
-        if let Err(error) = durable::aside(move || found.check()).await? {
-            if self.last.is_none() {
-                // At the start: there is nothing here yet that could take its place.
-                return Err(io::Error::other(error));
-            }
-            tracing::error!(%error, "the local snapshot is damaged, and is written anew");
-            // Nothing is applied meanwhile.
-            let _urgent = Urgent::new();
-            return self.get_snapshot_builder().await.build_snapshot().await.map(Some);
-        }
-        let meta = file.meta().map_err(io::Error::other)?;
+        let meta = match self.last {
+            // At the start: there is nothing here yet that could take the place of a damaged one, and it is loaded next.
+            None => file.meta().map_err(io::Error::other)?,
+            Some(_) => match self.meta_to_send(&file) {
+                Ok(meta) => meta,
+                Err(error) => {
+                    tracing::error!(%error, "the local snapshot is damaged, and is written anew");
+                    // Nothing is applied meanwhile.
+                    let _urgent = Urgent::new();
+                    return self.get_snapshot_builder().await.build_snapshot().await.map(Some);
+                }
+            },
+        };
         Ok(Some(SnapshotOf::<Types, SnapshotFile> { meta, snapshot: file }))
     }
 }

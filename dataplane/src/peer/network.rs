@@ -201,8 +201,8 @@ impl Connection {
 
     /// After a snapshot that was not taken.
     ///
-    /// INVARIANT: no attempts for a member that is away. For each the whole file is checked, and nothing is applied meanwhile: one that was down
-    /// cost its leader 800 MB/s of reading and three quarters of its writes. Tested by `a_snapshot_is_tried_again_only_when_its_member_is_back`.
+    /// INVARIANT: no attempts for a member that is away. For each the whole file is checked: one that was down
+    /// cost its leader 800 MB/s of reading. Tested by `a_snapshot_is_tried_again_only_when_its_member_is_back`.
     async fn until_worth_another(&self, file: &SnapshotFile) {
         if self.is_there().await {
             let bytes = std::fs::metadata(&file.path).map_or(0, |file| file.len());

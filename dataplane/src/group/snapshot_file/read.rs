@@ -12,14 +12,14 @@ use crate::overlay::{Prior, Slot, Snapshot, StoredRecord};
 use crate::page::{Chain, Extent, PageNo, PageSize};
 use crate::raft::{LogId, SnapshotFile, StoredMembership, Types};
 use arc_swap::ArcSwap;
-use bytes::Bytes;
+use bytes::{Buf, Bytes};
 use openraft::Membership;
 use openraft::type_config::alias::SnapshotMetaOf;
 use orion_api::{DatabaseId, Epoch, Version};
 use parking_lot::{Mutex, RwLock};
 use prost::Message;
 use std::fs::File;
-use std::io::Read;
+use std::io::{BufReader, Read};
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -28,38 +28,39 @@ use xxhash_rust::xxh3::xxh3_64;
 impl SnapshotFile {
     /// Log id and membership, without the databases.
     pub(in crate::group) fn meta(&self) -> Result<SnapshotMetaOf<Types>, Error> {
-        let head = self.read_head(&mut self.file()?)?;
-        self.meta_of(&head)
+        Ok(self.open()?.meta)
     }
 
     /// The file, to be read by position, and what [`SnapshotFile::meta`] says of the very same.
     pub(in crate::group) fn open(&self) -> Result<Opened, Error> {
-        let mut file = self.file()?;
-        let head = self.read_head(&mut file)?;
+        let (head, frames) = self.frames()?;
         Ok(Opened {
-            file,
+            file: frames.file.into_inner(),
             meta: self.meta_of(&head)?,
         })
     }
 
     /// Position of the newest entry in it; also of a seed, which has no members yet.
     pub(in crate::group) fn last(&self) -> Result<Option<LogId>, Error> {
-        Ok(self.read_head(&mut self.file()?)?.last.map(LogId::from))
+        Ok(self.frames()?.0.last.map(LogId::from))
     }
 
-    fn file(&self) -> Result<File, Error> {
-        File::open(&self.path).map_err(self.io("open the local snapshot"))
-    }
-
-    fn read_head(&self, file: &mut File) -> Result<Head, Error> {
-        let mut start = vec![0; 24];
-        file.read_exact(&mut start)
-            .map_err(|_| self.corrupt("too short"))?;
-        let len = u32::from_le_bytes([start[12], start[13], start[14], start[15]]) as usize;
-        start.resize(24 + len.min(1 << 24), 0);
-        file.read_exact(&mut start[24..])
-            .map_err(|_| self.corrupt("too short"))?;
-        self.head(&mut Bytes::from(start))
+    /// The first one, and the others.
+    fn frames(&self) -> Result<(Head, Frames<'_>), Error> {
+        let file = File::open(&self.path).map_err(self.io("open the local snapshot"))?;
+        let mut frames = Frames {
+            of: self,
+            left: file.metadata().map_err(self.io("read the local snapshot"))?.len(),
+            file: BufReader::new(file),
+        };
+        if frames.bytes(MAGIC.len())? != MAGIC[..] {
+            return Err(self.corrupt("not a local snapshot"));
+        }
+        let format = frames.bytes(4)?.get_u32_le();
+        if format != FORMAT {
+            return Err(self.corrupt(&format!("format {format} is not known to this release")));
+        }
+        Ok((frames.next()?, frames))
     }
 
     fn meta_of(&self, head: &Head) -> Result<SnapshotMetaOf<Types>, Error> {
@@ -76,24 +77,19 @@ impl SnapshotFile {
 
     /// Reads it to its end, and says whether it is whole.
     pub(in crate::group) fn check(&self) -> Result<(), Error> {
-        let mut bytes = Bytes::from(std::fs::read(&self.path).map_err(self.io("read the local snapshot"))?);
-        let head = self.head(&mut bytes)?;
+        let (head, mut frames) = self.frames()?;
         for _ in 0..head.databases + head.objects {
-            self.frame::<()>(&mut bytes)?;
+            frames.next::<()>()?;
         }
-        match bytes.is_empty() {
-            true => Ok(()),
-            false => Err(self.corrupt("more than its head announces")),
-        }
+        frames.end()
     }
 
     /// Everything.
     pub(in crate::group) fn load(&self) -> Result<Loaded, Error> {
-        let mut bytes = Bytes::from(std::fs::read(&self.path).map_err(self.io("read the local snapshot"))?);
-        let head = self.head(&mut bytes)?;
+        let (head, mut frames) = self.frames()?;
         let mut databases = Vec::new();
         for _ in 0..head.databases {
-            let message: DatabaseMessage = self.frame(&mut bytes)?;
+            let message: DatabaseMessage = frames.next()?;
             let database = restore(message).ok_or_else(|| self.corrupt("a database that makes no sense"))?;
             databases.push(Arc::new(database));
         }
@@ -104,15 +100,11 @@ impl SnapshotFile {
                 name,
                 version,
                 json,
-            } = self.frame(&mut bytes)?;
+            } = frames.next()?;
             let key = ObjectKey { kind, name };
-            // Copied, so that it does not hold the whole file.
-            let json = Bytes::copy_from_slice(&json);
             objects.push(Arc::new(Object { key, version, json }));
         }
-        if !bytes.is_empty() {
-            return Err(self.corrupt("more than its head announces"));
-        }
+        frames.end()?;
         let signing_key = match head.signing_key.len() {
             0 => None,
             _ => Some(
@@ -145,38 +137,6 @@ impl SnapshotFile {
         Ok(loaded)
     }
 
-    fn head(&self, bytes: &mut Bytes) -> Result<Head, Error> {
-        if bytes.len() < 12 || &bytes[..8] != MAGIC {
-            return Err(self.corrupt("not a local snapshot"));
-        }
-        let format = u32::from_le_bytes([bytes[8], bytes[9], bytes[10], bytes[11]]);
-        if format != FORMAT {
-            return Err(self.corrupt(&format!("format {format} is not known to this release")));
-        }
-        drop(bytes.split_to(12));
-        self.frame(bytes)
-    }
-
-    fn frame<M: Message + Default>(&self, bytes: &mut Bytes) -> Result<M, Error> {
-        if bytes.len() < 12 {
-            return Err(self.corrupt("too short"));
-        }
-        let header = bytes.split_to(12);
-        let len = u32::from_le_bytes([header[0], header[1], header[2], header[3]]) as usize;
-        let sum = header[4..]
-            .iter()
-            .rev()
-            .fold(0u64, |sum, byte| sum << 8 | u64::from(*byte));
-        if bytes.len() < len {
-            return Err(self.corrupt("too short"));
-        }
-        let message = bytes.split_to(len);
-        if xxh3_64(&message) != sum {
-            return Err(self.corrupt("checksum mismatch"));
-        }
-        M::decode(message).map_err(|error| self.corrupt(&error.to_string()))
-    }
-
     fn corrupt(&self, detail: &str) -> Error {
         Error::CorruptSnapshot {
             path: self.path.clone(),
@@ -187,6 +147,43 @@ impl SnapshotFile {
     fn io(&self, what: &'static str) -> impl FnOnce(std::io::Error) -> Error {
         let path = self.path.clone();
         move |source| Error::Io { what, path, source }
+    }
+}
+
+/// What is not read yet of a file.
+///
+/// LIMIT: one frame is in memory at a time, the overlay of one database.
+struct Frames<'a> {
+    of: &'a SnapshotFile,
+    file: BufReader<File>,
+    left: u64,
+}
+
+impl Frames<'_> {
+    fn next<M: Message + Default>(&mut self) -> Result<M, Error> {
+        let mut header = self.bytes(12)?;
+        let (len, sum) = (header.get_u32_le(), header.get_u64_le());
+        let message = self.bytes(len as usize)?;
+        if xxh3_64(&message) != sum {
+            return Err(self.of.corrupt("checksum mismatch"));
+        }
+        M::decode(message).map_err(|error| self.of.corrupt(&error.to_string()))
+    }
+
+    fn bytes(&mut self, len: usize) -> Result<Bytes, Error> {
+        let left = self.left.checked_sub(len as u64);
+        self.left = left.ok_or_else(|| self.of.corrupt("too short"))?;
+        let mut bytes = vec![0; len];
+        let read = self.file.read_exact(&mut bytes);
+        read.map_err(|error| self.of.io("read the local snapshot")(error))?;
+        Ok(bytes.into())
+    }
+
+    fn end(self) -> Result<(), Error> {
+        match self.left {
+            0 => Ok(()),
+            _ => Err(self.of.corrupt("more than its head announces")),
+        }
     }
 }
 
@@ -245,7 +242,7 @@ fn restore(message: DatabaseMessage) -> Option<Database> {
         let record = record?;
         let stored = StoredRecord {
             version: Version(version),
-            // Copied, so that it does not hold the whole file.
+            // Copied, so that it does not hold the whole frame.
             value: Bytes::copy_from_slice(&record.value),
             expires_at_ms: record.expires_at_ms,
         };
