@@ -29,10 +29,14 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
+use tokio::sync::Semaphore;
 use uuid::Uuid;
 
 /// Databases in one page of a list, if the request says nothing, and at most.
 const PAGE: u32 = 1000;
+
+/// LIMIT: exports at a time. Each keeps the overlay of its moment for as long as its client takes. Tested by `exports_beyond_a_few_wait_for_their_turn`.
+const COPIES_AT_ONCE: usize = 8;
 
 pub(super) struct NodeAdmin {
     node: Arc<Node>,
@@ -44,6 +48,7 @@ pub(super) struct NodeAdmin {
     /// INVARIANT: each finds what the one before it did, whole, also where that one's client has left. Tests:
     /// `of_creates_of_one_name_at_once_one_is_new`, `a_create_or_drop_waits_for_the_one_whose_client_left`.
     turns: NameLocks,
+    copies: Arc<Semaphore>,
     manifests: Arc<Manifests>,
     auth: SharedAuth,
 }
@@ -60,6 +65,7 @@ impl NodeAdmin {
             url,
             started_at_ms: now_ms(),
             turns: NameLocks::default(),
+            copies: Arc::new(Semaphore::new(COPIES_AT_ONCE)),
             manifests,
             auth,
         }
@@ -295,15 +301,21 @@ impl Admin for NodeAdmin {
     }
 
     async fn copy_database(&self, name: DatabaseName) -> Result<Copy, Error> {
+        let turn = Arc::clone(&self.copies).acquire_owned();
+        let Ok(Ok(turn)) = tokio::time::timeout(super::ROOM_WAIT, turn).await else {
+            let message =
+                format!("this node is at {COPIES_AT_ONCE} other exports; ask again when one has ended");
+            return Err(Error::new(Code::Overloaded, message));
+        };
         self.look_in_all_groups(&name).await?;
         let (walk, bytes) = self
             .node
             .copy(name.as_str())
             .await
             .map_err(|why| self.error(&name, why))?;
-        let pages = stream::try_unfold(walk, |mut walk| async move {
+        let pages = stream::try_unfold((walk, turn), |(mut walk, turn)| async move {
             let some = walk.next(|_, image| image).await.map_err(io::Error::other)?;
-            Ok::<_, io::Error>((!some.is_empty()).then(|| (Bytes::from(some.concat()), walk)))
+            Ok::<_, io::Error>((!some.is_empty()).then(|| (Bytes::from(some.concat()), (walk, turn))))
         });
         // The reply has begun: its client sees only that it breaks off.
         let pages = pages.inspect_err(move |error| {

@@ -53,6 +53,22 @@ async fn of_creates_of_one_name_at_once_one_is_new() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn exports_beyond_a_few_wait_for_their_turn() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let (node, admin) = start(dir.path()).await;
+    admin.create_database(wish("app")).await.expect("created");
+    let copy = || admin.copy_database(wish("app").name);
+    let copies = futures::future::try_join_all((0..COPIES_AT_ONCE).map(|_| copy())).await;
+    let (mut copies, mut next) = (copies.expect("begun"), copy());
+    let early = tokio::time::timeout(Duration::from_millis(200), &mut next).await;
+    assert!(early.is_err(), "it has not waited");
+    copies.pop();
+    next.await.expect("its turn");
+    drop(copies);
+    node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_create_or_drop_waits_for_the_one_whose_client_left() {
     let dir = tempfile::tempdir().expect("a folder");
     let (node, admin) = start(dir.path()).await;
