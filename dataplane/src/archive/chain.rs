@@ -38,16 +38,13 @@ impl Chain {
     pub(crate) async fn parts(&self, from: u64) -> Result<Vec<Part>, Error> {
         let root = self.life.path();
         // What begins at `from` comes after this; 0 has nothing before it.
-        let after = match from.checked_sub(1) {
-            Some(before) => self.life.object(before),
-            None => root.clone(),
-        };
+        let after = from.checked_sub(1).map(|before| self.life.object(before));
         let depth = root.parts().count() + 1;
         let part = |path: &Path, bytes| {
             let name = path.filename().filter(|_| path.parts().count() == depth)?;
             Part::named(name, bytes).filter(|part| part.first >= from)
         };
-        let mut parts = self.store.list_after(&root, &after, part).await?;
+        let mut parts = self.store.list_after(&root, after.as_ref(), part).await?;
         parts.sort_by_key(|part| (part.first, Reverse(part.end)));
         Ok(parts)
     }

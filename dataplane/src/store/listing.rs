@@ -50,19 +50,33 @@ impl<'a> Listing<'a> {
         };
         self.pages += 1;
         if self.pages > PAGES_MAX {
-            let source = format!("a list of more than {} objects", PAGES_MAX * PAGE).into();
-            return Err(Error::new(
-                self.prefix,
-                object_store::Error::NotSupported { source },
-            ));
+            return Err(self.unsupported(format!("a list of more than {} objects", PAGES_MAX * PAGE)));
         }
         let page = objects.by_ref().take(PAGE).try_collect();
         let page: Vec<ObjectMeta> = match self.store.bounded(self.prefix, page).await {
             Ok(page) => page,
             Err(failure) => return Err(explained(self.store, self.prefix, failure).await),
         };
+        // INVARIANT: a list with an object from elsewhere is none: it may lack others, and that one must not be deleted. Tested by
+        // `a_list_with_an_object_from_elsewhere_is_not_believed`.
+        if let Some(other) = page
+            .iter()
+            .find(|meta| !meta.location.prefix_matches(self.prefix))
+        {
+            return Err(self.unsupported(format!(
+                "a list that has {}, from outside its prefix",
+                other.location
+            )));
+        }
         self.objects = (page.len() == PAGE).then_some(objects);
         Ok(Some(page))
+    }
+
+    fn unsupported(&self, what: String) -> Error {
+        Error::new(
+            self.prefix,
+            object_store::Error::NotSupported { source: what.into() },
+        )
     }
 }
 
@@ -104,9 +118,22 @@ mod tests {
         let (store, prefix) = (slow().await, Path::from("a"));
         assert_eq!(store.list(&prefix).await.expect("listed").len(), 3 * PAGE);
         let after = store
-            .list_after(&prefix, &"a/0009".into(), |_, size| Some(size))
+            .list_after(&prefix, Some(&"a/0009".into()), |_, size| Some(size))
             .await;
         assert_eq!(after.expect("listed").len(), 3 * PAGE - 10);
+    }
+
+    #[tokio::test]
+    async fn a_list_with_an_object_from_elsewhere_is_not_believed() {
+        let (store, prefix) = (Store::memory(), Path::from("a"));
+        for path in ["a/1", "ab/1"] {
+            store.objects.put(&path.into(), "x".into()).await.expect("put");
+        }
+        let mut of_all = Listing::new(&store, &prefix, store.objects.list(None));
+        assert_eq!(
+            of_all.next_page().await.expect_err("foreign").kind(),
+            Kind::Unsupported
+        );
     }
 
     #[tokio::test(start_paused = true)]

@@ -133,13 +133,19 @@ impl Store {
 
     /// What `take` makes of the paths and sizes of the objects below `prefix` that come after `after`, in any order. One
     /// request per 1,000 objects behind `after`; a local directory is walked as a whole.
+    ///
+    /// INVARIANT: `after` is below `prefix`: to any other SeaweedFS answers with none of the prefix's objects. The S3 server of the tests refuses it.
     pub async fn list_after<T>(
         &self,
         prefix: &Path,
-        after: &Path,
+        after: Option<&Path>,
         take: impl Fn(&Path, u64) -> Option<T> + Send,
     ) -> Result<Vec<T>, Error> {
-        let mut listing = Listing::new(self, prefix, self.objects.list_with_offset(Some(prefix), after));
+        let objects = match after {
+            Some(after) => self.objects.list_with_offset(Some(prefix), after),
+            None => self.objects.list(Some(prefix)),
+        };
+        let mut listing = Listing::new(self, prefix, objects);
         let mut taken = Vec::new();
         while let Some(page) = listing.next_page().await? {
             taken.extend(page.iter().filter_map(|meta| take(&meta.location, meta.size)));

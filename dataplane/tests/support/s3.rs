@@ -199,6 +199,9 @@ impl Front {
         let line = format!("{} {}", request.method(), request.uri());
         let fate = self.fate(&line);
         self.requests.lock().expect("nobody panics with it").push(line);
+        if lists_from_outside(request.uri()) {
+            return Ok(refusal(StatusCode::NOT_IMPLEMENTED, "NotImplemented"));
+        }
         match fate {
             Fate::Throttled => Ok(refusal(StatusCode::SERVICE_UNAVAILABLE, "SlowDown")),
             Fate::Failed => Ok(refusal(StatusCode::INTERNAL_SERVER_ERROR, "InternalError")),
@@ -283,6 +286,13 @@ impl Front {
             bytes.into()
         })
     }
+}
+
+/// Whether a list is to begin outside of its prefix. Amazon takes that; MinIO of 2023 does not, and SeaweedFS answers wrongly.
+fn lists_from_outside(uri: &http::Uri) -> bool {
+    let pairs = || uri.query().unwrap_or_default().split('&');
+    let value = |key| pairs().find_map(|pair| pair.strip_prefix(key));
+    value("start-after=").is_some_and(|after| !after.starts_with(value("prefix=").unwrap_or_default()))
 }
 
 fn refusal(status: StatusCode, code: &str) -> Response<Bytes> {
