@@ -101,7 +101,14 @@ impl Companion {
                         Error::Elsewhere(_) => "; if no disk of the group is left, see `orion recover`",
                         _ => "",
                     };
-                    tracing::info!(group = %self.group.name, "not settled in the group yet: {text}{advice}");
+                    match error {
+                        Error::Owner(crate::owner::Error::Unconditional) => {
+                            tracing::error!(group = %self.group.name, "{text}")
+                        }
+                        _ => {
+                            tracing::info!(group = %self.group.name, "not settled in the group yet: {text}{advice}")
+                        }
+                    }
                     said = Some(trouble);
                 }
             } else {

@@ -11,7 +11,7 @@
 use super::Error;
 use super::incarnation::{LOOK, Start};
 use crate::group::{Database, Group};
-use crate::owner::{Chains, Incarnation};
+use crate::owner::{self, Chains, Founding, Incarnation};
 use crate::store::Kind;
 use crate::{archive, base};
 use futures::{StreamExt, stream};
@@ -104,7 +104,7 @@ impl Witness {
     pub(super) async fn hear(&mut self, group: &Group, chains: &Chains) -> Result<(), Error> {
         self.must_know(group)?;
         self.in_doubt = self.beyond_archive(group);
-        let heard = timeout(LOOK, self.must_have_all(group, chains)).await;
+        let heard = timeout(LOOK, self.must_do(group, chains)).await;
         heard.unwrap_or(Ok(()))
     }
 
@@ -121,7 +121,7 @@ impl Witness {
                 if self.is_undecided || matches!(self.founder, Founder::Unanswered) {
                     continue;
                 }
-                self.must_have_all(&group, &chains).await?;
+                self.must_do(&group, &chains).await?;
                 rounds += 1;
                 if rounds >= ROUNDS_IN_DOUBT
                     && let Some(one) = self.in_doubt.iter().next()
@@ -182,6 +182,31 @@ impl Witness {
             .collect()
     }
 
+    async fn must_do(&mut self, group: &Group, chains: &Chains) -> Result<(), Error> {
+        self.must_have_all(group, chains).await?;
+        self.must_have_conditions(group, chains).await
+    }
+
+    /// INVARIANT: no voter goes on with a copy of its store in one that has no put-if-absent: nothing would stop a second leader there. Tested by
+    /// `a_copy_in_a_store_without_conditions_is_refused`.
+    ///
+    /// LIMIT: a store that takes no write just then is not asked again before the next start.
+    async fn must_have_conditions(&self, group: &Group, chains: &Chains) -> Result<(), Error> {
+        let may_write = !self.is_undecided && !group.catalog.has_ended() && group.is_voter(group.node);
+        let (Founder::Node(founder), true) = (&self.founder, may_write) else {
+            return Ok(());
+        };
+        let founding = Founding {
+            group: group.name.clone(),
+            incarnation: group.incarnation,
+            founder: *founder,
+        };
+        match chains.try_conditions(&founding).await {
+            Err(error @ owner::Error::Unconditional) => Err(error.into()),
+            Ok(()) | Err(_) => Ok(()),
+        }
+    }
+
     /// A copy whose archive is behind may only lack the last entries, which are archived again.
     ///
     /// INVARIANT: not one that lacks pages or a database: what is written from then on would be in one store, and that in the other. Tested by
@@ -236,9 +261,8 @@ mod tests {
     use super::*;
     use crate::node::Node;
     use crate::node::tests::several;
-    use crate::owner::Founding;
     use crate::port::free_address;
-    use crate::store::Store;
+    use crate::store::{Garbled, Store};
     use object_store::ObjectStoreExt;
     use object_store::memory::InMemory;
     use object_store::throttle::{ThrottleConfig, ThrottledStore};
@@ -269,6 +293,29 @@ mod tests {
         assert!(!trusted.initialized());
         replica.stop().await;
         first.expect("starts").stop().await;
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_copy_in_a_store_without_conditions_is_refused() {
+        let dir = tempfile::tempdir().expect("a folder");
+        let node = Node::start(crate::node::tests::options(dir.path()))
+            .await
+            .expect("starts");
+        node.wait_for_secrets().await;
+        for overwrites in [false, true] {
+            let chains = Chains::new(Store::wrap(Arc::new(Garbled {
+                overwrites,
+                ..Garbled::new(node.store().objects())
+            })));
+            let mut witness = Witness {
+                founder: Founder::Node(node.id()),
+                ..Witness::default()
+            };
+            let heard = witness.hear(&node.home.group, &chains).await;
+            let is_refused = matches!(heard, Err(Error::Owner(owner::Error::Unconditional)));
+            assert_eq!(is_refused, overwrites, "{heard:?}");
+        }
+        node.stop().await;
     }
 
     #[tokio::test(start_paused = true)]
