@@ -77,7 +77,7 @@ impl Node {
                 ),
                 _ => trouble(
                     TroubleKind::ObjectStoreUnavailable,
-                    "the object store does not answer",
+                    "the object store does not answer, or with an error",
                 ),
             });
         let snapshot_lacks_room = &hosted.group.catalog.snapshot_lacks_room;
