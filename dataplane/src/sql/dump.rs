@@ -211,7 +211,7 @@ impl<S: Source, W: Write> Dump<'_, S, W> {
         self.made_by("type = 'view'", &Args::NONE)?;
         self.tables(true)?;
         self.internal_table("sqlite_sequence", "DELETE FROM sqlite_sequence")?;
-        self.internal_table("sqlite_stat1", "ANALYZE sqlite_schema")?;
+        self.internal_table("sqlite_stat1", "ANALYZE sqlite_master")?;
         self.made_by(
             match self.purpose {
                 For::Reading => "type IN ('index', 'trigger')",
