@@ -20,6 +20,7 @@ pub(super) enum Format {
 
 /// A table that is built row by row.
 pub(super) struct Rows {
+    above: String,
     table: Table,
 }
 
@@ -31,7 +32,18 @@ impl Rows {
         for column in table.column_iter_mut() {
             column.set_padding((0, 2));
         }
-        Rows { table }
+        Rows {
+            above: String::new(),
+            table,
+        }
+    }
+
+    /// Goes on with another table, whose columns have widths of their own.
+    pub(super) fn then(self, columns: &[&str]) -> Rows {
+        Rows {
+            above: format!("{}{}\n\n", self.above, self.table.trim_fmt()),
+            ..Rows::new(columns)
+        }
     }
 
     /// One row.
@@ -41,7 +53,7 @@ impl Rows {
 
     /// Without white space at the ends of lines, so that it can be compared and copied.
     pub(super) fn print(&self, out: &mut impl Write) -> std::io::Result<()> {
-        writeln!(out, "{}", self.table.trim_fmt())
+        writeln!(out, "{}{}", self.above, self.table.trim_fmt())
     }
 }
 

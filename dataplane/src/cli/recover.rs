@@ -360,10 +360,9 @@ fn ends(replayed: &Replayed) -> String {
 }
 
 fn rows(report: &Report) -> Rows {
-    let mut rows = Rows::new(&["", "", "", ""]);
-    let line = |what: &str, value: String| vec![what.to_owned(), value, String::new(), String::new()];
+    let mut rows = Rows::new(&["group", &report.group]);
+    let line = |what: &str, value: String| vec![what.to_owned(), value];
     let number = |value: Option<u64>| value.map_or_else(|| "-".into(), |value| value.to_string());
-    rows.add(line("group", report.group.clone()));
     rows.add(line("from incarnation", number(report.from_incarnation)));
     rows.add(line("new incarnation", number(report.incarnation)));
     rows.add(line("complete until", number(report.complete_until_ms)));
@@ -371,8 +370,7 @@ fn rows(report: &Report) -> Rows {
     rows.add(line("snapshot", number(report.snapshot_index)));
     rows.add(line("last index", number(report.last_index)));
     rows.add(line("ends", report.ends.clone().unwrap_or_else(|| "-".into())));
-    let head = ["DATABASE", "VERSION", "SIZE", "CHECKSUM"].map(str::to_owned);
-    rows.add(head.to_vec());
+    let mut rows = rows.then(&["DATABASE", "VERSION", "SIZE", "CHECKSUM"]);
     for database in &report.databases {
         rows.add(vec![
             database.name.clone(),
