@@ -16,7 +16,7 @@ use orion_api::{DatabaseName, GroupName, NodeId};
 use crate::auth::PublicKey;
 
 use super::output::{Format, Rows, size};
-use super::remote::{self, Remote};
+use super::remote::Remote;
 use super::transfer;
 
 /// Options of `orion db`.
@@ -277,8 +277,8 @@ impl From<&LimitOptions> for Limits {
 
 /// Runs one command.
 pub(super) fn run(options: &Options, out: &mut impl Write) -> anyhow::Result<()> {
-    let client = options.remote.client(options.url.as_deref())?;
-    remote::runtime()?.block_on(ask(&client, &options.command, options.output, out))
+    let (runtime, client) = options.remote.connect(options.url.as_deref())?;
+    runtime.block_on(ask(&client, &options.command, options.output, out))
 }
 
 async fn ask(client: &Client, command: &Command, format: Format, out: &mut impl Write) -> anyhow::Result<()> {
@@ -356,7 +356,11 @@ async fn ask(client: &Client, command: &Command, format: Format, out: &mut impl 
             };
             format.print(&client.change_database(name, &change).await?, fields, out)
         }
-        Command::Drop { name } => format.print(&client.drop_database(name).await?, fields, out),
+        Command::Drop { name } => {
+            // A proxy may send it again, when the name is another database's.
+            let id = client.get_database(name).await?.id;
+            format.print(&client.drop_database_by_id(name, id).await?, fields, out)
+        }
         Command::Groups(GroupCommand::List) => {
             let all = client.list_groups().await?.groups;
             format.print(&all, |all| groups(all), out)

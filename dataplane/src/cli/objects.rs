@@ -1,7 +1,7 @@
 //! `orion apply`, `get`, `describe` and `delete`: manifests, as `kubectl` takes them, on a server without a cluster.
 
 use super::output::{Format, Rows};
-use super::remote::{self, Remote};
+use super::remote::Remote;
 use anyhow::{Context, anyhow, bail};
 use k8s_openapi::jiff::Timestamp;
 use orion_api::admin::{AppliedObject, Outcome};
@@ -12,6 +12,7 @@ use serde_json::Value;
 use std::io::{Read, Write};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
+use tokio::runtime::Runtime;
 
 /// How long `delete` waits until an object is gone.
 const GONE_WITHIN: Duration = Duration::from_secs(60);
@@ -95,8 +96,8 @@ struct Manifest {
 pub(super) fn apply(options: &Apply, out: &mut impl Write) -> anyhow::Result<()> {
     let kinds = Admission::new()?;
     let manifests = manifests(&options.files)?;
-    let client = options.server.client()?;
-    remote::runtime()?.block_on(each(manifests, async |manifest| {
+    let (runtime, client) = options.server.connect()?;
+    runtime.block_on(each(manifests, async |manifest| {
         let (kind, name) = named(&kinds, &manifest)?;
         let AppliedObject { outcome, .. } = client.apply_object(&kind.plural, name, &manifest.object).await?;
         let outcome = match outcome {
@@ -113,7 +114,7 @@ pub(super) fn apply(options: &Apply, out: &mut impl Write) -> anyhow::Result<()>
 pub(super) fn get(options: &Get, out: &mut impl Write) -> anyhow::Result<()> {
     let kinds = Admission::new()?;
     let kind = kind(&kinds, &options.kind)?;
-    let client = options.server.client()?;
+    let (runtime, client) = options.server.connect()?;
     let table = |items: &[Value]| {
         let columns = std::iter::once("NAME".to_owned());
         let columns: Vec<String> = columns
@@ -131,7 +132,7 @@ pub(super) fn get(options: &Get, out: &mut impl Write) -> anyhow::Result<()> {
         }
         rows
     };
-    remote::runtime()?.block_on(async {
+    runtime.block_on(async {
         match &options.name {
             Some(name) => {
                 let object = client.get_object(&kind.plural, name).await?;
@@ -153,8 +154,8 @@ pub(super) fn get(options: &Get, out: &mut impl Write) -> anyhow::Result<()> {
 pub(super) fn describe(options: &Describe, out: &mut impl Write) -> anyhow::Result<()> {
     let kinds = Admission::new()?;
     let kind = kind(&kinds, &options.kind)?;
-    let client = options.server.client()?;
-    let object = remote::runtime()?.block_on(client.get_object(&kind.plural, &options.name))?;
+    let (runtime, client) = options.server.connect()?;
+    let object = runtime.block_on(client.get_object(&kind.plural, &options.name))?;
     let (metadata, status) = (&object["metadata"], &object["status"]);
     let mut lines = vec![
         ("Name", text(&metadata["name"])),
@@ -205,8 +206,8 @@ pub(super) fn delete(options: &Delete, out: &mut impl Write) -> anyhow::Result<(
         // What refers to others goes before them.
         None => manifests(&options.files)?.into_iter().rev().collect(),
     };
-    let client = options.server.client()?;
-    remote::runtime()?.block_on(each(wished, async |manifest| {
+    let (runtime, client) = options.server.connect()?;
+    runtime.block_on(each(wished, async |manifest| {
         let (kind, name) = named(&kinds, &manifest)?;
         if options.kind.is_none() {
             // What could not be applied here means another object of that name.
@@ -394,8 +395,8 @@ fn section(out: &mut impl Write, name: &str, value: &Value) -> anyhow::Result<()
 }
 
 impl Server {
-    fn client(&self) -> anyhow::Result<Client> {
-        self.remote.client(self.url.as_deref())
+    fn connect(&self) -> anyhow::Result<(Runtime, Client)> {
+        self.remote.connect(self.url.as_deref())
     }
 }
 

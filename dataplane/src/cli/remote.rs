@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use anyhow::Context;
 use orion_api::client::{Client, Trust};
+use tokio::runtime::Runtime;
 
 const DEFAULT_URL: &str = "http://127.0.0.1:8091";
 
@@ -19,8 +20,8 @@ pub(super) struct Remote {
 }
 
 impl Remote {
-    /// A client for `url`, else for what the environment says, else for a server on this machine.
-    pub(super) fn client(&self, url: Option<&str>) -> anyhow::Result<Client> {
+    /// A client for `url`, else for what the environment says, else for a server on this machine; and what it runs on.
+    pub(super) fn connect(&self, url: Option<&str>) -> anyhow::Result<(Runtime, Client)> {
         let url = url
             .map(str::to_owned)
             .or_else(|| env(&["ORION_URL", "LIBSQL_URL"]));
@@ -29,7 +30,10 @@ impl Remote {
             .clone()
             .or_else(|| env(&["ORION_AUTH_TOKEN", "LIBSQL_AUTH_TOKEN"]));
         let url = url.as_deref().unwrap_or(DEFAULT_URL);
-        Ok(Client::trusting(url, token.as_deref(), &self.trust()?)?)
+        let client = Client::trusting(url, token.as_deref(), &self.trust()?)?;
+        let runtime = runtime()?;
+        let client = runtime.block_on(client.located())?;
+        Ok((runtime, client))
     }
 
     fn trust(&self) -> anyhow::Result<Trust> {
@@ -53,7 +57,7 @@ fn env(names: &[&str]) -> Option<String> {
 
 /// A runtime for one command. Its thread sees a connection end while the command waits for input: else the next request would go into that,
 /// and its outcome would be unknown.
-pub(super) fn runtime() -> std::io::Result<tokio::runtime::Runtime> {
+fn runtime() -> std::io::Result<Runtime> {
     tokio::runtime::Builder::new_multi_thread()
         .worker_threads(1)
         .enable_all()

@@ -8,7 +8,7 @@ use std::time::Duration;
 use anyhow::Context;
 use orion_api::admin::{CreateDatabase, Database};
 use orion_api::client::{Client, Error, SqlOptions};
-use orion_api::hrana::{self, Outcome, PipelineRequest, Request};
+use orion_api::hrana::{Outcome, PipelineRequest, Request};
 use orion_api::{DatabaseName, Kind};
 use tokio::sync::mpsc;
 use uuid::Uuid;
@@ -129,8 +129,7 @@ async fn fill(database: &Client, made: &Database, path: &Path, operation: Uuid) 
         let mut waiting = vec![(part, format!("import {operation} {number}"))];
         while let Some((part, key)) = waiting.pop() {
             match send(database, &session, &part.text, &key).await {
-                // The changed pages of a part may be many times as large as its text.
-                Err(Error::Statement(error)) if part.ends.len() > 1 && is_too_much(&error) => {
+                Err(error) if part.ends.len() > 1 && is_too_much(&error) => {
                     let (first, second) = part.halves();
                     waiting.extend([(second, format!("{key}b")), (first, format!("{key}a"))]);
                 }
@@ -188,9 +187,14 @@ impl Write for Parts {
     }
 }
 
-/// Limits of one transaction: its changed pages, its time, its memory.
-fn is_too_much(error: &hrana::Error) -> bool {
-    ["SQLITE_FULL", "SQLITE_INTERRUPT", "SQLITE_NOMEM"].contains(&error.code.as_str())
+/// Limits of one transaction: its changed pages, which may be many times as large as its text, its time, its memory. Or a proxy's of a body.
+fn is_too_much(error: &Error) -> bool {
+    match error {
+        Error::Statement(error) => {
+            ["SQLITE_FULL", "SQLITE_INTERRUPT", "SQLITE_NOMEM"].contains(&error.code.as_str())
+        }
+        other => other.kind() == Kind::TooLarge,
+    }
 }
 
 async fn send(database: &Client, session: &SqlOptions, part: &str, key: &str) -> Result<(), Error> {

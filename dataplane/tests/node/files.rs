@@ -1,6 +1,10 @@
 //! Databases from files of SQLite's, and to them, by `orion db`.
 
 use crate::running::{PATIENCE, Running, config, output_of};
+use axum::body::Body;
+use axum::extract::Request;
+use http::StatusCode;
+use hyper_util::rt::TokioExecutor;
 use rusqlite::Connection;
 use rustix::process::{Pid, Signal, kill_process};
 use std::path::Path;
@@ -54,6 +58,67 @@ fn shown(file: &Connection, sql: &str) -> Vec<String> {
     });
     let rows: rusqlite::Result<Vec<String>> = rows.expect(sql).collect();
     rows.expect(sql)
+}
+
+/// Has `staging` below `/staging`, and `main` for all else. Like nginx it takes no body above 1 MiB. Answers its URL.
+async fn proxy(main: &Running, staging: &Running) -> String {
+    let (main, staging) = (main.url(), staging.url());
+    let http = hyper_util::client::legacy::Client::builder(TokioExecutor::new()).build_http();
+    let pass = async move |request: Request| {
+        let (mut head, body) = request.into_parts();
+        let body = axum::body::to_bytes(body, usize::MAX).await.expect("a body");
+        if body.len() > 1 << 20 {
+            return Err(StatusCode::PAYLOAD_TOO_LARGE);
+        }
+        let path = head.uri.to_string();
+        let (server, path) = path
+            .strip_prefix("/staging")
+            .map_or((&main, &*path), |rest| (&staging, rest));
+        head.uri = format!("{server}{path}").parse().expect("a URL");
+        let reply = http.request(Request::from_parts(head, Body::from(body))).await;
+        reply.map_err(|_| StatusCode::BAD_GATEWAY)
+    };
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0")
+        .await
+        .expect("a free port");
+    let url = format!("http://{}", listener.local_addr().expect("its address"));
+    tokio::spawn(axum::serve(listener, axum::Router::new().fallback(pass)).into_future());
+    url
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn behind_a_proxy_commands_reach_the_server_of_their_path() {
+    let dirs = [(); 2].map(|()| tempfile::tempdir().expect("a folder"));
+    let main = Running::start(config(dirs[0].path(), "")).await.expect("starts");
+    let staging = Running::start(config(dirs[1].path(), "")).await.expect("starts");
+    let proxy = proxy(&main, &staging).await;
+    let at = async |path: &str, arguments: &[&str]| {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_orion"));
+        command
+            .args(["db", "--url", &format!("{proxy}{path}")])
+            .args(arguments);
+        output_of(command).await
+    };
+    let file = dirs[0].path().join("file.db");
+    let fill = "CREATE TABLE t AS WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 1500) \
+                SELECT randomblob(1000) FROM n";
+    Connection::open(&file)
+        .and_then(|file| file.execute_batch(fill))
+        .expect("a file");
+    main.create("app").await;
+    for path in ["/staging/", "/staging/default/"] {
+        assert_done(&at(path, &["import", "app", &file.to_string_lossy()]).await);
+        let count = staging.run("app", "SELECT count(*) FROM t").await;
+        assert_eq!(count.expect("it is there"), [[orion_api::Value::Integer(1500)]]);
+        assert_done(&at(path, &["drop", "app"]).await);
+        staging.run("app", "SELECT 1").await.expect_err("dropped");
+        main.run("app", "SELECT 1").await.expect("it stays");
+    }
+    assert_done(&at("/default/", &["drop", "app"]).await);
+    main.run("app", "SELECT 1").await.expect_err("dropped");
+    staging.stop().await;
+    assert_refused(&at("/staging/", &["drop", "default"]).await, "502");
+    main.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

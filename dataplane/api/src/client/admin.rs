@@ -189,6 +189,26 @@ impl Client {
         self.get("/metrics").await
     }
 
+    /// The same, that knows whether the end of its URL is a database, or the path at which a proxy has the server. One request if there is a path.
+    ///
+    /// INVARIANT: only a server's own answer makes it a database: else `http://proxy/staging/` would have those of `http://proxy/` dropped. Tested by
+    /// `behind_a_proxy_commands_reach_the_server_of_their_path`.
+    pub async fn located(self) -> Result<Client, Error> {
+        if self.database.is_empty() {
+            return Ok(self);
+        }
+        let whole = Client {
+            root: format!("{}{}", self.root, self.database),
+            database: String::new(),
+            ..self.clone()
+        };
+        match whole.list_nodes().await {
+            Err(error) if error.code() == Some(crate::Code::NotFound) => Ok(self),
+            Err(error @ (Error::Connect { .. } | Error::Lost { .. })) => Err(error),
+            Ok(_) | Err(_) => Ok(whole),
+        }
+    }
+
     async fn get<T: serde::de::DeserializeOwned>(&self, path: &str) -> Result<T, Error> {
         self.json(Method::GET, self.admin_url(path), HeaderMap::new(), None::<&()>)
             .await

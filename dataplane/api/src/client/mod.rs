@@ -62,7 +62,7 @@ pub struct Client {
 
 impl Client {
     /// For a URL as Orion prints it: `http://host:port`, or with a database `http://host:port/appdb/`. A certificate is
-    /// believed by the platform's roots.
+    /// believed by the platform's roots. Behind a proxy a path may come before the database; see [`Client::located`].
     pub fn new(url: &str, token: Option<&str>) -> Result<Client, Error> {
         Client::trusting(url, token, &Trust::default())
     }
@@ -113,10 +113,12 @@ impl Client {
             None => secure,
         };
         let connector = secure.enable_http1().wrap_connector(connector);
+        let path = parsed.path().trim_end_matches('/');
+        let (prefix, database) = path.split_at(path.rfind('/').unwrap_or(0));
         Ok(Client {
             http: Http::builder(TokioExecutor::new()).build(connector),
-            root: parsed.origin().ascii_serialization(),
-            database: parsed.path().trim_end_matches('/').to_owned(),
+            root: parsed.origin().ascii_serialization() + prefix,
+            database: database.to_owned(),
             authorization,
             patience: REQUEST_TIMEOUT,
             reply_bytes_max: REPLY_BYTES_MAX,
@@ -145,7 +147,7 @@ impl Client {
         }
     }
 
-    /// `http://host:port`.
+    /// `http://host:port`, and the path at which a proxy has the server.
     pub fn root(&self) -> &str {
         &self.root
     }

@@ -15,7 +15,7 @@ use rustyline::DefaultEditor;
 use rustyline::error::ReadlineError;
 
 use super::hint;
-use super::remote::{self, Remote};
+use super::remote::Remote;
 use render::Mode;
 use session::{Flow, Progress, Session};
 
@@ -36,8 +36,7 @@ pub(super) struct Options {
 
 /// Reads to the end.
 pub(super) fn run(options: &Options, out: &mut impl Write) -> anyhow::Result<()> {
-    let client = options.remote.client(options.url.as_deref())?;
-    let runtime = remote::runtime()?;
+    let (runtime, client) = options.remote.connect(options.url.as_deref())?;
     let mut session = Session::new(client, options.mode);
     let stdin = std::io::stdin();
     match &options.execute {
