@@ -6,7 +6,7 @@ use super::reader::Reader;
 use super::waking::Waking;
 use super::{Checkpoint, Error, Header, StoredPage, Writer};
 use crate::page::PageNo;
-use crate::store::Store;
+use crate::store::{Area, Operation, Store};
 use bytes::Bytes;
 use object_store::ObjectStore;
 use object_store::path::Path;
@@ -16,6 +16,7 @@ use slatedb::db_cache::DbCache;
 use slatedb::db_cache::moka::{MokaCache, MokaCacheOptions};
 use std::collections::HashMap;
 use std::ops::RangeInclusive;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::OnceCell;
@@ -90,6 +91,7 @@ pub struct Bases(pub(super) Arc<Inner>);
 
 pub(super) struct Inner {
     pub(super) store: Store,
+    /// Not for writers.
     pub(super) objects: Arc<dyn ObjectStore>,
     pub(super) options: Options,
     pub(super) cache: Arc<dyn DbCache>,
@@ -120,7 +122,7 @@ impl Bases {
             ..MokaCacheOptions::default()
         });
         Bases(Arc::new(Inner {
-            objects: super::sealed::Sealed::new(store.objects()),
+            objects: super::sealed::Sealed::new(store.objects_giving_way()),
             waking: Waking::new(options.waking_bytes),
             store,
             options,
@@ -332,6 +334,30 @@ impl Bases {
                 Err(Error::CheckpointGone(*at))
             }
             Ok(true) | Err(_) => Err(error),
+        }
+    }
+}
+
+/// [`bounded`] for what waits for the upload of tables, which take turns with those of all databases.
+///
+/// INVARIANT: its time does not run out while they get through, but for that of a merge. All would be uploaded again, and on a slow link never end. Tested by
+/// `a_flush_outlasts_its_time_while_tables_get_through`.
+pub(super) async fn bounded_upload<T>(
+    bases: &Bases,
+    base: (DatabaseId, Epoch),
+    what: &'static str,
+    operation: impl Future<Output = Result<T, slatedb::Error>>,
+) -> Result<T, Error> {
+    let (options, began) = (&bases.0.options, tokio::time::Instant::now());
+    let uploads = || bases.0.store.metrics().count(Operation::Put, Area::Compacted);
+    let mut operation = pin!(operation);
+    loop {
+        let before = uploads();
+        let outcome = bounded(base, what, options.write_timeout, &mut operation).await;
+        let got_through = uploads().requests > before.requests && uploads().errors == before.errors;
+        let has_time = got_through && began.elapsed() < options.compaction_timeout;
+        if !(has_time && matches!(outcome, Err(Error::TimedOut { .. }))) {
+            return outcome;
         }
     }
 }

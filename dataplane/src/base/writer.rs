@@ -8,7 +8,7 @@
 //! LIMIT: a flush of SlateDB waits for ever when there are too many new tables, and so do writes behind it. So before
 //! each batch and each flush the tables are counted, and merged first if there is not ample room.
 
-use super::bases::{Bases, bounded};
+use super::bases::{Bases, bounded, bounded_upload};
 use super::blocks::Blocks;
 use super::checkpoint::{self, Checkpoint, Kept};
 use super::clock::Clock;
@@ -278,7 +278,7 @@ impl Writer {
             ..CheckpointOptions::default()
         };
         let create = self.slate.create_checkpoint(CheckpointScope::All, &options);
-        let created = bounded(self.base(), "a checkpoint", self.write_timeout(), create).await;
+        let created = bounded_upload(&self.bases, self.base(), "a checkpoint", create).await;
         let created = self.spend_on_failure(created)?;
         self.anchor = Some(created.manifest_id);
         let made = Checkpoint {
@@ -415,7 +415,7 @@ impl Writer {
         }
         self.make_room(TABLES_HIGH).await?;
         let write = self.slate.write(batch.writes);
-        let written = bounded(self.base(), "a write", self.write_timeout(), write).await;
+        let written = bounded_upload(&self.bases, self.base(), "a write", write).await;
         self.spend_on_failure(written.map(|_| ()))
     }
 

@@ -47,6 +47,7 @@ use uploads::Uploads;
 #[derive(Clone, Debug)]
 pub struct Store {
     objects: Arc<dyn ObjectStore>,
+    giving_way: Arc<dyn ObjectStore>,
     metrics: Arc<Metrics>,
     timeout: Duration,
 }
@@ -77,6 +78,11 @@ impl Store {
     fn over(objects: Arc<dyn ObjectStore>, uploads: Uploads) -> Store {
         let metrics = Arc::new(Metrics::default());
         Store {
+            giving_way: Arc::new(Metered::new(
+                objects.clone(),
+                metrics.clone(),
+                uploads.giving_way(),
+            )),
             objects: Arc::new(Metered::new(objects, metrics.clone(), uploads)),
             metrics,
             timeout: Retry::default().total,
@@ -86,6 +92,11 @@ impl Store {
     /// The counted object store itself.
     pub fn objects(&self) -> Arc<dyn ObjectStore> {
         self.objects.clone()
+    }
+
+    /// The same for merges, whose uploads leave most of a slow link to others.
+    pub(crate) fn objects_giving_way(&self) -> Arc<dyn ObjectStore> {
+        self.giving_way.clone()
     }
 
     /// Bound on one operation with all its attempts.

@@ -9,7 +9,7 @@
 use super::Area;
 use object_store::path::Path;
 use std::sync::Arc;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::sync::Semaphore;
 
 /// Manifests, links of chains, and what the archive has of an ordinary second.
 const SMALL_BYTES: u64 = 1 << 20;
@@ -43,6 +43,10 @@ impl Lane {
         }
     }
 
+    fn room(self) -> Arc<Semaphore> {
+        Arc::new(Semaphore::new(self.bytes() as usize))
+    }
+
     /// What is under way at a time.
     fn bytes(self) -> u32 {
         match self {
@@ -57,30 +61,50 @@ impl Lane {
 
 /// The uploads to one store.
 #[derive(Clone, Debug)]
-pub(super) struct Uploads(Option<[Arc<Semaphore>; Lane::ALL.len()]>);
+pub(super) struct Uploads {
+    lanes: Option<[Arc<Semaphore>; Lane::ALL.len()]>,
+    /// Before [`Lane::Tables`], for those that give way.
+    gate: Option<Arc<Semaphore>>,
+}
 
 impl Uploads {
     /// Of a store on this machine: all at once.
     pub(super) fn local() -> Uploads {
-        Uploads(None)
+        Uploads {
+            lanes: None,
+            gate: None,
+        }
     }
 
     /// Of one behind a network.
     pub(super) fn remote() -> Uploads {
-        Uploads(Some(
-            Lane::ALL.map(|lane| Arc::new(Semaphore::new(lane.bytes() as usize))),
-        ))
+        Uploads {
+            lanes: Some(Lane::ALL.map(Lane::room)),
+            gate: None,
+        }
+    }
+
+    /// The same lanes, in whose line of tables these stand with no more than can be under way.
+    ///
+    /// INVARIANT: merges, which have dozens of parts at a time, keep no materialization waiting for minutes. Tested by `merges_give_way`.
+    pub(super) fn giving_way(&self) -> Uploads {
+        Uploads {
+            lanes: self.lanes.clone(),
+            gate: Some(Lane::Tables.room()),
+        }
     }
 
     /// Waits until so many bytes may be sent; to be kept until they are.
-    pub(super) async fn turn(self, lane: Option<Lane>, bytes: u64) -> Option<OwnedSemaphorePermit> {
-        let (lanes, lane) = self.0.zip(lane)?;
+    pub(super) async fn turn(self, lane: Option<Lane>, bytes: u64) -> Option<impl Sized> {
+        let (lanes, lane) = self.lanes.zip(lane)?;
         let bytes = u32::try_from(bytes).unwrap_or(u32::MAX).min(lane.bytes());
-        // It is never closed.
-        Arc::clone(&lanes[lane as usize])
-            .acquire_many_owned(bytes)
-            .await
-            .ok()
+        // None is ever closed.
+        let passed = match (self.gate, lane) {
+            (Some(gate), Lane::Tables) => gate.acquire_many_owned(bytes).await.ok(),
+            _ => None,
+        };
+        let room = Arc::clone(&lanes[lane as usize]);
+        Some((room.acquire_many_owned(bytes).await.ok(), passed))
     }
 }
 
@@ -96,14 +120,36 @@ mod tests {
     use std::time::Duration;
     use tokio::time::Instant;
 
-    #[tokio::test(start_paused = true)]
-    async fn large_uploads_take_turns() {
+    /// Each upload takes a second.
+    fn slow() -> Store {
         let slow = ThrottleConfig {
             wait_put_per_call: Duration::from_secs(1),
             ..ThrottleConfig::default()
         };
-        let slow = Arc::new(ThrottledStore::new(InMemory::new(), slow));
-        let (objects, began) = (Store::over(slow, Uploads::remote()).objects(), Instant::now());
+        Store::over(
+            Arc::new(ThrottledStore::new(InMemory::new(), slow)),
+            Uploads::remote(),
+        )
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn merges_give_way() {
+        let (store, began) = (slow(), Instant::now());
+        let put = async |objects: Arc<dyn object_store::ObjectStore>| {
+            let part = vec![0; 10 << 20].into();
+            objects.put(&"table".into(), part).await.expect("put");
+            began.elapsed().as_secs()
+        };
+        let merged = futures::future::join_all((0..7).map(|_| put(store.objects_giving_way())));
+        assert_eq!(
+            futures::join!(merged, put(store.objects())),
+            (vec![1, 1, 2, 3, 3, 4, 4], 2)
+        );
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn large_uploads_take_turns() {
+        let (objects, began) = (slow().objects(), Instant::now());
         let put = async |path: &str, mib: usize| {
             objects
                 .put(&path.into(), vec![0; mib << 20].into())

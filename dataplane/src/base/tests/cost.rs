@@ -263,6 +263,34 @@ async fn a_materialization_of_many_tables_ends() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_flush_outlasts_its_time_while_tables_get_through() {
+    use object_store::ObjectStoreExt;
+    let options = crate::base::Options::default();
+    let slow = ThrottleConfig {
+        wait_put_per_call: options.write_timeout * 2 / 3,
+        ..ThrottleConfig::default()
+    };
+    let store = Store::wrap(Arc::new(ThrottledStore::new(InMemory::new(), slow)));
+    let (bases, base) = (Bases::new(store.clone(), options), (DatabaseId::random(), EPOCH));
+    let folder = Bases::path(base.0, EPOCH);
+    for (object, uploads, ends) in [
+        ("compacted/a.sst", 6, true),
+        ("compacted/a.sst", 60, false),
+        ("other", 6, false),
+    ] {
+        let flush = async {
+            for _ in 0..uploads {
+                let path = format!("{folder}/{object}").into();
+                store.objects().put(&path, "x".into()).await.expect("put");
+            }
+            Ok(())
+        };
+        let flushed = crate::base::bases::bounded_upload(&bases, base, "a flush", flush).await;
+        assert_eq!(flushed.is_ok(), ends, "{uploads} of {object}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn runs_of_unlike_sizes_do_not_pile_up() {
     use crate::base::compaction::RUNS_MAX;
     let bases = Bases::new(Store::memory(), options());
