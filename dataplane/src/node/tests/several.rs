@@ -1371,21 +1371,20 @@ async fn a_member_is_ready_only_with_what_it_has_missed() {
         ..options
     };
     let leads = group_of([without_archive(options_of(dir.path(), &addresses, 0))].into_iter()).await;
-    let options = without_archive(options_of_replica(dir.path(), &addresses, 1));
-    let replica = Node::start(options.clone()).await.expect("starts");
+    let replica = Node::start(without_archive(options_of_replica(dir.path(), &addresses, 1))).await;
+    let replica = replica.expect("starts");
     until("it is ready", || replica.is_ready()).await;
-    stop(vec![replica]).await;
     stop(leads).await;
-    for missed in [0, 1] {
-        let replica = Node::start(options.clone()).await.expect("starts again");
-        let group = &replica.home.group;
+    let group = &replica.home.group;
+    for missed in [1, 0] {
+        until("nobody has called for long", || !group.is_in_touch()).await;
         let last = group.metrics().last_log_index.expect("it has a log");
         Member::note_call(&**group, Some(last + missed));
         // What is committed from then on it need not have yet.
         Member::note_call(&**group, Some(last + 100));
         assert_eq!(replica.is_ready(), missed == 0);
-        replica.stop().await;
     }
+    replica.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
