@@ -14,6 +14,7 @@ use crate::store::Store;
 use openraft::EntryPayload;
 use openraft::entry::RaftEntry;
 use parking_lot::Mutex;
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, Instant};
@@ -133,6 +134,29 @@ impl Doubt {
     }
 }
 
+/// What was applied at the looks that the archive has not caught up with, and when those were.
+#[derive(Debug, Default)]
+struct Looks(VecDeque<(u64, Instant)>);
+
+impl Looks {
+    /// LIMIT: a look for each object, of which the log keeps some dozens for the archive.
+    const MAX: usize = 1024;
+
+    fn note(&mut self, applied: u64, at: Instant) {
+        if self.0.len() < Looks::MAX {
+            self.0.push_back((applied, at));
+        }
+    }
+
+    /// When the newest one was of those that an archive has caught up with, which ends before `next`.
+    ///
+    /// INVARIANT: the loss window of an archive that keeps pace is its lag, not the time since it last had all. Tested by `a_steady_lag_is_a_steady_loss_window`.
+    fn passed(&mut self, next: u64) -> Option<Instant> {
+        let many = self.0.partition_point(|(applied, _)| *applied < next);
+        self.0.drain(..many).next_back().map(|(_, at)| at)
+    }
+}
+
 /// What it knows while this node leads.
 struct Lead {
     /// The term in which it was looked up, if this node certainly led then.
@@ -141,6 +165,7 @@ struct Lead {
     next: u64,
     /// Everything that was applied by then is archived.
     complete: Instant,
+    looks: Looks,
     /// The newest snapshot: when it was taken or ordered, ms since 1970. Looked up at the first object.
     snapshot_at_ms: Option<u64>,
     /// Bytes archived since.
@@ -380,6 +405,7 @@ impl Archiver {
             term,
             next,
             complete: now,
+            looks: Looks::default(),
             snapshot_at_ms: None,
             bytes: 0,
             told: (known, now),
@@ -487,8 +513,11 @@ impl Archiver {
             true => lead.told = (lead.next, Instant::now()),
             false => lead.bytes += bytes,
         }
-        if lead.next > applied {
-            self.complete(lead, now);
+        lead.looks.note(applied, now);
+        match lead.looks.passed(lead.next) {
+            _ if lead.next > applied => self.complete(lead, now),
+            Some(at) => (lead.complete, *self.counters.lacking.lock()) = (at, Some(at)),
+            None => {}
         }
         Ok(lead.next <= applied)
     }
@@ -496,7 +525,7 @@ impl Archiver {
     fn complete(&mut self, lead: &mut Lead, when: Instant) {
         self.doubt
             .end(self.group.archived_below(), self.group.applied_index().0);
-        lead.complete = when;
+        (lead.complete, lead.looks) = (when, Looks::default());
         *self.counters.lacking.lock() = None;
     }
 
@@ -578,5 +607,24 @@ fn is_note(entry: &Entry) -> bool {
     match &entry.payload {
         EntryPayload::Normal(proposal) => matches!(proposal.command.kind, Some(Kind::Archived(_))),
         EntryPayload::Blank | EntryPayload::Membership(_) => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_steady_lag_is_a_steady_loss_window() {
+        let (mut looks, began) = (Looks::default(), Instant::now());
+        let at = |second| began + Duration::from_secs(second);
+        // Ten entries a second, of which the archive lacks the last 25.
+        for second in 3..2000 {
+            looks.note(10 * second, at(second));
+            assert_eq!(
+                looks.passed(10 * second - 24),
+                (second >= 6).then(|| at(second - 3))
+            );
+        }
     }
 }
