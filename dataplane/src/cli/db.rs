@@ -281,6 +281,22 @@ pub(super) fn run(options: &Options, out: &mut impl Write) -> anyhow::Result<()>
     runtime.block_on(ask(&client, &options.command, options.output, out))
 }
 
+/// By its id: a proxy may send the request again, when the name is another database's.
+async fn drop_database(client: &Client, name: &DatabaseName) -> anyhow::Result<Database> {
+    if let Some(of_url) = client.database().and_then(|name| name.parse().ok()) {
+        let why = "the URL ends with neither a database nor the path of a server; nothing was dropped";
+        client.get_database(&of_url).await.context(why)?;
+    }
+    // A change of nothing is answered by the leader; another member may still know the database before this one.
+    let found = match client.change_database(name, &ChangeDatabase::default()).await {
+        Err(error) if error.code() == Some(orion_api::Code::DatabaseNotFound) => {
+            client.get_database(name).await
+        }
+        found => found,
+    };
+    Ok(client.drop_database_by_id(name, found?.id).await?)
+}
+
 async fn ask(client: &Client, command: &Command, format: Format, out: &mut impl Write) -> anyhow::Result<()> {
     match command {
         Command::List { include_deleted } => {
@@ -356,11 +372,7 @@ async fn ask(client: &Client, command: &Command, format: Format, out: &mut impl 
             };
             format.print(&client.change_database(name, &change).await?, fields, out)
         }
-        Command::Drop { name } => {
-            // A proxy may send it again, when the name is another database's.
-            let id = client.get_database(name).await?.id;
-            format.print(&client.drop_database_by_id(name, id).await?, fields, out)
-        }
+        Command::Drop { name } => format.print(&drop_database(client, name).await?, fields, out),
         Command::Groups(GroupCommand::List) => {
             let all = client.list_groups().await?.groups;
             format.print(&all, |all| groups(all), out)

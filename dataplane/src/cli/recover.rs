@@ -235,7 +235,8 @@ async fn must_be_gone(
     gone_from_dns: bool,
 ) -> anyhow::Result<()> {
     let url = config.client_url();
-    let asked = Client::new(&url, None)?;
+    // All of its path is the server's.
+    let asked = Client::new(&format!("{url}/any"), None)?;
     let version = tokio::time::timeout(CONNECT, asked.text("/version")).await;
     anyhow::ensure!(
         !matches!(version, Ok(Ok(_))),

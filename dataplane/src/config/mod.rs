@@ -188,7 +188,7 @@ impl Config {
         raw::Config::parse(text)?.check()
     }
 
-    /// Base URL for clients, without a path.
+    /// Base URL for clients, without a database.
     pub fn client_url(&self) -> String {
         match &self.public_url {
             Some(url) => url.as_str().trim_end_matches('/').to_owned(),

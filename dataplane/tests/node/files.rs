@@ -114,7 +114,10 @@ async fn behind_a_proxy_commands_reach_the_server_of_their_path() {
         staging.run("app", "SELECT 1").await.expect_err("dropped");
         main.run("app", "SELECT 1").await.expect("it stays");
     }
-    assert_done(&at("/default/", &["drop", "app"]).await);
+    assert_refused(&at("/stagin/", &["drop", "app"]).await, "nothing was dropped");
+    for _ in 0..2 {
+        assert_done(&at("/default/", &["drop", "app"]).await);
+    }
     main.run("app", "SELECT 1").await.expect_err("dropped");
     staging.stop().await;
     assert_refused(&at("/staging/", &["drop", "default"]).await, "502");

@@ -10,7 +10,7 @@ use crate::admin::{
     AppliedObject, ChangeDatabase, ChangeFormatLevel, ChangeLeader, ChangeMembers, CreateDatabase, Database,
     DatabaseChecksum, DatabaseList, Group, GroupList, ListDatabases, Metrics, NodeList, ObjectList, ROOT,
 };
-use crate::{DatabaseId, DatabaseName, GroupName, NodeId};
+use crate::{Code, DatabaseId, DatabaseName, GroupName, Kind, NodeId};
 
 impl Client {
     /// One page of the databases.
@@ -193,6 +193,7 @@ impl Client {
     ///
     /// INVARIANT: only a server's own answer makes it a database: else `http://proxy/staging/` would have those of `http://proxy/` dropped. Tested by
     /// `behind_a_proxy_commands_reach_the_server_of_their_path`.
+    /// LIMIT: a path that the proxy has no route for, and gives to the server at `/`, is taken for a database of that one.
     pub async fn located(self) -> Result<Client, Error> {
         if self.database.is_empty() {
             return Ok(self);
@@ -203,8 +204,15 @@ impl Client {
             ..self.clone()
         };
         match whole.list_nodes().await {
-            Err(error) if error.code() == Some(crate::Code::NotFound) => Ok(self),
-            Err(error @ (Error::Connect { .. } | Error::Lost { .. })) => Err(error),
+            Err(error) if error.code() == Some(Code::NotFound) => Ok(self),
+            Err(error)
+                if !matches!(
+                    error.kind(),
+                    Kind::Unauthenticated | Kind::Forbidden | Kind::NotFound
+                ) =>
+            {
+                Err(error)
+            }
             Ok(_) | Err(_) => Ok(whole),
         }
     }
