@@ -45,7 +45,8 @@ pub struct Options {
     pub waking_bytes: u32,
     /// Bound on opening and on one read.
     pub read_timeout: Duration,
-    /// Bound on one flush with its checkpoint, and on changing a manifest; at least twice the store's on one operation.
+    /// Bound on one flush with its checkpoint, and on changing a manifest; at least twice the store's on one operation. A flush gets it
+    /// again while tables of any database get through.
     pub write_timeout: Duration,
     /// After this a compaction only finishes the merges that it is at. Also bounds one that does not move, and a collection.
     pub compaction_timeout: Duration,
@@ -340,7 +341,7 @@ impl Bases {
 
 /// [`bounded`] for what waits for the upload of tables, which take turns with those of all databases.
 ///
-/// INVARIANT: its time does not run out while they get through, but for that of a merge. All would be uploaded again, and on a slow link never end. Tested by
+/// INVARIANT: while uploads begin and none fails it has as long as a merge. Else all would be uploaded again, and on a slow link never end. Tested by
 /// `a_flush_outlasts_its_time_while_tables_get_through`.
 pub(super) async fn bounded_upload<T>(
     bases: &Bases,
@@ -355,9 +356,14 @@ pub(super) async fn bounded_upload<T>(
         let before = uploads();
         let outcome = bounded(base, what, options.write_timeout, &mut operation).await;
         let got_through = uploads().requests > before.requests && uploads().errors == before.errors;
-        let has_time = got_through && began.elapsed() < options.compaction_timeout;
-        if !(has_time && matches!(outcome, Err(Error::TimedOut { .. }))) {
-            return outcome;
+        let after = began.elapsed();
+        match outcome {
+            Err(Error::TimedOut { .. }) if got_through && after < options.compaction_timeout => {}
+            Err(Error::TimedOut { .. }) => {
+                let after = Duration::from_secs(after.as_secs()).max(options.write_timeout);
+                return Err(Error::TimedOut { what, after });
+            }
+            outcome => return outcome,
         }
     }
 }
