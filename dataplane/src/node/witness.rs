@@ -193,7 +193,7 @@ impl Witness {
     /// LIMIT: a store that takes no write just then is not asked again before the next start.
     /// LIMIT: where the group's end deletes its beginning during this start, that is written anew, and the store is wrongly refused.
     async fn must_have_conditions(&self, group: &Group, chains: &Chains) -> Result<(), Error> {
-        let may_write = !self.is_undecided && !group.catalog.has_ended() && group.is_voter(group.node);
+        let may_write = self.has_answered() && !group.catalog.has_ended() && group.is_voter(group.node);
         let (Founder::Node(founder), true) = (&self.founder, may_write) else {
             return Ok(());
         };
