@@ -105,8 +105,10 @@ async fn behind_a_proxy_commands_reach_the_server_of_their_path() {
     Connection::open(&file)
         .and_then(|file| file.execute_batch(fill))
         .expect("a file");
-    main.create("app").await;
-    for path in ["/staging/", "/staging/default/"] {
+    for (running, name) in [(&main, "app"), (&main, "other"), (&staging, "other")] {
+        running.create(name).await;
+    }
+    for path in ["/staging/", "/staging/other/"] {
         assert_done(&at(path, &["import", "app", &file.to_string_lossy()]).await);
         let count = staging.run("app", "SELECT count(*) FROM t").await;
         assert_eq!(count.expect("it is there"), [[orion_api::Value::Integer(1500)]]);
@@ -116,11 +118,11 @@ async fn behind_a_proxy_commands_reach_the_server_of_their_path() {
     }
     assert_refused(&at("/stagin/", &["drop", "app"]).await, "nothing was dropped");
     for _ in 0..2 {
-        assert_done(&at("/default/", &["drop", "app"]).await);
+        assert_done(&at("/other/", &["drop", "app"]).await);
     }
     main.run("app", "SELECT 1").await.expect_err("dropped");
     staging.stop().await;
-    assert_refused(&at("/staging/", &["drop", "default"]).await, "502");
+    assert_refused(&at("/staging/", &["drop", "other"]).await, "502");
     main.stop().await;
 }
 
