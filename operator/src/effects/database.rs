@@ -80,7 +80,8 @@ async fn reconcile(shared: &Shared, database: &Database) -> Result<Duration, Err
         }
         shared.events.tell(&database.object_ref(&()), notice);
     }
-    // What was found out on the way is said too.
+    // What was found out on the way is said too: a status that stays as it is brings no other look.
+    look.observed.rotation = look.rotation();
     let DatabasePlan { status, .. } = plan_database(&look.observed, &now());
     let before = database.status.as_ref();
     if let Some(written) = status::write(&api, &shared.writes, database, before, &status).await? {
