@@ -519,7 +519,7 @@ mod tests {
     #[test]
     fn tokens_live_ten_minutes_at_least() {
         let seconds = |auth: serde_json::Value| {
-            let spec = json!({"auth": auth, "objectStore": {"url": "s3://bucket"}});
+            let spec = json!({"auth": auth, "memberSets": [], "objectStore": {"url": "s3://bucket"}});
             let group = ReplicationGroup::new("group", serde_json::from_value(spec).expect("a spec"));
             token_lifetime(&group).map(|lifetime| lifetime.as_secs())
         };
