@@ -3,6 +3,8 @@
 use super::{Error, Group};
 use crate::backoff::Backoff;
 use crate::pause::Urgent;
+use orion_api::NodeId;
+use std::convert::identity;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -87,12 +89,14 @@ struct Purges {
 }
 
 impl Purges {
-    /// What it is told now.
+    /// What it is told now, where the member that lacks most of those that answer has the log up to `slowest`.
     ///
     /// INVARIANT: no more until that is done, but for what `must_go` whoever lacks it. A member that keeps pace a few snapshots behind would
     /// never get there, and the log grow for ever. Tested by `a_member_that_keeps_its_distance_does_not_stop_purges`.
-    fn next(&mut self, wanted: u64, purged: u64, must_go: impl FnOnce() -> u64) -> u64 {
-        self.told = match self.told > purged {
+    /// INVARIANT: nor while a member is sent a snapshot: it would need the next one as soon as it has that, and so on for ever. Tested by
+    /// `the_log_behind_a_snapshot_stays_while_that_is_sent`.
+    fn next(&mut self, wanted: u64, purged: u64, slowest: u64, must_go: impl FnOnce() -> u64) -> u64 {
+        self.told = match self.told > purged || slowest < purged {
             true => wanted.min(self.told.max(must_go())),
             false => wanted,
         };
@@ -168,41 +172,35 @@ impl Group {
     /// `a_member_whose_disk_stalls_does_not_keep_the_leaders_log`.
     async fn let_log_go(&self, before: u64, newest: u64, purges: &mut Purges) {
         let metrics = self.metrics();
-        let all_have = metrics.replication.and_then(|members| {
-            let indexes = members
-                .values()
-                .map(|matched| matched.as_ref().map_or(0, |id| id.index));
-            indexes.min()
-        });
-        let upto = match (self.log.is_writable(), &self.peers) {
-            (true, Some(_)) => purges.next(
-                self.archived_of(before.max(all_have.unwrap_or(0)).min(newest)),
-                metrics.purged.map_or(0, |id| id.index),
-                || self.log.index_before(self.options.member_lag_bytes_max),
-            ),
-            _ => self.archived_of(newest),
-        };
-        self.purge(upto).await;
+        let members = metrics.replication.iter().flatten();
+        let members =
+            members.map(|(node, matched)| (NodeId(*node), matched.as_ref().map_or(0, |id| id.index)));
+        if !self.log.is_writable() || self.peers.is_none() {
+            return self.purge(newest, identity).await;
+        }
+        let all_have = members.clone().map(|(_, index)| index).min().unwrap_or(0);
+        let (reachable, purged) = (self.reachable(), metrics.purged.map_or(0, |id| id.index));
+        let answering = members.filter(|(node, _)| reachable.contains(node));
+        let slowest = answering.map(|(_, index)| index).min().unwrap_or(purged);
+        let must_go = || self.log.index_before(self.options.member_lag_bytes_max);
+        let pace = |wanted| purges.next(wanted, purged, slowest, must_go);
+        self.purge(before.max(all_have).min(newest), pace).await;
     }
 
-    /// What may go of the log up to an index: not what the archive lacks; on a full disk that too.
+    /// Lets the log up to an index go, or as much of that as `pace` says: not what the archive lacks; on a full disk that too.
     ///
     /// INVARIANT: a leader's log is shortened by this only, so that nobody makes a gap in the archive. Tested by
     /// `a_newcomer_makes_no_gap_in_the_archive`.
     ///
     /// LIMIT: `archive_log_bytes_max` of log, whatever becomes of the archive.
-    fn archived_of(&self, upto: u64) -> u64 {
-        match self.options.archive_log_bytes_max {
+    async fn purge(&self, upto: u64, pace: impl FnOnce(u64) -> u64) {
+        let upto = pace(match self.options.archive_log_bytes_max {
             Some(bytes) if self.log.is_writable() => {
                 let archived = self.archived_below().saturating_sub(1);
                 upto.min(archived.max(self.log.index_before(bytes)))
             }
             _ => upto,
-        }
-    }
-
-    /// Lets the log up to an index go, which is [archived](Group::archived_of).
-    async fn purge(&self, upto: u64) {
+        });
         if upto <= self.metrics().purged.map_or(0, |id| id.index) {
             return;
         }
@@ -231,8 +229,7 @@ impl Group {
         let _ = tokio::time::timeout(NEWCOMER_FLUSH, self.flush_overlays(NEWCOMER_BYTES)).await;
         if let Ok(Ok(())) = tokio::time::timeout(NEWCOMER_SNAPSHOT, self.snapshot()).await {
             let newest = self.metrics().snapshot;
-            self.purge(self.archived_of(newest.map_or(0, |id| id.index)))
-                .await;
+            self.purge(newest.map_or(0, |id| id.index), identity).await;
         }
     }
 
@@ -294,13 +291,22 @@ mod tests {
             let (mut purges, mut purged) = (Purges::default(), 0);
             for last in LAG_MAX..1000 {
                 let (has, must_go) = (last.saturating_sub(lag), last - LAG_MAX);
-                let told = purges.next(last - KEPT, purged, || must_go);
+                let told = purges.next(last - KEPT, purged, has, || must_go);
                 if has >= told || has < must_go {
                     purged = told;
                 }
                 assert!(last - purged <= 2 * LAG_MAX, "{lag} behind at {last}");
             }
         }
+    }
+
+    #[test]
+    fn the_log_behind_a_snapshot_stays_while_that_is_sent() {
+        let mut purges = Purges::default();
+        assert_eq!(purges.next(100, 0, 0, || 0), 100);
+        assert_eq!(purges.next(200, 100, 7, || 0), 100);
+        assert_eq!(purges.next(300, 100, 7, || 120), 120, "but not without a limit");
+        assert_eq!(purges.next(400, 120, 150, || 130), 400, "it has arrived");
     }
 
     #[test]
