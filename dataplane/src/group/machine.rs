@@ -43,7 +43,12 @@ pub(crate) struct Machine {
     path: PathBuf,
     /// The newest format level that this release reads.
     reads_format: u32,
-    /// Of the local snapshot that was last sent.
+    asked: Option<Asked>,
+}
+
+/// The local snapshot that openraft asked for last: at the start, or to send it.
+struct Asked {
+    last: Option<LogId>,
     check: Option<JoinHandle<io::Result<Result<(), Error>>>>,
 }
 
@@ -57,22 +62,28 @@ impl Machine {
             membership: StoredMembership::default(),
             path,
             reads_format,
-            check: None,
+            asked: None,
         }
     }
 
     /// An error if the file is known to be damaged.
     ///
     /// INVARIANT: it is checked while it is sent: nothing is applied during this call, and 500 MB took three seconds. Its receiver refuses a damaged
-    /// one, and a later attempt hears of it here. Tested by `a_damaged_local_snapshot_is_written_anew_after_it_was_sent`.
+    /// one, so only one that is asked for again is checked, and a later attempt hears of it here. Tested by
+    /// `a_damaged_local_snapshot_is_written_anew_after_it_was_sent`.
     fn meta_to_send(&mut self, file: &SnapshotFile) -> Result<SnapshotMetaOf<Types>, Error> {
-        let checked = self.check.take_if(|check| check.is_finished());
+        let (meta, file) = (file.meta()?, file.clone());
+        let last = meta.last_log_id;
+        let Some(asked) = self.asked.as_mut().filter(|asked| asked.last == last) else {
+            self.asked = Some(Asked { last, check: None });
+            return Ok(meta);
+        };
+        let checked = asked.check.take_if(|check| check.is_finished());
         if let Some(Ok(Ok(Err(damage)))) = checked.and_then(FutureExt::now_or_never) {
             return Err(damage);
         }
-        let (meta, file) = (file.meta()?, file.clone());
-        self.check
-            .get_or_insert_with(|| tokio::spawn(durable::aside(move || file.check())));
+        let check = || tokio::spawn(durable::aside(move || file.check()));
+        asked.check.get_or_insert_with(check);
         Ok(meta)
     }
 
@@ -469,6 +480,7 @@ impl RaftStateMachine<Types> for Machine {
                     tracing::error!(%error, "the local snapshot is damaged, and is written anew");
                     // Nothing is applied meanwhile.
                     let _urgent = Urgent::new();
+                    self.asked = None;
                     return self.get_snapshot_builder().await.build_snapshot().await.map(Some);
                 }
             },

@@ -766,7 +766,9 @@ async fn a_damaged_local_snapshot_is_written_anew_after_it_was_sent() {
             sent.snapshot.check().is_ok()
         };
         // Only the head is looked at before.
-        assert_eq!(is_whole().await, at == 20);
+        if at > 20 {
+            assert!(!is_whole().await && !is_whole().await, "byte {at}");
+        }
         assert!(is_whole().await, "byte {at}");
     }
 }
