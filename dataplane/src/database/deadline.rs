@@ -21,6 +21,28 @@ pub(super) async fn within<F: Future>(time: Duration, answer: F) -> Option<F::Ou
     None
 }
 
+/// The deadline of a commit. The parts of a large transaction that it is behind are not held against it.
+pub(super) struct OfCommit {
+    waited: u32,
+    /// Parts of large transactions so far.
+    arrived: u64,
+}
+
+impl OfCommit {
+    pub(super) fn new(arrived: u64) -> OfCommit {
+        OfCommit { waited: 0, arrived }
+    }
+
+    /// Asked after each of the [`PARTS`] of the time. The first does not count: the commit may have set out at its end.
+    pub(super) fn has_passed(&mut self, arrived: u64) -> bool {
+        if std::mem::replace(&mut self.arrived, arrived) != arrived {
+            self.waited = 0;
+        }
+        self.waited += 1;
+        self.waited > PARTS
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -44,6 +66,15 @@ mod tests {
             answer.send(7).expect("it is waited for");
         });
         assert_eq!(within(time, waits).await, Some(Ok(7)));
+    }
+
+    #[test]
+    fn a_commit_has_its_time_from_the_last_part_that_arrived() {
+        for last_arrival in [0, 1, 5, 20] {
+            let mut deadline = OfCommit::new(0);
+            let passed = (1..100).find(|look| deadline.has_passed(last_arrival.min(*look)));
+            assert_eq!(passed, Some(last_arrival.max(1) + u64::from(PARTS)));
+        }
     }
 
     #[tokio::test]

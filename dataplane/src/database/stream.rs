@@ -12,7 +12,7 @@
 //!
 //! INVARIANT: whatever ran with the turn is answered when everything it could see is applied.
 
-use super::deadline;
+use super::deadline::{self, OfCommit, PARTS};
 use super::handle::{Database, deadline_passed, stopped};
 use super::interrupt::interruptible;
 use super::lane::Lane;
@@ -312,21 +312,21 @@ impl Stream {
         }
     }
 
-    /// Waits for the outcome of a commit; the parts that it is behind are not held against it.
+    /// Waits for the outcome of a commit.
     async fn visible(
         &self,
         mut outcome: oneshot::Receiver<Result<Position, Error>>,
     ) -> Result<Position, Error> {
         let queue = &self.database.queue;
-        let mut arrived = queue.parts_arrived();
+        let part = self.database.options.commit_deadline / PARTS;
+        let mut commit = OfCommit::new(queue.parts_arrived());
         loop {
-            if let Some(at) = deadline::within(self.database.options.commit_deadline, &mut outcome).await {
+            if let Ok(at) = tokio::time::timeout(part, &mut outcome).await {
                 return at
                     .unwrap_or_else(|_| Err(stopped()))
                     .map_err(|error| self.bound(error));
             }
-            let before = std::mem::replace(&mut arrived, queue.parts_arrived());
-            if arrived == before {
+            if commit.has_passed(queue.parts_arrived()) {
                 return Err(deadline_passed());
             }
         }

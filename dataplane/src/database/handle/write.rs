@@ -1,7 +1,7 @@
 //! Writes as their clients see them: the wait for room, the place in the commit queue, and what is said when time runs out.
 
 use super::{Database, stopped};
-use crate::database::deadline::PARTS;
+use crate::database::deadline::{OfCommit, PARTS};
 use crate::database::hints::Unit;
 use crate::database::queue::disk_full;
 use crate::database::request::{Erased, GivenUp, Phase, Reply, Request, Ticket, Wait};
@@ -102,8 +102,8 @@ impl Database {
         };
         let deadline = self.options.commit_deadline;
         let runs_until = Instant::now() + deadline + self.queue.statement_time();
-        // In parts of the deadline, as in `deadline::within`: since it joined the line, and since it was seen to be over.
-        let (mut waited, mut over_for, mut arrived) = (0, 0, self.queue.parts_arrived());
+        // In parts of the deadline, as in `deadline::within`.
+        let (mut waited, mut commit) = (0, OfCommit::new(self.queue.parts_arrived()));
         loop {
             if let Ok(result) = tokio::time::timeout(deadline / PARTS, &mut receiver).await {
                 return result.unwrap_or_else(|_| Err(stopped()));
@@ -118,14 +118,9 @@ impl Database {
                     GivenUp::Undone => return Err(ran_too_long()),
                     GivenUp::TooLate => {}
                 },
-                // The wait for its turn and its run are not held against its commit, nor the parts that it is behind.
-                Phase::Over => {
-                    let before = std::mem::replace(&mut arrived, self.queue.parts_arrived());
-                    over_for = if arrived == before { over_for + 1 } else { 1 };
-                    if over_for > PARTS {
-                        return Err(deadline_passed());
-                    }
-                }
+                // The wait for its turn and its run are not held against its commit.
+                Phase::Over if commit.has_passed(self.queue.parts_arrived()) => return Err(deadline_passed()),
+                Phase::Over => {}
             }
         }
     }
