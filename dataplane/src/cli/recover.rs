@@ -235,8 +235,7 @@ async fn must_be_gone(
     gone_from_dns: bool,
 ) -> anyhow::Result<()> {
     let url = config.client_url();
-    // All of its path is the server's.
-    let asked = Client::new(&format!("{url}/any"), None)?;
+    let asked = Client::new(&url, None)?.of_server();
     let version = tokio::time::timeout(CONNECT, asked.text("/version")).await;
     anyhow::ensure!(
         !matches!(version, Ok(Ok(_))),

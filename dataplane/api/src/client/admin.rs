@@ -189,6 +189,15 @@ impl Client {
         self.get("/metrics").await
     }
 
+    /// The same, for a URL whose whole path is the one at which a proxy has the server: it names no database.
+    pub fn of_server(self) -> Client {
+        Client {
+            root: self.root + &self.database,
+            database: String::new(),
+            ..self
+        }
+    }
+
     /// The same, that knows whether the end of its URL is a database, or the path at which a proxy has the server. One request if there is a path.
     ///
     /// INVARIANT: only a server's own answer makes it a database: else `http://proxy/staging/` would have those of `http://proxy/` dropped. Tested by
@@ -198,11 +207,7 @@ impl Client {
         if self.database.is_empty() {
             return Ok(self);
         }
-        let whole = Client {
-            root: format!("{}{}", self.root, self.database),
-            database: String::new(),
-            ..self.clone()
-        };
+        let whole = self.clone().of_server();
         match whole.list_nodes().await {
             Err(error) if error.code() == Some(Code::NotFound) => Ok(self),
             Err(error)
