@@ -162,6 +162,9 @@ impl PartsHash {
 }
 
 impl Database {
+    /// What is said of one that [is stuck](Database::is_stuck).
+    pub(crate) const STUCK: &str = "what the object store has of this database is damaged or gone, so that nothing can be added to it; the node's log says what";
+
     pub(super) fn new(create: &entry::Create, id: DatabaseId, name: DatabaseName) -> Database {
         let epoch = Epoch(create.epoch);
         Database {

@@ -75,10 +75,7 @@ impl Node {
                     TroubleKind::ObjectStoreDenied,
                     "the object store refuses the credentials",
                 ),
-                _ => trouble(
-                    TroubleKind::ObjectStoreUnavailable,
-                    "the object store does not answer, or with an error",
-                ),
+                _ => trouble(TroubleKind::ObjectStoreUnavailable, Kind::Unavailable.describe()),
             });
         let snapshot_lacks_room = &hosted.group.catalog.snapshot_lacks_room;
         let of_disk = match (

@@ -25,7 +25,7 @@ pub enum Kind {
 
 /// A request to the object store failed.
 #[derive(Debug, thiserror::Error)]
-#[error("object {path}: {}", describe(.kind))]
+#[error("object {path}: {}", .kind.describe())]
 pub struct Error {
     /// The object, or the prefix of a list.
     pub path: Path,
@@ -94,6 +94,18 @@ impl Error {
 }
 
 impl Kind {
+    /// For people.
+    pub(crate) fn describe(self) -> &'static str {
+        match self {
+            Kind::NotFound => "not found",
+            Kind::Conflict => "exists already or has changed",
+            Kind::Unavailable => "the object store does not answer, or with an error",
+            Kind::Denied => "access denied",
+            Kind::Corrupt => "damaged",
+            Kind::Unsupported => "not supported by this object store",
+        }
+    }
+
     /// The kind of an error of the `object_store` crate, from its type and the types of its sources.
     pub fn of(error: &object_store::Error) -> Kind {
         use object_store::Error as E;
@@ -135,17 +147,6 @@ impl Corruption {
         object_store::Error::NotSupported {
             source: Box::new(self),
         }
-    }
-}
-
-fn describe(kind: &Kind) -> &'static str {
-    match kind {
-        Kind::NotFound => "not found",
-        Kind::Conflict => "exists already or has changed",
-        Kind::Unavailable => "the object store does not answer, or with an error",
-        Kind::Denied => "access denied",
-        Kind::Corrupt => "damaged",
-        Kind::Unsupported => "not supported by this object store",
     }
 }
 

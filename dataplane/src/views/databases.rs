@@ -1,6 +1,7 @@
 //! `database_catalog` and `database_placement`: the node's databases and who serves them.
 
 use super::{integer, maybe, text};
+use crate::group::Database;
 use crate::node::{Hosted, Node};
 use orion_api::NodeId;
 use orion_api::admin::Role;
@@ -13,8 +14,6 @@ pub(super) const CATALOG: &str = "database_id TEXT, name TEXT, state TEXT, \"gro
 pub(super) const PLACEMENT: &str = "database_id TEXT, database_name TEXT, group_id TEXT, group_state TEXT, \
     placement_mode TEXT, member_node_id TEXT, member_role TEXT, cloud TEXT, region TEXT, zone TEXT, \
     failover_automatic INTEGER, failover_promote_after_ms INTEGER";
-
-const STUCK: &str = "what the object store has of it is damaged or gone; the node's log says what";
 
 pub(super) fn catalog(node: &Node) -> Vec<Vec<Value>> {
     let rows = node.list(true).into_iter().map(|info| {
@@ -34,7 +33,7 @@ pub(super) fn catalog(node: &Node) -> Vec<Vec<Value>> {
             integer(updated.unwrap_or(info.created_at_ms)),
             maybe(info.dropped_at_ms),
             maybe(info.purged_at_ms),
-            info.is_stuck.then_some(STUCK).map_or(Value::Null, text),
+            info.is_stuck.then_some(Database::STUCK).map_or(Value::Null, text),
             integer(info.size_bytes),
         ]
     });

@@ -6,6 +6,7 @@ use crate::database::hints::Unit;
 use crate::database::queue::disk_full;
 use crate::database::request::{Erased, GivenUp, Phase, Reply, Request, Ticket, Wait};
 use crate::database::{Error, RequestOptions, Work, WorkResult};
+use crate::group;
 use crate::pause::Urgent;
 use orion_api::Code;
 use std::sync::atomic::Ordering;
@@ -127,8 +128,7 @@ impl Database {
 }
 
 fn stuck() -> Error {
-    let message = "what the object store has of this database is damaged or gone, so that nothing can be added to it; the node's log says what";
-    Error::new(Code::Unavailable, message)
+    Error::new(Code::Unavailable, group::Database::STUCK)
 }
 
 fn overloaded() -> Error {
