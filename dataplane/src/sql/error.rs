@@ -2,7 +2,7 @@
 //! to do.
 
 use super::budget::Ended;
-use super::catalog;
+use super::{catalog, schema};
 use crate::vfs::{Fault, ReadError, Refusal};
 use rusqlite::ffi;
 use std::ffi::c_int;
@@ -212,6 +212,10 @@ impl Error {
     /// From rusqlite's error and what the connection knows about its reason.
     pub(super) fn from_sqlite(error: rusqlite::Error, around: Circumstances) -> Error {
         match error {
+            // SQLite has no code of its own for a function that is denied.
+            _ if around.denied.is_some() && schema::may_cause(&error) => {
+                Error::from_code(ffi::SQLITE_AUTH, String::new(), around)
+            }
             rusqlite::Error::Empty => {
                 Error::new(Code::SqlNoStatement, Kind::Invalid, "the text holds no statement")
             }

@@ -24,7 +24,7 @@ pub type IsOver = dyn Fn() -> bool + Send + Sync;
 pub struct Function {
     /// Its name.
     pub name: &'static CStr,
-    /// How many arguments it has.
+    /// How many arguments it has; -1: any number.
     pub arguments: c_int,
     /// How they are read.
     pub reads: Reads,

@@ -30,12 +30,22 @@ mod trim;
 mod unhex;
 
 use super::budget::Watch;
-use crate::vfs::{self, Auxiliary, Call, Failure, Function, Held, IsOver};
+use crate::vfs::{self, Answers, Auxiliary, Call, Failure, Function, Held, IsOver, Reads};
 use rusqlite::Connection;
 use rusqlite::config::DbConfig;
 use std::sync::Arc;
 
-static FUNCTIONS: [&Function; 12] = [
+/// SQLite is built without it. Only a function that is there comes before the policy, which says that it is denied.
+static LOAD_EXTENSION: Function = Function {
+    name: c"load_extension",
+    arguments: -1,
+    reads: Reads::Integers,
+    answers: Answers::ByChance,
+    run: |_| Err(Failure::Refused("not authorized".to_owned())),
+};
+
+static FUNCTIONS: [&Function; 13] = [
+    &LOAD_EXTENSION,
     &patch::JSON_PATCH,
     &patch::JSONB_PATCH,
     &polygons::OVERLAP,

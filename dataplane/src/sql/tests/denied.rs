@@ -14,6 +14,8 @@ fn what_reaches_past_the_database_is_denied_and_says_so() {
         ("ATTACH ':memory:' AS other", "ATTACH"),
         ("ATTACH ('file:x' || '?vfs=unix') AS other", "ATTACH"),
         ("DETACH main", "DETACH"),
+        ("SELECT load_extension('x')", "load_extension"),
+        ("SELECT load_extension('x', 'init')", "load_extension"),
         ("VACUUM INTO 'copy.db'", "VACUUM INTO"),
         ("VACUUM INTO ('copy' || '.db')", "VACUUM INTO"),
         ("VACUUM temp INTO 'copy.db'", "VACUUM INTO"),
@@ -43,11 +45,7 @@ fn an_attach_stays_denied_after_a_vacuum() {
 #[test]
 fn functions_that_load_code_do_not_exist() {
     let (_, mut connection) = writer();
-    for sql in [
-        "SELECT load_extension('x')",
-        "SELECT fts3_tokenizer('x')",
-        "SELECT readfile('/etc/passwd')",
-    ] {
+    for sql in ["SELECT fts3_tokenizer('x')", "SELECT readfile('/etc/passwd')"] {
         error(&mut connection, sql);
     }
 }
