@@ -289,7 +289,7 @@ impl Policy {
                 pragma_name,
                 pragma_value: Some(_),
             } if pragma_name.eq_ignore_ascii_case("writable_schema") => Some(format!(
-                "PRAGMA {pragma_name} cannot be set here: a dump of sqlite3 does so for virtual tables, but `orion db import` can copy its file"
+                "PRAGMA {pragma_name} cannot be set here: give a dump of sqlite3 to `orion cli`, or its file to `orion db import`"
             )),
             AuthAction::Pragma {
                 pragma_name,

@@ -10,6 +10,7 @@
 
 mod admission;
 mod adoption;
+mod dump;
 mod finding;
 mod limits;
 mod load;
@@ -25,6 +26,7 @@ mod steps;
 mod wishes;
 
 pub use adoption::{is_adopted, is_made_for};
+pub use dump::is_needed_of_dump;
 pub use finding::{Finding, shortened, timed};
 pub use limits::{note_limits, shown_size};
 pub use load::{Load, refused_script, script_of};

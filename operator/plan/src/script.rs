@@ -5,6 +5,7 @@
 //!
 //! INVARIANT: it runs in an empty database only, whenever and however often it is sent. Tested by `a_script_runs_in_an_empty_database_only`.
 
+use crate::is_needed_of_dump;
 use std::ops::Range;
 
 /// More than a script within the limits of its size has, unless it is made to fill the operator's memory.
@@ -42,14 +43,10 @@ pub(crate) fn as_one_transaction(script: &str) -> Result<String, &'static str> {
             _ => return Err("it begins a transaction that its last statement does not commit"),
         }
     }
-    for sql in inside.iter().chain(&body) {
+    let mut needed = Vec::new();
+    for sql in inside.into_iter().chain(body) {
         if is_pragma(sql, "FOREIGN_KEYS") {
             return Err("PRAGMA foreign_keys does nothing within a transaction; put it before all else");
-        }
-        if is_pragma(sql, "WRITABLE_SCHEMA") {
-            return Err(
-                "it writes into sqlite_schema, as sqlite3 dumps virtual tables; write CREATE VIRTUAL TABLE in its place, as .dump of orion cli does",
-            );
         }
         let ends = match first_word(sql).as_str() {
             "BEGIN" | "COMMIT" | "END" => true,
@@ -61,9 +58,10 @@ pub(crate) fn as_one_transaction(script: &str) -> Result<String, &'static str> {
                 "it has more than one transaction; leave BEGIN and COMMIT out, or put one pair around all of it",
             );
         }
+        needed.extend(is_needed_of_dump(sql)?.then_some(sql));
     }
     let begin = before.into_iter().chain(["BEGIN", IS_EMPTY]);
-    let all = begin.chain(inside).chain(body).chain(["COMMIT"]);
+    let all = begin.chain(needed).chain(["COMMIT"]);
     Ok(all.map(|sql| format!("{sql}\n;\n")).collect())
 }
 
@@ -218,6 +216,15 @@ mod tests {
     }
 
     #[test]
+    fn what_a_dump_says_of_sqlites_own_tables_is_left_out() {
+        let dump = "BEGIN;\nPRAGMA writable_schema=ON;\nCREATE TABLE IF NOT EXISTS sqlite_sequence(name,seq);\nDELETE FROM sqlite_sequence;\nCOMMIT;";
+        assert_eq!(
+            taken(dump),
+            ["BEGIN", IS_EMPTY, "DELETE FROM sqlite_sequence", "COMMIT"]
+        );
+    }
+
+    #[test]
     fn statements_end_where_they_end_for_sqlite() {
         let trigger =
             "CREATE TEMP TRIGGER g AFTER INSERT ON t BEGIN SELECT CASE WHEN 1 THEN 2 END; DELETE FROM t; END";
@@ -249,7 +256,7 @@ mod tests {
             "BEGIN; COMMIT; begin; end;",
             "CREATE TABLE t(v); COMMIT; nonsense",
             "CREATE TABLE t(v); PRAGMA foreign_keys=ON; DELETE FROM t",
-            "PRAGMA foreign_keys=OFF; BEGIN; PRAGMA writable_schema=ON; COMMIT",
+            "BEGIN; PRAGMA writable_schema=ON; INSERT INTO sqlite_schema(type)VALUES(1); COMMIT",
             "CREATE TABLE t(v);\n\0\0",
             "/* */ ROLLBACK",
         ] {

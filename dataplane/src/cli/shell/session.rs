@@ -9,6 +9,7 @@ use orion_api::admin::CreateDatabase;
 use orion_api::client::{Client, Error, Stream};
 use orion_api::hrana::{Outcome, Request, Response, Statement, StatementResult};
 use orion_api::{Code, DatabaseName, Value};
+use orion_plan::is_needed_of_dump;
 
 use super::dot::{self, Dot, HELP};
 use super::render::{self, Mode};
@@ -21,6 +22,9 @@ const TABLES: &str = "SELECT name FROM sqlite_schema WHERE type IN ('table', 'vi
 const SCHEMA: &str = "SELECT sql FROM sqlite_schema WHERE sql IS NOT NULL AND (?1 IS NULL OR tbl_name = ?1 COLLATE NOCASE) \
     AND name NOT LIKE 'sqlite!_%' ESCAPE '!' AND name NOT IN (SELECT name FROM pragma_table_list WHERE type = 'shadow') \
     ORDER BY tbl_name, type NOT IN ('table', 'view'), type, name";
+
+/// By SQLite's shell. Run as it is, it would load nothing and succeed.
+const END_OF_A_DAMAGED_DUMP: &str = "ROLLBACK; -- due to errors";
 
 /// Whether to read on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -115,6 +119,10 @@ impl Session {
         if self.pending.is_blank() && line.starts_with('#') {
             return Ok(Flow::GoOn);
         }
+        anyhow::ensure!(
+            !self.pending.is_blank() || line.trim_end() != END_OF_A_DAMAGED_DUMP,
+            "whoever made this dump found an error in the database; nothing of it was loaded"
+        );
         for sql in self.pending.line(line) {
             self.statement(sql, out).await?;
         }
@@ -162,6 +170,9 @@ impl Session {
                     "the transaction ended with its connection; nothing runs before ROLLBACK or BEGIN"
                 ),
             }
+        }
+        if self.transaction == Transaction::Open && !is_needed_of_dump(&sql).map_err(anyhow::Error::msg)? {
+            return Ok(());
         }
         let start = Instant::now();
         let result = self.execute(Statement::new(sql)).await?;

@@ -222,6 +222,13 @@ async fn a_script_stops_at_its_first_error_and_says_so() {
             "rolled back",
         ),
         (".use app\nBEGIN;\n.dump\n", "", 3, "COMMIT or ROLLBACK"),
+        ("BEGIN;\nROLLBACK; -- due to errors\n", "", 2, "found an error"),
+        (
+            "BEGIN;\nINSERT INTO sqlite_schema(type)VALUES(1);\n",
+            "",
+            2,
+            "virtual tables",
+        ),
     ] {
         let (out, result) = shell(text).await;
         let error = format!("{:#}", result.expect_err(text));
@@ -304,6 +311,18 @@ async fn a_schema_can_be_run_again() {
     let (again, result) = shell(&format!("\u{feff}.timer off\n{schema}.schema")).await;
     result.expect("no error");
     assert_eq!((again.lines().count(), again), (4, schema));
+}
+
+#[tokio::test]
+async fn a_dump_of_sqlite3_is_loaded_with_its_sequences() {
+    // As 3.53 writes it, built with STAT4.
+    let dump = "PRAGMA foreign_keys=OFF;\nBEGIN TRANSACTION;\nCREATE TABLE t(i integer primary key autoincrement,a);\nINSERT INTO t VALUES(1,1);\n\
+                PRAGMA writable_schema=ON;\nCREATE TABLE IF NOT EXISTS sqlite_sequence(name,seq);\nDELETE FROM sqlite_sequence;\n\
+                INSERT INTO sqlite_sequence VALUES('t',7);\nANALYZE sqlite_schema;\nINSERT INTO sqlite_stat4 VALUES('t','i','1 1','0 0','0 0',x'030909');\n\
+                PRAGMA writable_schema;\nPRAGMA writable_schema=OFF;\nCOMMIT;\n";
+    let (out, result) = shell(&format!("{dump}INSERT INTO t(a) VALUES (2) RETURNING i;")).await;
+    result.expect("no error");
+    assert_eq!(out, "0\n8\n");
 }
 
 #[tokio::test]
