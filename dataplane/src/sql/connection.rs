@@ -209,7 +209,8 @@ impl Connection {
         began: Instant,
     ) -> Result<StatementResult, Error> {
         self.admit(sql, For::Running, budget, began)?;
-        let mut prepared = self.prepare(sql, For::Running)?;
+        let prepared = self.prepare(sql, For::Running);
+        let mut prepared = prepared.map_err(|error| self.loss_or(error))?;
         let mut facts = prepared.facts;
         facts.compares_polygons |= more.compares_polygons;
         facts.asks_auxiliaries |= more.asks_auxiliaries;
@@ -273,7 +274,7 @@ impl Connection {
                 let facts = seen.unwrap_or_default();
                 // What is left of the script may be a write.
                 let ends = |error| connection.undo_if_late(error, For::Running);
-                let failed = |error| ends(connection.failed(error).while_preparing());
+                let failed = |error| ends(connection.loss_or(connection.failed(error).while_preparing()));
                 let Some(mut statement) = next.map_err(failed)? else {
                     return Ok(());
                 };
@@ -302,6 +303,14 @@ impl Connection {
         });
         self.ended(sql, began.elapsed(), result.as_ref().map(|()| 0));
         result
+    }
+
+    /// For a text that could not be prepared: what it names may have gone with a transaction whose loss its client does not know of.
+    fn loss_or(&self, error: Error) -> Error {
+        match &*self.lost_transaction.borrow() {
+            Some(loss) if error.code() == Code::SqlParseError => loss.clone(),
+            _ => error,
+        }
     }
 
     /// The part of a script that a statement without parameters was made from, with what is before it and its semicolon.

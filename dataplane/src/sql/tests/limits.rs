@@ -848,6 +848,20 @@ fn what_follows_a_lost_transaction_does_not_run_alone() {
 }
 
 #[test]
+fn a_table_that_went_with_its_transaction_is_not_just_missing() {
+    let (_, mut connection) = writer();
+    script(&mut connection, "BEGIN; CREATE TABLE t (v)");
+    connection.take_away(crate::sql::Loss::TimedOut);
+    let insert = "INSERT INTO t VALUES (1)";
+    let of_script = connection.sequence(insert, &mut Budget::lasting(Duration::from_secs(5), 10_000));
+    for refused in [error(&mut connection, insert), of_script.expect_err("it is lost")] {
+        assert_eq!(refused.code().name(), "TRANSACTION_TIMEOUT");
+    }
+    script(&mut connection, "ROLLBACK");
+    assert_eq!(error(&mut connection, insert).code().name(), "SQL_PARSE_ERROR");
+}
+
+#[test]
 fn a_script_may_be_longer_than_its_statements() {
     let (_, mut connection) = writer_with(|limits| limits.sql_bytes = 1000);
     let long = format!("CREATE TABLE t (v); {}", "INSERT INTO t VALUES (1); ".repeat(500));
