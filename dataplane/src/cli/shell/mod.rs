@@ -4,11 +4,12 @@
 
 mod dot;
 mod render;
+mod rows;
 mod session;
 #[cfg(test)]
 mod tests;
 
-use std::io::{BufRead, IsTerminal, Write};
+use std::io::{BufRead, BufReader, IsTerminal, Read, Write};
 use std::path::PathBuf;
 
 use rustyline::DefaultEditor;
@@ -46,18 +47,26 @@ pub(super) fn run(options: &Options, out: &mut impl Write) -> anyhow::Result<()>
     }
 }
 
-async fn script(session: &mut Session, input: impl BufRead, out: &mut impl Write) -> anyhow::Result<()> {
-    // Not `lines`: a CR before the LF may be part of a text.
-    let lines = input.split(b'\n');
-    let mut reached = 0;
+/// Bytes of a script that are read at once.
+const READ_BYTES: usize = 256 << 10;
+
+async fn script(session: &mut Session, input: impl Read, out: &mut impl Write) -> anyhow::Result<()> {
+    let (mut input, mut line) = (BufReader::with_capacity(READ_BYTES, input), Vec::new());
+    session.begin_script();
     let ran = async {
-        for (number, line) in lines.enumerate() {
-            reached = number + 1;
-            let line = String::from_utf8(line?)?;
-            // Editors on Windows begin a file with a byte order mark.
-            let unmarked = line.strip_prefix('\u{feff}').filter(|_| number == 0);
-            if session.line(unmarked.unwrap_or(&line), out).await? == Flow::Quit {
+        // Not `lines`: a CR before the LF may be part of a text.
+        while input.read_until(b'\n', &mut line)? > 0 {
+            if session
+                .line(line.strip_suffix(b"\n").unwrap_or(&line), out)
+                .await?
+                == Flow::Quit
+            {
                 break;
+            }
+            line.clear();
+            // INVARIANT: nothing waits for a line that is not there yet: the transaction would be idle meanwhile.
+            if !input.buffer().contains(&b'\n') {
+                session.send_rows().await?;
             }
         }
         session.end(out).await
@@ -66,6 +75,7 @@ async fn script(session: &mut Session, input: impl BufRead, out: &mut impl Write
     if ran.is_err() {
         session.leave().await;
     }
+    let reached = session.line_number();
     let next = match session.progress() {
         Progress::NothingRan => None,
         Progress::Committed => {

@@ -13,6 +13,7 @@ use orion_plan::is_needed_of_dump;
 
 use super::dot::{self, Dot, HELP};
 use super::render::{self, Mode};
+use super::rows::Rows;
 use crate::cli::db;
 use crate::sql::{Splitter, terminator, words};
 use crate::views;
@@ -59,6 +60,10 @@ pub(super) struct Session {
     mode: Mode,
     timer: bool,
     progress: Progress,
+    /// Of a script; what a person types is sent at once.
+    rows: Option<Rows>,
+    /// The number of the last line; after an error, of the one that failed.
+    line: usize,
 }
 
 impl Session {
@@ -71,7 +76,18 @@ impl Session {
             mode,
             timer: false,
             progress: Progress::NothingRan,
+            rows: None,
+            line: 0,
         }
+    }
+
+    /// From now on [`Rows`] wait for another statement, the end, or [`Session::send_rows`].
+    pub(super) fn begin_script(&mut self) {
+        self.rows = Some(Rows::default());
+    }
+
+    pub(super) fn line_number(&self) -> usize {
+        self.line
     }
 
     /// What to show before the next line.
@@ -108,9 +124,19 @@ impl Session {
     }
 
     /// Takes one line.
-    pub(super) async fn line(&mut self, line: &str, out: &mut impl Write) -> anyhow::Result<Flow> {
+    pub(super) async fn line(
+        &mut self,
+        line: impl AsRef<[u8]>,
+        out: &mut impl Write,
+    ) -> anyhow::Result<Flow> {
+        self.line += 1;
+        let line = str::from_utf8(line.as_ref())?;
+        // Editors on Windows begin a file with a byte order mark.
+        let unmarked = line.strip_prefix('\u{feff}').filter(|_| self.line == 1);
+        let line = unmarked.unwrap_or(line);
         if self.pending.is_blank() && line.trim_start().starts_with('.') {
             self.discard_pending();
+            self.send_rows().await?;
             return self
                 .dot(dot::parse(line.trim()).map_err(anyhow::Error::msg)?, out)
                 .await;
@@ -134,6 +160,7 @@ impl Session {
         if let Some(last) = self.pending.take_rest() {
             self.statement(last, out).await?;
         }
+        self.send_rows().await?;
         let was_open = self.transaction == Transaction::Open;
         self.leave().await;
         match was_open {
@@ -171,9 +198,19 @@ impl Session {
                 ),
             }
         }
-        if self.transaction == Transaction::Open && !is_needed_of_dump(&sql).map_err(anyhow::Error::msg)? {
-            return Ok(());
+        if self.transaction == Transaction::Open {
+            if !is_needed_of_dump(&sql).map_err(anyhow::Error::msg)? {
+                return Ok(());
+            }
+            if let Some(rows) = self.rows.as_mut().filter(|_| !self.timer && Rows::takes(&sql)) {
+                rows.add(self.line, sql);
+                return match rows.is_full() {
+                    true => self.send_rows().await,
+                    false => Ok(()),
+                };
+            }
         }
+        self.send_rows().await?;
         let start = Instant::now();
         let result = self.execute(Statement::new(sql)).await?;
         let elapsed = start.elapsed();
@@ -193,11 +230,34 @@ impl Session {
         Ok(())
     }
 
-    /// Runs a statement on the stream. Never on a new one in its place: without `PRAGMA foreign_keys=OFF`, or a TEMP table that hides
-    /// another, it would do something else. A stream that held nothing does not expire.
+    /// Sends those that wait.
+    pub(super) async fn send_rows(&mut self) -> anyhow::Result<()> {
+        let (lines, batch) = self.rows.as_mut().map(Rows::take).unwrap_or_default();
+        let Some(first) = lines.first() else {
+            return Ok(());
+        };
+        let last = std::mem::replace(&mut self.line, *first);
+        let Response::Batch(result) = self.request(Request::Batch(batch)).await? else {
+            return Err(of_another_type().into());
+        };
+        let mut errors = lines.into_iter().zip(result.step_errors);
+        let failed = errors.find_map(|(line, error)| Some((line, error?)));
+        self.line = failed.as_ref().map_or(last, |(line, _)| *line);
+        failed.map_or(Ok(()), |(_, error)| Err(Error::from(error).into()))
+    }
+
     async fn execute(&mut self, statement: Statement) -> anyhow::Result<StatementResult> {
+        match self.request(Request::Execute(statement)).await? {
+            Response::Execute(result) => Ok(result),
+            _ => Err(of_another_type().into()),
+        }
+    }
+
+    /// Runs it on the stream. Never on a new one in its place: without `PRAGMA foreign_keys=OFF`, or a TEMP table that hides
+    /// another, it would do something else. A stream that held nothing does not expire.
+    async fn request(&mut self, request: Request) -> anyhow::Result<Response> {
         let was_open = self.stream.is_open();
-        match self.try_execute(statement).await {
+        match self.try_request(request).await {
             Err(error) if error.code() == Some(Code::StreamExpired) => {
                 anyhow::bail!(
                     "the statement did not run: {} (STREAM_EXPIRED)",
@@ -211,10 +271,10 @@ impl Session {
         }
     }
 
-    async fn try_execute(&mut self, statement: Statement) -> Result<StatementResult, Error> {
+    async fn try_request(&mut self, request: Request) -> Result<Response, Error> {
         let outcomes = self
             .stream
-            .requests(vec![Request::Execute(statement), Request::GetAutocommit])
+            .requests(vec![request, Request::GetAutocommit])
             .await?;
         let mut outcomes = outcomes.into_iter();
         let (first, second) = (outcomes.next(), outcomes.next());
@@ -229,9 +289,9 @@ impl Session {
             };
         }
         match first {
-            Some(Outcome::Ok(Response::Execute(result))) => Ok(result),
+            Some(Outcome::Ok(response)) => Ok(response),
             Some(Outcome::Error(error)) => Err(error.into()),
-            _ => Err(Error::Protocol("a result of another type".into())),
+            None => Err(of_another_type()),
         }
     }
 
@@ -314,4 +374,8 @@ impl Session {
         }
         Ok(())
     }
+}
+
+fn of_another_type() -> Error {
+    Error::Protocol("a result of another type".into())
 }

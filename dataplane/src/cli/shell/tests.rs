@@ -10,7 +10,8 @@ use axum::{Json, Router};
 use orion_api::Value;
 use orion_api::client::Client;
 use orion_api::hrana::{
-    Column, Error, Outcome, PipelineReply, PipelineRequest, Request, Response, Statement, StatementResult,
+    BatchResult, Column, Condition, Error, Outcome, PipelineReply, PipelineRequest, Request, Response,
+    Statement, StatementResult,
 };
 use parking_lot::Mutex;
 
@@ -72,6 +73,23 @@ fn answer(connection: &mut rusqlite::Connection, request: Request) -> Outcome {
             Ok(result) => Outcome::Ok(Response::Execute(result)),
             Err(error) => Outcome::Error(Error::new(orion_api::Code::SqlParseError, error.to_string())),
         },
+        Request::Batch(batch) => {
+            let mut all = BatchResult::default();
+            for step in batch.steps {
+                let runs = match step.condition {
+                    Some(Condition::Ok(step)) => all.step_results[step as usize].is_some(),
+                    _ => true,
+                };
+                let (result, error) = match runs.then(|| answer(connection, Request::Execute(step.stmt))) {
+                    Some(Outcome::Ok(Response::Execute(result))) => (Some(result), None),
+                    Some(Outcome::Error(error)) => (None, Some(error)),
+                    _ => (None, None),
+                };
+                all.step_results.push(result);
+                all.step_errors.push(error);
+            }
+            Outcome::Ok(Response::Batch(all))
+        }
         Request::GetAutocommit => Outcome::Ok(Response::GetAutocommit {
             is_autocommit: connection.is_autocommit(),
         }),
@@ -323,6 +341,27 @@ async fn a_dump_of_sqlite3_is_loaded_with_its_sequences() {
     let (out, result) = shell(&format!("{dump}INSERT INTO t(a) VALUES (2) RETURNING i;")).await;
     result.expect("no error");
     assert_eq!(out, "0\n8\n");
+}
+
+#[tokio::test]
+async fn rows_go_together_up_to_the_first_that_fails() {
+    let begin = "CREATE TABLE t(a UNIQUE ON CONFLICT ROLLBACK);\nBEGIN;\n";
+    let rows = String::from_iter((0..20_000).map(|row| format!("INSERT INTO t VALUES({row});\n")));
+    let (again, count) = ("INSERT INTO t VALUES(7);\n", "SELECT count(*) FROM t;\n");
+    for (end, printed, failed) in [
+        (format!("{count}COMMIT;\n"), "20000\n20000\n", None),
+        (format!("{again}{again}COMMIT;\n"), "0\n", Some("line 20003")),
+    ] {
+        let (mut session, server, _directory) = connect().await;
+        let mut out = Vec::new();
+        let ran = script(&mut session, [begin, &rows, &end].concat().as_bytes(), &mut out).await;
+        assert_eq!(ran.err().map(|error| error.to_string()).as_deref(), failed);
+        assert!(*server.batons.lock() < 12, "few requests");
+        script(&mut session, count.as_bytes(), &mut out)
+            .await
+            .expect("counts");
+        assert_eq!(out, printed.as_bytes());
+    }
 }
 
 #[tokio::test]

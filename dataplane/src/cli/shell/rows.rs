@@ -1,0 +1,55 @@
+//! INSERTs of a script's transaction that go in one request. By a round trip each, a dump of some hundred thousand rows would outlast
+//! the time that a transaction has.
+
+use crate::sql::words;
+use orion_api::hrana::{Batch, Condition, Statement, Step};
+
+/// LIMIT: of one request, but for the statement that passes it.
+const BYTES_MAX: usize = 256 << 10;
+
+/// Statements that are not sent yet.
+#[derive(Default)]
+pub(super) struct Rows {
+    /// Each with the number of the line in which it ends.
+    inserts: Vec<(usize, String)>,
+    bytes: usize,
+}
+
+impl Rows {
+    /// Whether a statement may wait for others: it prints nothing, and has no query to run.
+    pub(super) fn takes(sql: &str) -> bool {
+        let mut words = words(sql);
+        let is_more = |word: &str| {
+            ["RETURNING", "SELECT"]
+                .iter()
+                .any(|more| word.eq_ignore_ascii_case(more))
+        };
+        sql.len() < BYTES_MAX
+            && words
+                .next()
+                .is_some_and(|word| word.eq_ignore_ascii_case("INSERT"))
+            && !words.any(is_more)
+    }
+
+    pub(super) fn add(&mut self, line: usize, sql: String) {
+        self.bytes += sql.len();
+        self.inserts.push((line, sql));
+    }
+
+    pub(super) fn is_full(&self) -> bool {
+        self.bytes >= BYTES_MAX
+    }
+
+    /// All that there are, with their lines.
+    ///
+    /// INVARIANT: none runs behind one that failed, which may have ended the transaction. Tested by `rows_go_together_up_to_the_first_that_fails`.
+    pub(super) fn take(&mut self) -> (Vec<usize>, Batch) {
+        let inserts = std::mem::take(self).inserts.into_iter().zip(0u32..);
+        let step = |((line, sql), number): ((usize, String), u32)| {
+            let (condition, stmt) = (number.checked_sub(1).map(Condition::Ok), Statement::new(sql));
+            (line, Step { condition, stmt })
+        };
+        let (lines, steps) = inserts.map(step).unzip();
+        (lines, Batch { steps })
+    }
+}
