@@ -208,7 +208,7 @@ pub mod type_ {
     pub const CERTIFICATES_VALID: &str = "CertificatesValid";
     /// Members are where the spec wants them.
     pub const PLACEMENT_SATISFIED: &str = "PlacementSatisfied";
-    /// Disks are nearly full.
+    /// A disk is full, or does not answer.
     pub const DISK_PRESSURE: &str = "DiskPressure";
     /// All members run the version, and its formats are written.
     pub const UPDATE_FINALIZED: &str = "UpdateFinalized";
@@ -278,6 +278,8 @@ pub mod reason {
     pub const CRASHING: &str = "Crashing";
     /// A disk has no room for the log.
     pub const DISK_FULL: &str = "DiskFull";
+    /// A disk does not answer.
+    pub const DISK_HANGS: &str = "DiskHangs";
     /// A certificate is not good any more.
     pub const CERTIFICATE_EXPIRED: &str = "CertificateExpired";
     /// The API server refused an object that the spec asks for.

@@ -401,6 +401,11 @@ impl Group {
         self.log.is_writable()
     }
 
+    /// False while the log's disk is full, or hangs.
+    pub(crate) fn can_log_grow(&self) -> bool {
+        self.has_disk_room() && self.log.hangs_for() < crate::log::HANG
+    }
+
     /// Proposes; `on_outcome` is called once if this answers `Ok`: by whoever applies, perhaps this very thread before this
     /// returns. Hold no lock that it takes.
     pub(crate) fn propose(

@@ -80,7 +80,7 @@ impl Member for Group {
     }
 
     fn is_full(&self) -> bool {
-        !self.has_disk_room()
+        !self.can_log_grow()
     }
 
     fn retire(&self, why: String) {

@@ -2,6 +2,7 @@
 
 use super::flusher::{Desk, Flusher, Job};
 use super::group_log::{GroupLog, Shared};
+use super::hang::{self, HANG, Hang};
 use super::recovery::{self, Found};
 use super::segment::{self, Segment};
 use super::spare::Spare;
@@ -66,6 +67,7 @@ pub(super) struct Core {
     pub(super) has_room: AtomicBool,
     /// The flusher waits for room, with a frame of which nothing is on the disk.
     pub(super) waits_for_room: AtomicBool,
+    pub(super) hang: Hang,
     /// What has no room now will not be waited for.
     pub(super) closing: AtomicBool,
     pub(super) counters: Counters,
@@ -128,6 +130,7 @@ impl Disk {
             poisoned: AtomicBool::new(false),
             has_room: AtomicBool::new(true),
             waits_for_room: AtomicBool::new(false),
+            hang: Hang::default(),
             closing: AtomicBool::new(false),
             counters: Counters::default(),
             options,
@@ -227,6 +230,16 @@ impl Disk {
     /// True while something that was accepted cannot be written for lack of room.
     pub fn waits_for_room(&self) -> bool {
         self.core.waits_for_room.load(Ordering::Acquire)
+    }
+
+    /// True while a write neither ends nor fails, if somebody [watches](Disk::watch).
+    pub(crate) fn hangs(&self) -> bool {
+        self.core.hang.lasted() >= HANG
+    }
+
+    /// Never ends.
+    pub(crate) fn watch(&self) -> impl Future<Output = ()> + use<> {
+        hang::watch(Arc::clone(&self.core), Arc::clone(&self.desk))
     }
 
     /// True after a write failed: the process must be started again.

@@ -115,6 +115,11 @@ impl Desk {
         flusher.is_some_and(|flusher| flusher.timing.is_quiet(Instant::now()))
     }
 
+    /// Whether any thread has the flusher at this moment.
+    pub(super) fn is_writing(&self) -> bool {
+        self.flusher.is_locked()
+    }
+
     /// Queues a job for the flusher's thread; false if that has ended.
     pub(super) fn send(&self, job: Job) -> bool {
         self.queued.fetch_add(1, Ordering::AcqRel);

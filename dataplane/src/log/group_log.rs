@@ -18,6 +18,7 @@ use std::io;
 use std::ops::{Bound, Range, RangeBounds};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::time::Duration;
 use tokio::sync::oneshot;
 
 /// Bytes of entries that are read for one message to a follower, besides the first.
@@ -165,6 +166,9 @@ pub(crate) trait LocalLog: Debug + Send + Sync + 'static {
     /// False when the disk has no room for more.
     fn is_writable(&self) -> bool;
 
+    /// How long the disk has been at one write, in whole seconds.
+    fn hangs_for(&self) -> Duration;
+
     /// Entries of `range`, as many as have `bytes_max`, but one at least. They begin later where the first ones were purged.
     fn some(&self, range: Range<u64>, bytes_max: usize) -> Result<Vec<Entry>, Error>;
 
@@ -288,6 +292,10 @@ impl LocalLog for GroupLog {
 
     fn is_writable(&self) -> bool {
         self.core.is_writable()
+    }
+
+    fn hangs_for(&self) -> Duration {
+        self.core.hang.lasted()
     }
 
     fn some(&self, range: Range<u64>, bytes_max: usize) -> Result<Vec<Entry>, Error> {

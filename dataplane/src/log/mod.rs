@@ -45,6 +45,7 @@ mod disk;
 mod flusher;
 mod frame;
 mod group_log;
+mod hang;
 mod read;
 mod recovery;
 mod segment;
@@ -59,6 +60,7 @@ use std::path::PathBuf;
 
 pub use disk::{Disk, Options};
 pub(crate) use group_log::{GroupLog, LocalLog};
+pub(crate) use hang::HANG;
 pub(crate) use stored::{
     LogIdMessage, VoteMessage, decode as decode_entry, encode as encode_entry, log_id, membership_from_bytes,
     membership_to_bytes, size as entry_size,

@@ -148,6 +148,12 @@ impl Numbers {
             "0 while the disk has no room for another segment",
             is_writable,
         )?;
+        gauge(
+            encoder,
+            "orion_log_hangs",
+            "1 while a write has not ended for five seconds",
+            u64::from(self.node.disk().hangs()),
+        )?;
         let is_serving = u64::from(self.node.is_ready());
         gauge(
             encoder,

@@ -89,6 +89,13 @@ impl Node {
             (true, false) => None,
         };
         let of_disk = of_disk.map(|message| trouble(TroubleKind::DiskFull, message));
+        let hangs = || {
+            trouble(
+                TroubleKind::DiskHangs,
+                "the disk does not answer: a write of the log does not end",
+            )
+        };
+        let of_disk = of_disk.or_else(|| self.disk().hangs().then(hangs));
         let retired = hosted
             .group
             .retired()

@@ -70,7 +70,7 @@ impl Links {
         self.known.lock().get(&node.0)?.link.clone()
     }
 
-    /// Whether a peer has told this leader that its disk is full.
+    /// Whether a peer has told this leader that its disk is full, or hangs.
     pub(crate) fn is_full(&self, node: NodeId) -> bool {
         self.to(node)
             .is_some_and(|link| link.is_full.load(Ordering::Relaxed))
@@ -121,7 +121,7 @@ impl Links {
     }
 
     /// The same of a peer that is known, over the connection that there is to it. None if it does not answer, or another one does.
-    pub(super) async fn ask_again(&self, node: NodeId) -> Option<Known> {
+    pub(crate) async fn ask_again(&self, node: NodeId) -> Option<Known> {
         let link = self.to(node)?;
         let greeting = link.request(None, self.nowhere());
         let answer = tokio::time::timeout(CONNECT, link.control.clone().hello(greeting)).await;

@@ -353,7 +353,7 @@ fn front(
                 return Err(why.to_owned());
             }
             if !ready.is_ready() {
-                return Err("this node is not in its group, is cut off from it, behind its log archive or out of disk space, or the group has no leader now".to_owned());
+                return Err("this node is not in its group, is cut off from it or lags behind it or its log archive, its disk is full or hangs, or the group has no leader now".to_owned());
             }
             // One that was dropped is not waited for.
             let was_made = |name: &str| ready.databases.exists(name) || !ready.named(name).is_empty();

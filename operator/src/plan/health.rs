@@ -234,8 +234,11 @@ pub(super) fn placement(report: &Report<'_>) -> Finding {
 pub(super) fn disks(report: &Report<'_>) -> Finding {
     let finding =
         |status, reason, message: String| Finding::new(condition::DISK_PRESSURE, status, reason, message);
-    match said(report, &[TroubleKind::DiskFull], &[]) {
-        Some(why) => finding(Status::True, reason::DISK_FULL, why),
+    let of = |kind, reason| Some((reason, said(report, &[kind], &[])?));
+    match of(TroubleKind::DiskFull, reason::DISK_FULL)
+        .or_else(|| of(TroubleKind::DiskHangs, reason::DISK_HANGS))
+    {
+        Some((reason, why)) => finding(Status::True, reason, why),
         None if report.observed.answers.is_empty() => nobody(condition::DISK_PRESSURE),
         None => finding(
             Status::False,

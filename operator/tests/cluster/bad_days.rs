@@ -163,6 +163,12 @@ async fn what_nodes_say_of_a_group_that_serves_is_said_and_mended() {
             (Status::True, Status::False),
             reason::DISK_FULL,
         ),
+        (
+            TroubleKind::DiskHangs,
+            condition::DISK_PRESSURE,
+            (Status::True, Status::False),
+            reason::DISK_HANGS,
+        ),
     ];
     for (kind, type_, (bad, good), reason) in cases {
         say(trouble(kind, "in its own words"));

@@ -82,6 +82,8 @@ pub enum TroubleKind {
     ObjectStoreDenied,
     /// The disk has no room for the log, or for the local snapshot that makes it shorter.
     DiskFull,
+    /// A write of the log neither ends nor fails.
+    DiskHangs,
     /// The group of this name in the object store was begun by a node that nobody here knows.
     GroupElsewhere,
     /// This node is not in its group yet.

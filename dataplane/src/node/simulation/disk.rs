@@ -18,6 +18,7 @@ use std::io;
 use std::ops::{Bound, Range, RangeBounds};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 
@@ -207,6 +208,10 @@ impl LocalLog for Log {
 
     fn is_writable(&self) -> bool {
         true
+    }
+
+    fn hangs_for(&self) -> Duration {
+        Duration::ZERO
     }
 
     fn some(&self, range: Range<u64>, bytes_max: usize) -> Result<Vec<Entry>, Error> {

@@ -582,6 +582,32 @@ async fn a_disk_that_stalls_costs_no_lease() {
 
 #[cfg(feature = "failpoints")]
 #[tokio::test(flavor = "multi_thread")]
+async fn a_leader_whose_disk_hangs_makes_way() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let nodes = group(dir.path(), &[free_address(), free_address(), free_address()]).await;
+    let old = Arc::clone(leader(&nodes).await);
+    old.create(None, "app", Default::default(), None)
+        .await
+        .expect("created");
+    let number = nodes.iter().position(|node| node.id() == old.id());
+    let disk = dir.path().join(format!("node{}", number.expect("one of them")));
+    let hangs = crate::failpoints::Fault::inject("log::sync_error", "pause", &disk);
+    super::run(&old, "app", &["CREATE TABLE t (v)"]).await;
+    until("it says so", || !old.troubles(&old.home).is_empty()).await;
+    assert_eq!(
+        old.troubles(&old.home)[0].kind,
+        orion_api::admin::TroubleKind::DiskHangs
+    );
+    until("it makes way", || !old.home.group.serves()).await;
+    super::run(leader(&nodes).await, "app", &["INSERT INTO t VALUES (1)"]).await;
+    assert!(!old.is_ready());
+    drop(hangs);
+    until("it follows", || old.is_ready()).await;
+    stop(nodes).await;
+}
+
+#[cfg(feature = "failpoints")]
+#[tokio::test(flavor = "multi_thread")]
 async fn no_group_is_left_to_a_disk_that_takes_nothing() {
     let dir = tempfile::tempdir().expect("a folder");
     let addresses = [free_address(), free_address(), free_address()];
