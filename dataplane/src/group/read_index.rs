@@ -20,6 +20,9 @@ use tokio::sync::oneshot;
 /// How long the leader has to answer.
 const ANSWER: Duration = Duration::from_secs(1);
 
+/// A copy that is read within a bound is confirmed anew at this age, or at half of the bound.
+const RENEW: Duration = Duration::from_secs(1);
+
 /// The questions of a follower.
 #[derive(Debug, Default)]
 pub(super) struct ReadIndexes {
@@ -41,6 +44,8 @@ struct Freshness {
     at: Option<Boottime>,
     /// The oldest answer that is not.
     pending: Option<Confirmed>,
+    /// When a question was last asked that nobody waited for.
+    renewed: Option<Boottime>,
 }
 
 impl Freshness {
@@ -117,17 +122,41 @@ impl Group {
         };
         let confirmed = confirmed.ok_or(Error::NotLeader)?;
         // Before the wait too: whoever asked may give up.
-        let note = || {
-            self.read_indexes
-                .freshness
-                .lock()
-                .note(confirmed, self.applied_index())
-        };
-        note();
+        self.note_confirmed(confirmed);
         self.wait_applied(|| self.applied_index() >= confirmed.index)
             .await;
-        note();
+        self.note_confirmed(confirmed);
         Ok(())
+    }
+
+    fn note_confirmed(&self, confirmed: Confirmed) {
+        let mut freshness = self.read_indexes.freshness.lock();
+        freshness.note(confirmed, self.applied_index());
+    }
+
+    /// Whether the [staleness](Group::staleness) is at most `bound`.
+    ///
+    /// INVARIANT: the leader is asked again long before it is not: who allows a minute wants to read for a minute when nobody leads. Tested by
+    /// `a_copy_that_is_read_within_a_bound_stays_young`.
+    pub(crate) fn is_within(self: &Arc<Group>, bound: Duration) -> bool {
+        let Some(age) = self.staleness().filter(|age| *age <= bound) else {
+            return false;
+        };
+        let apart = RENEW.min(bound / 2);
+        if age > apart {
+            let renewed = &mut self.read_indexes.freshness.lock().renewed;
+            if renewed.is_none_or(|at| self.clock.since(at) > apart) {
+                *renewed = Some(self.clock.now());
+                tokio::spawn(Arc::clone(self).renew());
+            }
+        }
+        true
+    }
+
+    async fn renew(self: Arc<Group>) {
+        if let Some(confirmed) = self.shared_question().await {
+            self.note_confirmed(confirmed);
+        }
     }
 
     /// How long ago this copy was certainly the newest: the leader was asked then, and what it answered is applied. Zero on a

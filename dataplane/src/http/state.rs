@@ -403,7 +403,11 @@ impl<D: Databases> Http<D> {
             session_token: Some(token::encode(newest, admitted.database.secret())),
             freshness: Some(Freshness {
                 applied: seen.version.0,
-                staleness_ms: answer.staleness.as_millis().try_into().unwrap_or(u64::MAX),
+                staleness_ms: answer
+                    .staleness
+                    .as_millis()
+                    .try_into()
+                    .unwrap_or(Freshness::UNKNOWN_MS),
             }),
         }
     }

@@ -121,3 +121,8 @@ pub struct Freshness {
     /// Bound on its age by this node's clock; 0 under `strong`.
     pub staleness_ms: u64,
 }
+
+impl Freshness {
+    /// The staleness of a copy that no leader has confirmed yet: the largest integer that all readers of JSON take (RFC 7493, 2.2).
+    pub const UNKNOWN_MS: u64 = (1 << 53) - 1;
+}

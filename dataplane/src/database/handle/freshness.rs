@@ -68,8 +68,7 @@ impl Database {
             ReadPolicy::Strong => false,
             ReadPolicy::RevocationSafe => true,
             ReadPolicy::BoundedStaleness => {
-                let most = options.max_staleness.unwrap_or_default();
-                if self.group.staleness().is_some_and(|age| age <= most) {
+                if self.group.is_within(options.max_staleness.unwrap_or_default()) {
                     return Ok(());
                 }
                 false

@@ -99,6 +99,24 @@ async fn stop(nodes: Vec<Arc<Node>>) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_copy_that_is_read_within_a_bound_stays_young() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let nodes = group(dir.path(), &[free_address(), free_address()]).await;
+    let leads = leader(&nodes).await.id();
+    let follower = nodes.iter().find(|node| node.id() != leads);
+    let copy = &follower.expect("another").home.group;
+    copy.catch_up(false).await.expect("confirmed");
+    let confirmed = Instant::now();
+    until("it is confirmed anew", || {
+        assert!(copy.is_within(Duration::from_secs(3600)));
+        let since = confirmed.elapsed();
+        copy.staleness().is_some_and(|age| age < since / 2)
+    })
+    .await;
+    stop(nodes).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_voter_that_was_started_again_waits() {
     let dir = tempfile::tempdir().expect("a folder");
     let addresses = [free_address(), free_address(), free_address()];
