@@ -46,6 +46,7 @@ pub use facts::{Classification, TransactionStep};
 pub(crate) use file::dump_file;
 pub use options::{Access, Limits, Options, Role};
 pub use orion_api::Value;
+pub(crate) use pragmas::is_off;
 pub use result::{Column, Description, Parameter, StatementResult};
 pub(crate) use splitter::{Splitter, words};
 pub use statistics::{Cost, Observer, SHAPES_MAX, Shape, Statistics};

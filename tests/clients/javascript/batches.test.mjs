@@ -114,6 +114,14 @@ for (const [transport, createClient] of Object.entries(transports)) {
             assert.deepEqual(rows.map((row) => [row.id, row.name, row.added]), [[10, "one", 5]]);
         });
 
+        test("a rebuild by single statements is stopped before it loses rows", async (t) => {
+            const client = await connect(t, { createClient });
+            await client.execute("PRAGMA foreign_keys=OFF");
+            await client.migrate(tables);
+            const error = await errorOf(client.execute("PRAGMA foreign_keys=OFF"));
+            assert.match(error.message, /ends with its stream/);
+        });
+
         test("a failing migration leaves everything as it was", async (t) => {
             const client = await connect(t, { createClient });
             await client.migrate(tables);
