@@ -17,9 +17,6 @@ const CHANGE: Duration = Duration::from_secs(5);
 /// How long what was proposed has to be applied.
 const LAND: Duration = Duration::from_millis(500);
 
-/// A leader makes way whose disk has hung for so long. Where disks hang together, the others have said so by then.
-const HUNG: Duration = crate::log::HANG.saturating_add(Duration::from_secs(2));
-
 /// For leading next, what counts most first.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Fitness {
@@ -67,21 +64,15 @@ impl Group {
     /// A full disk stops no heartbeat, so nobody would replace this leader, which refuses all writes. Tested by
     /// `a_leader_with_a_full_disk_makes_way_for_a_majority_with_room`.
     ///
-    /// Nor does one that hangs: then commits need all other disks, and a member that lags is sent nothing. Tested by
-    /// `a_leader_whose_disk_hangs_makes_way`.
-    ///
     /// Only where a majority has room: an election needs votes on disks, and among full ones it could cost the leader that
     /// still answers strong reads.
-    pub(crate) async fn make_way_for_its_disk(self: &Arc<Group>) {
-        let trouble = match self.has_disk_room() {
-            _ if !self.serves() => return,
-            false => "is full",
-            true if self.log.hangs_for() >= HUNG => "hangs",
-            true => return,
-        };
+    pub(crate) async fn make_way_if_full(self: &Arc<Group>) {
+        if !self.serves() || self.has_disk_room() {
+            return;
+        }
         let (voters, able) = (voters(&self.metrics()), self.reachable_with_room().len());
         if 2 * able > voters.len() && self.hand_over().await {
-            tracing::warn!(group = %self.name, "the disk {trouble}: another node leads now");
+            tracing::warn!(group = %self.name, "the disk is full: another node leads now");
         }
     }
 
@@ -128,23 +119,13 @@ impl Group {
         // Not by `leader`, which is a moment ahead of the metrics that the caller may show.
         let is_other = |leader| leader != self.node.0;
         let is_taken = self.leadership.until(|now| now.leader.is_some_and(is_other));
-        let taken = tokio::time::timeout(HAND_OVER, is_taken).await.is_ok()
-            // Raft hears of no successor before the vote is on this disk.
-            || (!self.log.hangs_for().is_zero() && self.says_it_leads(NodeId(successor)).await);
+        let taken =
+            tokio::time::timeout(HAND_OVER, is_taken).await.is_ok() || self.learn_of(NodeId(successor)).await;
         if !taken {
             tracing::warn!(group = %self.name, "member {} did not take over", NodeId(successor));
             self.take_back().await;
         }
         taken
-    }
-
-    async fn says_it_leads(&self, node: NodeId) -> bool {
-        let Some(peers) = &self.peers else {
-            return false;
-        };
-        let known = peers.links.ask_again(node).await;
-        let mut groups = known.iter().flat_map(|known| &known.groups);
-        groups.any(|group| group.name == self.name.as_str() && group.leader == node.0)
     }
 
     /// A new leader knows nothing yet of the voters outside its first majority. Tested by

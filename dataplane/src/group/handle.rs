@@ -383,11 +383,14 @@ impl Group {
     /// Who leads the group, as far as this member knows.
     pub(crate) fn leader(&self) -> Option<NodeId> {
         use openraft::async_runtime::watch::WatchReceiver;
-        self.raft
-            .server_metrics()
-            .borrow_watched()
-            .current_leader
-            .map(NodeId)
+        let of_raft = || {
+            self.raft
+                .server_metrics()
+                .borrow_watched()
+                .current_leader
+                .map(NodeId)
+        };
+        self.leadership.successor().or_else(of_raft)
     }
 
     /// Waits until somebody else leads the group, or nobody does.
@@ -399,11 +402,6 @@ impl Group {
     /// False while the log's disk is full: proposals are refused.
     pub(crate) fn has_disk_room(&self) -> bool {
         self.log.is_writable()
-    }
-
-    /// False while the log's disk is full, or hangs.
-    pub(crate) fn can_log_grow(&self) -> bool {
-        self.has_disk_room() && self.log.hangs_for() < crate::log::HANG
     }
 
     /// Proposes; `on_outcome` is called once if this answers `Ok`: by whoever applies, perhaps this very thread before this

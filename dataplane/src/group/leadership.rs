@@ -46,6 +46,8 @@ pub(super) struct Leadership {
     term: AtomicU64,
     /// The term in which this node stopped leading of its own will; 0 for none.
     given_away: AtomicU64,
+    /// Who took over then, where Raft cannot say it; 0 for nobody.
+    successor: AtomicU64,
     retired: Retired,
     /// Held from a look at these, and at `stopped`, until it is said what follows.
     saying: Mutex<()>,
@@ -70,6 +72,7 @@ impl Leadership {
             serving: AtomicU64::new(0),
             term: AtomicU64::new(0),
             given_away: AtomicU64::new(0),
+            successor: AtomicU64::new(0),
             retired,
             saying: Mutex::default(),
             changed: Types::watch_channel(false).0,
@@ -207,9 +210,21 @@ impl Leadership {
     pub(super) fn give_away(&self) {
         let _said = self.saying.lock();
         let term = self.term.load(Ordering::Acquire);
+        self.successor.store(0, Ordering::Release);
         self.given_away.store(term, Ordering::Release);
         self.lease.give_away(term);
         self.say(0);
+    }
+
+    pub(super) fn note_successor(&self, node: NodeId) {
+        self.successor.store(node.0, Ordering::Release);
+    }
+
+    /// That one, as long as Raft is in the term that was given away.
+    pub(super) fn successor(&self) -> Option<NodeId> {
+        let is_given_away = self.given_away.load(Ordering::Acquire) == self.term.load(Ordering::Acquire);
+        let node = self.successor.load(Ordering::Acquire);
+        (is_given_away && node != 0).then_some(NodeId(node))
     }
 
     /// Asks a quorum for each strong read from now on, as long as this term lasts.

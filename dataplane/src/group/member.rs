@@ -80,7 +80,7 @@ impl Member for Group {
     }
 
     fn is_full(&self) -> bool {
-        !self.can_log_grow()
+        !self.has_disk_room() || self.log.hangs_for() >= crate::log::HANG
     }
 
     fn retire(&self, why: String) {

@@ -15,6 +15,7 @@ mod format_level;
 mod groups;
 mod hand_over;
 mod handle;
+mod hung_disk;
 mod leadership;
 mod machine;
 mod member;

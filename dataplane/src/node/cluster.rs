@@ -25,7 +25,7 @@ const PAUSE: Duration = Duration::from_millis(200);
 /// The same while all is well.
 const WATCH: Duration = Duration::from_secs(5);
 
-/// The same while the disk is full or hangs: this node may be elected, or handed over to.
+/// The same while the disk is full: this node may be elected, or handed over to.
 const WATCH_FULL: Duration = Duration::from_secs(1);
 
 /// How long the others have to answer a greeting, once the leader has.
@@ -130,7 +130,7 @@ impl Companion {
     async fn pause(&self, is_settled: bool) {
         if !is_settled {
             tokio::time::sleep(PAUSE).await;
-        } else if !self.group.can_log_grow() {
+        } else if !self.group.has_disk_room() {
             tokio::time::sleep(WATCH_FULL).await;
         } else if tokio::time::timeout(WATCH, self.group.wait_for_refusal())
             .await
@@ -142,7 +142,7 @@ impl Companion {
     }
 
     async fn step(&self) -> Result<(), Error> {
-        self.group.make_way_for_its_disk().await;
+        self.group.make_way_if_full().await;
         let settled = self.settle().await;
         // Not for long where somebody leads; a restarted member names the leader of its last vote either way.
         match settled {

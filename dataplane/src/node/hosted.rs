@@ -97,6 +97,8 @@ impl Shared {
                 tasks.spawn(companion.run(stop.clone()));
                 let makes_way = Arc::clone(&group).make_way_without_store();
                 tasks.spawn(stop.clone().run_until_cancelled_owned(makes_way));
+                let makes_way = Arc::clone(&group).make_way_if_hung();
+                tasks.spawn(stop.clone().run_until_cancelled_owned(makes_way));
             }
             _ => group.wait_until_serving().await?,
         }

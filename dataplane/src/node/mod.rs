@@ -356,7 +356,9 @@ impl Node {
     /// The same of one group.
     pub(crate) fn is_ready_for(&self, group: &Group) -> bool {
         // Who cannot write down a vote does not learn of a new leader, and would pass requests on to the old one.
-        let follows = self.peers().is_some() && !self.disk().waits_for_room() && !self.disk().hangs();
+        // One that leads on with a disk that hangs has found no better ones: somebody is to answer reads.
+        let hangs = self.disk().hangs() && !self.groups.all().iter().any(|group| group.serves());
+        let follows = self.peers().is_some() && !self.disk().waits_for_room() && !hangs;
         let serves = group.serves() || (follows && group.leader().is_some() && group.retired().is_none());
         // INVARIANT: who restarts or replaces the next member when this one is ready can count on its log and its vote. Tested by
         // `a_node_with_a_new_disk_is_ready_only_when_it_votes` and `a_member_is_ready_only_with_what_it_has_missed`.

@@ -617,10 +617,28 @@ async fn a_leader_whose_disk_hangs_makes_way() {
         orion_api::admin::TroubleKind::DiskHangs
     );
     until("it makes way", || !old.home.group.serves()).await;
-    super::run(leader(&nodes).await, "app", &["INSERT INTO t VALUES (1)"]).await;
+    let new = leader(&nodes).await;
+    super::run(new, "app", &["INSERT INTO t VALUES (1)"]).await;
+    until("it knows whom to ask", || {
+        old.home.group.leader() == Some(new.id())
+    })
+    .await;
     assert!(!old.is_ready());
     drop(hangs);
     until("it follows", || old.is_ready()).await;
+    stop(nodes).await;
+}
+
+#[cfg(feature = "failpoints")]
+#[tokio::test(flavor = "multi_thread")]
+async fn where_all_disks_hang_the_leader_stays() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let nodes = group(dir.path(), &[free_address(), free_address(), free_address()]).await;
+    let leads = leader(&nodes).await;
+    let hang = crate::failpoints::Fault::inject("log::sync_error", "pause", dir.path());
+    assert!(!leads.home.group.hangs_alone().await);
+    until("its own disk hangs", || leads.disk().hangs()).await;
+    drop(hang);
     stop(nodes).await;
 }
 

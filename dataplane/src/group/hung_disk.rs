@@ -1,0 +1,61 @@
+//! A leader whose disk hangs makes way for a majority whose disks work.
+//!
+//! It still sends heartbeats, so nobody would replace it. But commits need all other disks, and a member that lags is sent nothing.
+//!
+//! INVARIANT: where disks hang together the leader stays: nobody could write down a vote, and it still answers strong reads. So the others
+//! are given something to write first. Tested by `a_leader_whose_disk_hangs_makes_way` and `where_all_disks_hang_the_leader_stays`.
+//! LIMIT: until its disk answers, it passes requests on to its successor, also if that one leads no more.
+
+use super::Group;
+use super::membership::voters;
+use crate::entry::{Archived, Kind, Proposal};
+use crate::log::HANG;
+use orion_api::NodeId;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::sleep;
+
+const LOOK: Duration = Duration::from_secs(1);
+
+/// So long after they were sent an entry, members whose disks hang have said so.
+const TRIAL: Duration = HANG.saturating_add(Duration::from_secs(2));
+
+impl Group {
+    /// Runs for ever.
+    pub(crate) async fn make_way_if_hung(self: Arc<Group>) {
+        loop {
+            sleep(LOOK).await;
+            let is_in_doubt = self.serves() && self.log.hangs_for() > LOOK;
+            if is_in_doubt && self.hangs_alone().await && self.hand_over().await {
+                tracing::warn!(group = %self.name, "the disk hangs: another node leads now");
+            }
+        }
+    }
+
+    /// Whether, after a [`TRIAL`], this disk hangs and those of a majority do not. One has shown it; one that lags cannot.
+    pub(crate) async fn hangs_alone(&self) -> bool {
+        let before = self.metrics().last_log_index;
+        // It says nothing. If it is refused, nobody has more than before.
+        let _ = self.propose(Proposal::new(Kind::Archived(Archived { below: 0 })), |_| ());
+        sleep(TRIAL).await;
+        let (metrics, able) = (self.metrics(), self.reachable_with_room());
+        let mut members = metrics.replication.iter().flatten();
+        let has_written = members
+            .any(|(node, matched)| able.contains(&NodeId(*node)) && matched.map(|id| id.index) > before);
+        self.log.hangs_for() >= HANG && has_written && 2 * able.len() > voters(&metrics).len()
+    }
+
+    /// Whether this node was replaced by `successor`, of which Raft hears nothing before the vote is on this disk. It is the leader from now on.
+    pub(super) async fn learn_of(&self, successor: NodeId) -> bool {
+        let Some(peers) = self.peers.as_ref().filter(|_| !self.log.hangs_for().is_zero()) else {
+            return false;
+        };
+        let known = peers.links.ask_again(successor).await;
+        let mut groups = known.iter().flat_map(|known| &known.groups);
+        let leads = groups.any(|group| group.name == self.name.as_str() && group.leader == successor.0);
+        if leads {
+            self.leadership.note_successor(successor);
+        }
+        leads
+    }
+}
