@@ -89,7 +89,7 @@ struct Purges {
 }
 
 impl Purges {
-    /// What it is told now, where the member that lacks most of those that answer has the log up to `slowest`.
+    /// What it is told now, where the member that lacks most of those that can catch up has the log up to `slowest`.
     ///
     /// INVARIANT: no more until that is done, but for what `must_go` whoever lacks it. A member that keeps pace a few snapshots behind would
     /// never get there, and the log grow for ever. Tested by `a_member_that_keeps_its_distance_does_not_stop_purges`.
@@ -175,13 +175,15 @@ impl Group {
         let members = metrics.replication.iter().flatten();
         let members =
             members.map(|(node, matched)| (NodeId(*node), matched.as_ref().map_or(0, |id| id.index)));
-        if !self.log.is_writable() || self.peers.is_none() {
+        let Some(peers) = self.peers.as_ref().filter(|_| self.log.is_writable()) else {
             return self.purge(newest, identity).await;
-        }
+        };
         let all_have = members.clone().map(|(_, index)| index).min().unwrap_or(0);
         let (reachable, purged) = (self.reachable(), metrics.purged.map_or(0, |id| id.index));
-        let answering = members.filter(|(node, _)| reachable.contains(node));
-        let slowest = answering.map(|(_, index)| index).min().unwrap_or(purged);
+        // One that installs a snapshot answers no heartbeat meanwhile.
+        let is_there = |node| reachable.contains(&node) || peers.links.takes_snapshot(node);
+        let coming = members.filter(|(node, _)| is_there(*node) && !self.is_peer_full(*node));
+        let slowest = coming.map(|(_, index)| index).min().unwrap_or(purged);
         let must_go = || self.log.index_before(self.options.member_lag_bytes_max);
         let pace = |wanted| purges.next(wanted, purged, slowest, must_go);
         self.purge(before.max(all_have).min(newest), pace).await;

@@ -45,6 +45,8 @@ pub(crate) struct Link {
     pub(crate) address: String,
     /// Its log cannot grow, by its last answer to a heartbeat.
     pub(super) is_full: AtomicBool,
+    /// Shared by each snapshot that it is being sent, or installs.
+    pub(super) snapshots: Arc<()>,
     from: AsciiMetadataValue,
     to: AsciiMetadataValue,
     protocols: AsciiMetadataValue,
@@ -68,6 +70,12 @@ impl Links {
     /// The connections to a peer, if it is known where that is.
     pub(crate) fn to(&self, node: NodeId) -> Option<Arc<Link>> {
         self.known.lock().get(&node.0)?.link.clone()
+    }
+
+    /// Whether a peer is being sent a snapshot, or installs it.
+    pub(crate) fn takes_snapshot(&self, node: NodeId) -> bool {
+        self.to(node)
+            .is_some_and(|link| Arc::strong_count(&link.snapshots) > 1)
     }
 
     /// Whether a peer has told this leader that its disk is full, or hangs.
@@ -189,6 +197,7 @@ impl Links {
         Ok(Link {
             address: address.to_owned(),
             is_full: AtomicBool::new(false),
+            snapshots: Arc::default(),
             from: id_text(self.own.node),
             to: id_text(node.map_or(0, |node| node.0)),
             protocols: AsciiMetadataValue::try_from(format!(

@@ -187,6 +187,7 @@ impl Connection {
         file: &SnapshotFile,
     ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
         let link = self.link()?;
+        let _under_way = Arc::clone(&link.snapshots);
         let parts = snapshot::parts(file, vote)
             .await
             .map_err(|error| unreachable(&error))?;
