@@ -7,6 +7,9 @@ use orion_api::hrana::{Batch, Condition, Statement, Step};
 /// LIMIT: of one request, but for the statement that passes it.
 const BYTES_MAX: usize = 256 << 10;
 
+/// LIMIT: of one request, whose limit of results counts 256 bytes for each.
+const STATEMENTS_MAX: usize = 1000;
+
 /// Statements that are not sent yet.
 #[derive(Default)]
 pub(super) struct Rows {
@@ -37,7 +40,7 @@ impl Rows {
     }
 
     pub(super) fn is_full(&self) -> bool {
-        self.bytes >= BYTES_MAX
+        self.bytes >= BYTES_MAX || self.inserts.len() >= STATEMENTS_MAX
     }
 
     /// All that there are, with their lines.

@@ -145,13 +145,14 @@ impl Session {
         if self.pending.is_blank() && line.starts_with('#') {
             return Ok(Flow::GoOn);
         }
-        anyhow::ensure!(
-            !self.pending.is_blank() || line.trim_end() != END_OF_A_DAMAGED_DUMP,
-            "whoever made this dump found an error in the database; nothing of it was loaded"
-        );
+        let is_damaged = self.pending.is_blank() && line.trim_end() == END_OF_A_DAMAGED_DUMP;
         for sql in self.pending.line(line) {
             self.statement(sql, out).await?;
         }
+        anyhow::ensure!(
+            !is_damaged,
+            "whoever made this dump found an error in the database; nothing of it was loaded"
+        );
         Ok(Flow::GoOn)
     }
 

@@ -356,7 +356,7 @@ async fn rows_go_together_up_to_the_first_that_fails() {
         let mut out = Vec::new();
         let ran = script(&mut session, [begin, &rows, &end].concat().as_bytes(), &mut out).await;
         assert_eq!(ran.err().map(|error| error.to_string()).as_deref(), failed);
-        assert!(*server.batons.lock() < 12, "few requests");
+        assert!(*server.batons.lock() < 40, "few requests");
         script(&mut session, count.as_bytes(), &mut out)
             .await
             .expect("counts");
