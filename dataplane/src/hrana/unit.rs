@@ -82,7 +82,7 @@ impl Unit {
     pub fn new(plan: Plan, access: Access, share: Share) -> Unit {
         let outcomes = Vec::with_capacity(plan.tasks.len());
         Unit {
-            is_in_vain: foreign_keys::are_turned_off_in_vain(&plan),
+            is_in_vain: access == Access::Write && foreign_keys::are_turned_off_in_vain(&plan),
             plan,
             access,
             placement: Placement::Shared,
