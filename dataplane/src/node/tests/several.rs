@@ -635,6 +635,7 @@ async fn where_all_disks_hang_the_leader_stays() {
     let dir = tempfile::tempdir().expect("a folder");
     let nodes = group(dir.path(), &[free_address(), free_address(), free_address()]).await;
     let leads = leader(&nodes).await;
+    until_first_entries_are_written(leads).await;
     let hang = crate::failpoints::Fault::inject("log::sync_error", "pause", dir.path());
     assert!(!leads.home.group.hangs_alone().await);
     until("its own disk hangs", || leads.disk().hangs()).await;
