@@ -4,6 +4,7 @@
 //!
 //! INVARIANT: where disks hang together the leader stays: nobody could write down a vote, and it still answers strong reads. So the others
 //! are given something to write first. Tested by `a_leader_whose_disk_hangs_makes_way` and `where_all_disks_hang_the_leader_stays`.
+//! LIMIT: where a second disk begins to hang during the hand-over itself, nobody leads until one of them answers.
 //! LIMIT: until its disk answers, it passes requests on to its successor, also if that one leads no more.
 
 use super::Group;
@@ -34,15 +35,26 @@ impl Group {
 
     /// Whether, after a [`TRIAL`], this disk hangs and those of a majority do not. One has shown it; one that lags cannot.
     pub(crate) async fn hangs_alone(&self) -> bool {
+        let wrote = self.those_that_write(TRIAL).await;
+        if self.log.hangs_for() < HANG {
+            return false;
+        }
+        // One that has begun to hang since has not said so yet.
+        let write = self.those_that_write(LOOK).await;
+        let mut able = self.reachable_with_room();
+        able.retain(|node| write.contains(node) || !wrote.contains(node));
+        able.iter().any(|node| write.contains(node)) && 2 * able.len() > voters(&self.metrics()).len()
+    }
+
+    /// The members that have a new entry after so long.
+    async fn those_that_write(&self, time: Duration) -> Vec<NodeId> {
         let before = self.metrics().last_log_index;
         // It says nothing. If it is refused, nobody has more than before.
         let _ = self.propose(Proposal::new(Kind::Archived(Archived { below: 0 })), |_| ());
-        sleep(TRIAL).await;
-        let (metrics, able) = (self.metrics(), self.reachable_with_room());
-        let mut members = metrics.replication.iter().flatten();
-        let has_written = members
-            .any(|(node, matched)| able.contains(&NodeId(*node)) && matched.map(|id| id.index) > before);
-        self.log.hangs_for() >= HANG && has_written && 2 * able.len() > voters(&metrics).len()
+        sleep(time).await;
+        let members = self.metrics().replication.into_iter().flatten();
+        let written = members.filter(|(_, matched)| matched.map(|id| id.index) > before);
+        written.map(|(node, _)| NodeId(node)).collect()
     }
 
     /// Whether this node was replaced by `successor`, of which Raft hears nothing before the vote is on this disk. It is the leader from now on.
