@@ -71,8 +71,10 @@ async fn script(session: &mut Session, input: impl Read, out: &mut impl Write) -
         }
         session.end(out).await
     };
-    let ran = ran.await;
+    let mut ran = ran.await;
     if ran.is_err() {
+        // One of those that wait may have an earlier error.
+        ran = session.send_rows().await.and(ran);
         session.leave().await;
     }
     let reached = session.line_number();

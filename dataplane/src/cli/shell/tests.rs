@@ -240,6 +240,12 @@ async fn a_script_stops_at_its_first_error_and_says_so() {
             "rolled back",
         ),
         (".use app\nBEGIN;\n.dump\n", "", 3, "COMMIT or ROLLBACK"),
+        (
+            "BEGIN;\nINSERT INTO t VALUES(1);\nINSERT INTO sqlite_schema(type)VALUES(1);\n",
+            "",
+            2,
+            "no such table",
+        ),
         ("BEGIN;\nROLLBACK; -- due to errors\n", "", 2, "found an error"),
         (
             "BEGIN;\nINSERT INTO sqlite_schema(type)VALUES(1);\n",
