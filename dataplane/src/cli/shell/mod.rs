@@ -64,7 +64,7 @@ async fn script(session: &mut Session, input: impl Read, out: &mut impl Write) -
                 break;
             }
             line.clear();
-            // INVARIANT: nothing waits for a line that is not there yet: the transaction would be idle meanwhile.
+            // No row waits for a line that is not there yet: the transaction would be idle meanwhile.
             if !input.buffer().contains(&b'\n') {
                 session.send_rows().await?;
             }
