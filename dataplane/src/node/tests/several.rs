@@ -569,8 +569,8 @@ async fn a_disk_that_stalls_costs_no_lease() {
     let nodes = group(dir.path(), &addresses).await;
     let leads = Arc::clone(leader(&nodes).await);
     let group = &leads.home.group;
-    let number = nodes.iter().position(|node| node.id() != leads.id());
-    let follower = dir.path().join(format!("node{}", number.expect("another")));
+    let follower = nodes.iter().find(|node| node.id() != leads.id());
+    let follower = follower.expect("another").options().data_dir.clone();
     // A key that does not serve, which members find out when they apply it.
     let write = || {
         let nothing = crate::entry::SetSigningKey {
@@ -607,9 +607,7 @@ async fn a_leader_whose_disk_hangs_makes_way() {
     old.create(None, "app", Default::default(), None)
         .await
         .expect("created");
-    let number = nodes.iter().position(|node| node.id() == old.id());
-    let disk = dir.path().join(format!("node{}", number.expect("one of them")));
-    let hangs = crate::failpoints::Fault::inject("log::sync_error", "pause", &disk);
+    let hangs = crate::failpoints::Fault::inject("log::sync_error", "pause", &old.options().data_dir);
     super::run(&old, "app", &["CREATE TABLE t (v)"]).await;
     until("it says so", || !old.troubles(&old.home).is_empty()).await;
     assert_eq!(
@@ -657,8 +655,8 @@ async fn no_group_is_left_to_a_disk_that_takes_nothing() {
         .create(None, "app", Default::default(), None)
         .await
         .expect("created");
-    let full = dir.path().join(format!("node{}", others[0]));
-    let stalls = crate::failpoints::Fault::inject("log::sync_error", "pause", &full);
+    let full = &nodes[others[0]].options().data_dir;
+    let stalls = crate::failpoints::Fault::inject("log::sync_error", "pause", full);
     super::run(&leads, "app", &["CREATE TABLE t (v)"]).await;
     let refused = leads.home.group.remove_member(nodes[others[1]].id()).await;
     let refused = refused.expect_err("nobody could commit anything").to_string();
