@@ -22,6 +22,10 @@ const LOOK: Duration = Duration::from_secs(1);
 const TRIAL: Duration = HANG.saturating_add(Duration::from_secs(2));
 
 impl Group {
+    pub(super) fn disk_hangs(&self) -> bool {
+        self.log.hangs_for() >= HANG
+    }
+
     /// Runs for ever.
     pub(crate) async fn make_way_if_hung(self: Arc<Group>) {
         loop {
@@ -36,7 +40,7 @@ impl Group {
     /// Whether, after a [`TRIAL`], this disk hangs and those of a majority do not. One has shown it; one that lags cannot.
     pub(crate) async fn hangs_alone(&self) -> bool {
         let wrote = self.those_that_write(TRIAL).await;
-        if self.log.hangs_for() < HANG {
+        if !self.disk_hangs() {
             return false;
         }
         // One that has begun to hang since has not said so yet.
@@ -62,9 +66,8 @@ impl Group {
         let Some(peers) = self.peers.as_ref().filter(|_| !self.log.hangs_for().is_zero()) else {
             return false;
         };
-        let known = peers.links.ask_again(successor).await;
-        let mut groups = known.iter().flat_map(|known| &known.groups);
-        let leads = groups.any(|group| group.name == self.name.as_str() && group.leader == successor.0);
+        let known = peers.links.ask_of(successor, &self.name).await;
+        let leads = known.is_some_and(|group| group.leader == successor.0);
         if leads {
             self.leadership.note_successor(successor);
         }

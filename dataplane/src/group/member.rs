@@ -80,7 +80,7 @@ impl Member for Group {
     }
 
     fn is_full(&self) -> bool {
-        !self.has_disk_room() || self.log.hangs_for() >= crate::log::HANG
+        !self.has_disk_room() || self.disk_hangs()
     }
 
     fn retire(&self, why: String) {

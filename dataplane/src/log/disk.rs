@@ -2,7 +2,7 @@
 
 use super::flusher::{Desk, Flusher, Job};
 use super::group_log::{GroupLog, Shared};
-use super::hang::{self, HANG, Hang};
+use super::hang::{self, Hang};
 use super::recovery::{self, Found};
 use super::segment::{self, Segment};
 use super::spare::Spare;
@@ -234,7 +234,7 @@ impl Disk {
 
     /// True while a write neither ends nor fails, if somebody [watches](Disk::watch).
     pub(crate) fn hangs(&self) -> bool {
-        self.core.hang.lasted() >= HANG
+        self.core.hang.is_on()
     }
 
     /// Never ends.

@@ -33,6 +33,10 @@ impl Hang {
         self.looks.store(if is_writing { before + 1 } else { 0 }, Relaxed);
     }
 
+    pub(super) fn is_on(&self) -> bool {
+        self.lasted() >= HANG
+    }
+
     /// How long the write that is under way has lasted at least.
     pub(super) fn lasted(&self) -> Duration {
         LOOK * self.looks.load(Relaxed).saturating_sub(1)
@@ -40,12 +44,14 @@ impl Hang {
 }
 
 pub(super) async fn watch(core: Arc<Core>, desk: Arc<Desk>) {
-    let hangs = || core.hang.lasted() >= HANG;
     loop {
         tokio::time::sleep(LOOK).await;
-        let (hung, is_writing) = (hangs(), desk.is_writing() && !core.waits_for_room.load(Relaxed));
+        let (hung, is_writing) = (
+            core.hang.is_on(),
+            desk.is_writing() && !core.waits_for_room.load(Relaxed),
+        );
         core.hang.look(core.counters.flushes.load(Relaxed), is_writing);
-        match (hung, hangs()) {
+        match (hung, core.hang.is_on()) {
             (false, true) => tracing::error!("the log's disk hangs: a write has not ended within {HANG:?}"),
             (true, false) => tracing::info!("the log's disk answers again"),
             _ => {}

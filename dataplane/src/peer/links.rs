@@ -10,7 +10,7 @@ use super::Error;
 use super::connect::CONNECT;
 use super::generated::peer_client::PeerClient;
 use super::way::{Dial, Traffic, Way};
-use super::wire::{FROM, GROUP, Hello, INCARNATION, Known, PROTOCOLS, TO};
+use super::wire::{FROM, GROUP, Hello, INCARNATION, Known, KnownGroup, PROTOCOLS, TO};
 use crate::owner::Incarnation;
 use orion_api::client::cause;
 use orion_api::{GroupName, NodeId};
@@ -128,13 +128,18 @@ impl Links {
         self.hello(address, self.nowhere()).await
     }
 
-    /// The same of a peer that is known, over the connection that there is to it. None if it does not answer, or another one does.
-    pub(crate) async fn ask_again(&self, node: NodeId) -> Option<Known> {
+    /// What a peer that is known says of a group, over the connection that there is to it. None if it does not answer, another one does, or
+    /// it has not begun the group.
+    pub(crate) async fn ask_of(&self, node: NodeId, group: &GroupName) -> Option<KnownGroup> {
         let link = self.to(node)?;
         let greeting = link.request(None, self.nowhere());
         let answer = tokio::time::timeout(CONNECT, link.control.clone().hello(greeting)).await;
         let known = answer.ok()?.ok()?.into_inner();
-        (known.own.as_ref()?.node == node.0).then_some(known)
+        known.own.filter(|own| own.node == node.0)?;
+        known
+            .groups
+            .into_iter()
+            .find(|known| known.name == group.as_str())
     }
 
     fn nowhere(&self) -> Hello {

@@ -216,13 +216,8 @@ impl Connection {
 
     /// Whether the member itself answers, and has begun the group.
     async fn is_there(&self) -> bool {
-        let Some(known) = self.network.peers.links.ask_again(self.target).await else {
-            return false;
-        };
-        known
-            .groups
-            .iter()
-            .any(|group| group.name == self.network.group.as_str())
+        let Network { peers, group, .. } = &self.network;
+        peers.links.ask_of(self.target, group).await.is_some()
     }
 }
 
