@@ -1,4 +1,6 @@
 //! A leader lets another voter lead (Ongaro, "Consensus: bridging theory and practice", 3.10).
+//!
+//! LIMIT: where the successor takes longer than an election time-out to write its vote, the others take it for dead, and any voter may win.
 
 use super::Group;
 use super::leadership::ANSWER;
@@ -153,9 +155,11 @@ impl Group {
     /// A leader that openraft has told to hand over takes nothing more in its term, whether anybody took over or not, and ignores the
     /// call for an election. It sends no heartbeats either, and campaigns when the time for it is over, if no other voter was
     /// elected. This is for one that has lost its term meanwhile.
+    ///
+    /// INVARIANT: by a pre-vote: the successor may only be slow. Tested by `a_hand_over_on_slow_disks_takes_one_term`.
     async fn take_back(&self) {
         self.leadership.take_back();
-        if let Err(error) = self.raft.trigger().elect(false).await {
+        if let Err(error) = self.raft.trigger().elect(true).await {
             tracing::error!(group = %self.name, %error, "no election after a hand-over that failed");
         }
     }

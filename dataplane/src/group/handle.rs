@@ -188,14 +188,15 @@ impl Group {
                 tasks.scope(raft).await
             }
             Some(peers) => {
-                let of = (name.clone(), incarnation);
-                let network = Network::new(
-                    Arc::clone(peers),
-                    of,
-                    Arc::clone(&lease),
-                    follows,
-                    Arc::clone(&retired),
-                );
+                let network = Network {
+                    peers: Arc::clone(peers),
+                    group: name.clone(),
+                    incarnation,
+                    lease: Arc::clone(&lease),
+                    election: Arc::clone(log.election()),
+                    log_goes: follows,
+                    retired: Arc::clone(&retired),
+                };
                 let raft = Raft::new(node.0, config, network, log.clone(), machine);
                 tasks.scope(raft).await
             }

@@ -101,10 +101,12 @@ impl Member for Group {
     ///
     /// LIMIT: it waits for a snapshot that is being installed. No write could count on this member meanwhile either.
     async fn heartbeat(&self, request: AppendEntriesRequest<Types>) -> Result<AppendResult<Types>, Gone> {
-        self.raft
-            .append_entries(request)
-            .await
-            .map_err(|error| gone(&error))
+        let arrived = Instant::now();
+        let answer = self.raft.append_entries(request).await;
+        if let Ok(Ok(_)) = answer {
+            self.log.election().note_leader(arrived);
+        }
+        answer.map_err(|error| gone(&error))
     }
 
     /// INVARIANT: a voter that was started again votes for nobody as long as a leader may count on a vote that it gave
@@ -123,6 +125,10 @@ impl Member for Group {
             true => self.raft.pre_vote(request).await,
             false => self.raft.vote(request).await,
         };
+        // Only now: a pre-vote may have waited behind the write of a vote.
+        if pre && self.log.election().is_under_way() {
+            return Err(Gone("an election is under way".into()));
+        }
         voted.map_err(|error| gone(&error))
     }
 

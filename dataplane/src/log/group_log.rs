@@ -7,7 +7,7 @@ use super::stored::{self, LogIdMessage};
 use super::tail::Tail;
 use super::{Error, read};
 use crate::durable;
-use crate::raft::{Entry, LogId, Types, Vote};
+use crate::raft::{Election, Entry, LogId, Types, Vote};
 use openraft::entry::RaftEntry;
 use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
 use openraft::{OptionalSend, RaftLogReader};
@@ -160,6 +160,9 @@ pub(crate) trait LocalLog: Debug + Send + Sync + 'static {
     /// that is alone is written at once by the one who appends it, several are collected by the flusher.
     fn proposals(&self) -> &Arc<AtomicUsize>;
 
+    /// Is told of each vote that is written.
+    fn election(&self) -> &Arc<Election>;
+
     /// Bytes of the entries that are on disk and not purged.
     fn bytes(&self) -> u64;
 
@@ -187,6 +190,7 @@ pub(crate) struct GroupLog {
     desk: Arc<Desk>,
     /// Proposals on their way.
     proposals: Arc<AtomicUsize>,
+    election: Arc<Election>,
     /// See [`LocalLog::set_replicated`].
     is_replicated: Arc<AtomicBool>,
 }
@@ -198,6 +202,7 @@ impl GroupLog {
             shared,
             desk,
             proposals: Arc::default(),
+            election: Arc::default(),
             is_replicated: Arc::new(AtomicBool::new(false)),
         }
     }
@@ -279,6 +284,10 @@ impl LocalLog for GroupLog {
 
     fn proposals(&self) -> &Arc<AtomicUsize> {
         &self.proposals
+    }
+
+    fn election(&self) -> &Arc<Election> {
+        &self.election
     }
 
     fn bytes(&self) -> u64 {
@@ -392,7 +401,8 @@ impl RaftLogStorage<Types> for GroupLog {
     }
 
     async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
-        self.save_meta(|state| state.meta.vote = Some(vote.into()))?.await
+        let saved = self.save_meta(|state| state.meta.vote = Some(vote.into()))?;
+        self.election.write_vote(saved).await
     }
 
     async fn save_committed(&mut self, committed: Option<LogId>) -> io::Result<()> {

@@ -4,7 +4,7 @@ use super::wire::{Append, Appended, Ballot, Malformed, SnapshotTaken, Transfer};
 use super::{Link, Peers, counters, lent, notices, snapshot};
 use crate::clock::Boottime;
 use crate::owner::Incarnation;
-use crate::raft::{Lease, Place, SnapshotFile, Types, Vote};
+use crate::raft::{ELECTION_WAIT_MAX, Election, Lease, Place, SnapshotFile, Types, Vote};
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use futures::{Stream, StreamExt, future, stream};
@@ -41,38 +41,23 @@ const REFUSED_BYTES_A_MS: u64 = 32 << 10;
 /// all are late nobody would lead. Tested by `members_that_are_far_apart_write_and_read` and `voters_with_slow_disks_elect_a_leader`.
 const CALL: Duration = Duration::from_secs(1);
 
+/// The same for a vote, which is answered when it is on the voter's disk.
+const VOTE: Duration = ELECTION_WAIT_MAX;
+
 /// Why a group serves no more, once that is so.
 pub(crate) type Retired = Arc<OnceLock<String>>;
 
 /// Makes connections of one group to its members. The lease of its leader is kept here, where requests are sent.
 #[derive(Clone, Debug)]
 pub(crate) struct Network {
-    peers: Arc<Peers>,
-    group: GroupName,
-    incarnation: Incarnation,
-    lease: Arc<Lease>,
+    pub(crate) peers: Arc<Peers>,
+    pub(crate) group: GroupName,
+    pub(crate) incarnation: Incarnation,
+    pub(crate) lease: Arc<Lease>,
+    pub(crate) election: Arc<Election>,
     /// The log up to here must go, whoever lacks it.
-    log_goes: watch::Receiver<u64>,
-    retired: Retired,
-}
-
-impl Network {
-    pub(crate) fn new(
-        peers: Arc<Peers>,
-        (group, incarnation): (GroupName, Incarnation),
-        lease: Arc<Lease>,
-        log_goes: watch::Receiver<u64>,
-        retired: Retired,
-    ) -> Network {
-        Network {
-            peers,
-            group,
-            incarnation,
-            lease,
-            log_goes,
-            retired,
-        }
-    }
+    pub(crate) log_goes: watch::Receiver<u64>,
+    pub(crate) retired: Retired,
 }
 
 impl RaftNetworkFactory<Types> for Network {
@@ -115,10 +100,10 @@ fn refused(status: tonic::Status) -> CallError {
 /// INVARIANT: none waits beyond its time. openraft takes no call back, and sends no heartbeat beside one that is under way: a message that
 /// got lost would end them. Tested by `a_heartbeat_that_nobody_answers_ends`.
 async fn in_time<T>(
-    option: &RPCOption,
+    time: Duration,
     call: impl Future<Output = Result<tonic::Response<T>, tonic::Status>>,
 ) -> Result<T, CallError> {
-    match tokio::time::timeout(option.hard_ttl().max(CALL), call).await {
+    match tokio::time::timeout(time, call).await {
         Ok(answer) => answer.map(tonic::Response::into_inner).map_err(refused),
         Err(late) => Err(RPCError::Network(NetworkError::new(&late))),
     }
@@ -174,10 +159,10 @@ impl Connection {
         link.request(Some((&self.network.group, self.network.incarnation)), message)
     }
 
-    async fn ballot(&self, ballot: Ballot, option: &RPCOption) -> Result<VoteResponse<Types>, CallError> {
+    async fn ballot(&self, ballot: Ballot, time: Duration) -> Result<VoteResponse<Types>, CallError> {
         let link = self.link()?;
         let ballot = self.request(&link, ballot);
-        let voted = in_time(option, link.control.clone().vote(ballot)).await?;
+        let voted = in_time(time, link.control.clone().vote(ballot)).await?;
         voted.try_into().map_err(malformed)
     }
 
@@ -237,7 +222,11 @@ impl RaftNetworkV2<Types> for Connection {
         heartbeat.lacks_quorum = self.network.lease.is_unconfirmed_for(CALL);
         let message = self.request(&link, heartbeat);
         let sent = self.network.lease.now();
-        let appended: Appended = in_time(&option, link.control.clone().heartbeat(message)).await?;
+        let appended: Appended = in_time(
+            option.hard_ttl().max(CALL),
+            link.control.clone().heartbeat(message),
+        )
+        .await?;
         link.is_full.store(appended.is_full, Ordering::Relaxed);
         if appended.accepts_leader() {
             self.network.lease.accepted(term, self.target.0, sent);
@@ -328,7 +317,8 @@ impl RaftNetworkV2<Types> for Connection {
         request: VoteRequest<Types>,
         option: RPCOption,
     ) -> Result<VoteResponse<Types>, CallError> {
-        self.ballot(Ballot::new(&request, false), &option).await
+        self.ballot(Ballot::new(&request, false), option.hard_ttl().max(VOTE))
+            .await
     }
 
     async fn pre_vote(
@@ -337,7 +327,11 @@ impl RaftNetworkV2<Types> for Connection {
         option: RPCOption,
     ) -> Result<VoteResponse<Types>, CallError> {
         self.network.peers.stalls.admit_pre_vote().map_err(refused)?;
-        self.ballot(Ballot::new(&request, true), &option).await
+        if self.network.election.is_under_way() {
+            return Err(refused(tonic::Status::unavailable("an election is under way")));
+        }
+        self.ballot(Ballot::new(&request, true), option.hard_ttl().max(CALL))
+            .await
     }
 
     async fn full_snapshot(
@@ -371,7 +365,11 @@ impl RaftNetworkV2<Types> for Connection {
         self.network.lease.give_away(request.from_leader().leader_id.term);
         let link = self.link()?;
         let message = self.request(&link, Transfer::from(&request));
-        let transferred = in_time(&option, link.control.clone().transfer(message)).await?;
+        let transferred = in_time(
+            option.hard_ttl().max(CALL),
+            link.control.clone().transfer(message),
+        )
+        .await?;
         Ok(transferred.to(&request))
     }
 

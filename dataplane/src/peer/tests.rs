@@ -426,13 +426,15 @@ async fn a_snapshot_is_tried_again_only_when_its_member_is_back() {
 async fn to_two(one: &Arc<Peers>, at_two: String, lease: Arc<Lease>) -> super::network::Connection {
     let group: GroupName = "default".parse().expect("a name");
     let (_goes, log_goes) = watch::channel(0);
-    let mut network = Network::new(
-        Arc::clone(one),
-        (group, Incarnation(1)),
+    let mut network = Network {
+        peers: Arc::clone(one),
+        group,
+        incarnation: Incarnation(1),
         lease,
+        election: Arc::default(),
         log_goes,
-        Arc::default(),
-    );
+        retired: Arc::default(),
+    };
     let place = Place {
         address: at_two,
         ..Place::default()

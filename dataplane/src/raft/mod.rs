@@ -4,6 +4,7 @@
 mod callback;
 #[cfg(test)]
 mod chance;
+mod election;
 mod lease;
 #[cfg(test)]
 mod lease_model;
@@ -20,6 +21,7 @@ use std::fmt;
 pub(crate) use callback::Callback;
 #[cfg(test)]
 pub(crate) use chance::choose;
+pub(crate) use election::{ELECTION_WAIT_MAX, Election};
 pub(crate) use lease::{FORGOTTEN_VOTE, LEASE, Lease};
 pub(crate) use solitary::Solitary;
 pub(crate) use tasks::{Tasks, end_help};

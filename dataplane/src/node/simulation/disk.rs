@@ -6,7 +6,7 @@
 use super::Broken;
 use super::chance::Chance;
 use crate::log::{Error, LocalLog, decode_entry, encode_entry};
-use crate::raft::{Entry, LogId, Types, Vote};
+use crate::raft::{Election, Entry, LogId, Types, Vote};
 use bytes::Bytes;
 use openraft::entry::RaftEntry;
 use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
@@ -80,6 +80,7 @@ struct Shared {
     cached: Mutex<Cached>,
     jobs: mpsc::UnboundedSender<(Change, Done)>,
     proposals: Arc<AtomicUsize>,
+    election: Arc<Election>,
     broken: Broken,
 }
 
@@ -120,6 +121,7 @@ impl Log {
             }),
             jobs,
             proposals: Arc::default(),
+            election: Arc::default(),
             broken,
         })))
     }
@@ -199,6 +201,10 @@ impl LocalLog for Log {
 
     fn proposals(&self) -> &Arc<AtomicUsize> {
         &self.0.proposals
+    }
+
+    fn election(&self) -> &Arc<Election> {
+        &self.0.election
     }
 
     fn bytes(&self) -> u64 {
@@ -302,7 +308,12 @@ impl RaftLogStorage<Types> for Log {
         self.0.cached.lock().vote = Some(*vote);
         match self.0.broken {
             Broken::VoteIsNotKept => Ok(()),
-            _ => self.flushed(Change::Vote(*vote)).await,
+            _ => {
+                self.0
+                    .election
+                    .write_vote(self.flushed(Change::Vote(*vote)))
+                    .await
+            }
         }
     }
 

@@ -136,14 +136,18 @@ fn each_rule_that_is_broken_is_found_out() {
 
 /// A group on a quick network, and its leader, which has written.
 async fn three_voters(seed: u64) -> (Arc<World>, Life) {
+    with_voters(seed, 3).await
+}
+
+async fn with_voters(seed: u64, many: usize) -> (Arc<World>, Life) {
     let world = World::with(Arc::new(Chance::new(seed)), 0, Broken::Nothing);
-    for _ in 0..3 {
+    for _ in 0..many {
         world.add(None, true).await;
     }
     let leader = loop {
         tokio::time::sleep(LOOKS).await;
         if let Some(leader) = world.leader()
-            && nemesis::voters(&leader).len() == 3
+            && nemesis::voters(&leader).len() == many
             && commit(&leader, 0, 1).await == Told::Done
         {
             break leader;
@@ -377,20 +381,84 @@ fn members_that_are_far_apart_write_and_read() {
     }
 }
 
+/// Each flush of the followers takes so many milliseconds more.
+fn slow_followers(world: &World, leader: &Life, flushes_ms: &[u64]) {
+    let followers = world.lives().into_iter().filter(|life| life.node != leader.node);
+    for (life, flush_ms) in followers.zip(flushes_ms) {
+        world
+            .member(life.node)
+            .expect("a member")
+            .platter
+            .crawl(*flush_ms);
+    }
+}
+
+/// The next leader that commits, if there is one `within` so long.
+async fn next_leader(world: &World, within: Duration) -> Option<Life> {
+    let writes = async {
+        loop {
+            tokio::time::sleep(LOOKS).await;
+            if let Some(leader) = world.leader()
+                && commit(&leader, 0, 2).await == Told::Done
+            {
+                return leader;
+            }
+        }
+    };
+    tokio::time::timeout(within, writes).await.ok()
+}
+
+/// Its leader dies, with followers on such disks; the group writes again `within` so long.
+fn assert_fails_over(flushes_ms: &[u64], within: Duration) {
+    for seed in 0..10 {
+        on_one_thread(seed, async {
+            let (world, leader) = with_voters(seed, flushes_ms.len() + 1).await;
+            slow_followers(&world, &leader, flushes_ms);
+            world.member(leader.node).expect("a member").crash(&world);
+            let began = Instant::now();
+            let next = next_leader(&world, within).await;
+            println!("{flushes_ms:?}, seed {seed}: {:?}", began.elapsed());
+            assert!(next.is_some(), "{flushes_ms:?}, seed {seed}: nobody writes");
+        });
+    }
+}
+
 #[test]
 fn voters_with_slow_disks_elect_a_leader() {
+    let disks: [&[u64]; 6] = [
+        &[200, 200],
+        &[0, 1000],
+        &[1000, 0],
+        &[1000, 1000],
+        &[2000, 2000],
+        &[0, 0, 1000, 1000],
+    ];
+    for flushes_ms in disks {
+        // Four for the election, one for a rival's vote, the leader's first entry, and the commit; and one that is under way.
+        let flushes = 8 * flushes_ms.iter().max().expect("followers");
+        assert_fails_over(flushes_ms, Duration::from_millis(1500 + flushes));
+    }
+}
+
+#[test]
+fn a_slow_disk_that_is_not_needed_delays_no_election() {
+    assert_fails_over(&[0, 0, 0, 3000], Duration::from_millis(1500));
+}
+
+#[test]
+fn a_hand_over_on_slow_disks_takes_one_term() {
     for seed in 0..10 {
         on_one_thread(seed, async {
             let (world, leader) = three_voters(seed).await;
+            tokio::time::sleep(LEASE).await;
+            let term = leader.group.metrics().current_term;
             for life in world.lives() {
-                world.member(life.node).expect("a member").platter.crawl(200);
+                world.member(life.node).expect("a member").platter.crawl(800);
             }
-            world.member(leader.node).expect("a member").crash(&world);
-            let end = Instant::now() + Duration::from_secs(10);
-            while world.leader().is_none() {
-                assert!(Instant::now() < end, "seed {seed}: nobody was elected");
-                tokio::time::sleep(LOOKS).await;
-            }
+            leader.group.hand_over().await;
+            let next = next_leader(&world, Duration::from_secs(10)).await;
+            let next = next.unwrap_or_else(|| panic!("seed {seed}: nobody writes"));
+            assert_eq!(next.group.metrics().current_term, term + 1, "seed {seed}");
         });
     }
 }
