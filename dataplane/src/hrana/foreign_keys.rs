@@ -5,7 +5,7 @@
 //!
 //! INVARIANT: it is refused where the schema has an action ON DELETE. Only there: elsewhere no row changes unasked, and applications that
 //! send it out of habit go on working. Tested by `foreign_keys_are_not_turned_off_in_vain_where_rows_would_go`.
-//! LIMIT: within a transaction the pragma does nothing and says nothing, as in SQLite.
+//! What it does within a transaction is in `sql/rebuild.rs`.
 
 use super::plan::Plan;
 use crate::sql::{is_off, words};

@@ -47,6 +47,8 @@ pub struct Connection {
     pub(super) savepoints: RefCell<Savepoints>,
     /// The open transaction has changed the statistics of the query planner.
     pub(super) has_analyzed: Cell<bool>,
+    /// It has sent `PRAGMA foreign_keys=OFF` (`rebuild.rs`).
+    pub(super) wants_no_foreign_keys: Cell<bool>,
     /// A statement that writes has succeeded in the open transaction.
     pub(super) is_to_write: Cell<bool>,
     /// Such a transaction was committed in this unit.
@@ -104,6 +106,7 @@ impl Connection {
             was_open: Cell::new(false),
             savepoints: RefCell::default(),
             has_analyzed: Cell::new(false),
+            wants_no_foreign_keys: Cell::new(false),
             has_written: Cell::new(false),
             is_to_write: Cell::new(false),
             opening: RefCell::default(),

@@ -59,6 +59,9 @@ pub(super) struct Facts {
     pub(super) is_command: bool,
     /// It writes a table of `main`. Changes of the schema do not count: with IF NOT EXISTS they may need no lock.
     pub(super) writes_rows: bool,
+    pub(super) drops_table: bool,
+    /// It is the pragma that turns them on, or off.
+    pub(super) sets_foreign_keys: Option<bool>,
     /// It gathers statistics for the query planner, or writes them as a dump does.
     pub(super) analyzes: bool,
     /// The tables that it writes, a bit each; the last bit is for all that have none of their own.
@@ -84,6 +87,11 @@ impl Facts {
     /// Where SQLite says whether it `writes`. It denies that of a RELEASE, and of a trigger's IF EXISTS that had nothing to do when it was prepared.
     pub(super) fn may_write(&self, writes: bool) -> bool {
         writes || !self.asks()
+    }
+
+    /// SQLite asks nothing about a DROP TABLE IF EXISTS that had nothing to do when it was prepared.
+    pub(super) fn may_drop_table(&self) -> bool {
+        self.drops_table || !(self.is_command || self.asks() || self.written != 0)
     }
 
     /// It begins also when its request's time is over: clients end their transaction, and set the connection's pragmas back, after an error too.
@@ -133,7 +141,18 @@ pub(super) fn note(facts: &mut Facts, context: &AuthContext<'_>, runs: bool) {
     match context.action {
         AuthAction::Insert { .. } => facts.inserts = true,
         AuthAction::Select => facts.selects = true,
-        AuthAction::Pragma { .. } => facts.is_pragma = true,
+        AuthAction::DropTable { .. } | AuthAction::DropTempTable { .. } | AuthAction::DropVtable { .. } => {
+            facts.drops_table = true
+        }
+        AuthAction::Pragma {
+            pragma_name,
+            pragma_value,
+        } => {
+            facts.is_pragma = true;
+            if pragma_name.eq_ignore_ascii_case("foreign_keys") {
+                facts.sets_foreign_keys = pragma_value.map(|value| !pragmas::is_off(value));
+            }
+        }
         AuthAction::Function { function_name } => {
             facts.may_hold |= !is_prompt(function_name);
             facts.compares_polygons |= polygons::are_compared_by(function_name);

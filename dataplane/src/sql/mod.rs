@@ -24,6 +24,7 @@ mod policy;
 mod pragmas;
 mod prepare;
 mod quietly;
+mod rebuild;
 mod result;
 mod savepoints;
 mod schema;

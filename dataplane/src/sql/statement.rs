@@ -112,6 +112,7 @@ impl Connection {
         let was_open = !self.inner.is_autocommit();
         if !was_open {
             self.has_analyzed.set(false);
+            self.wants_no_foreign_keys.set(false);
             self.is_to_write.set(false);
             self.savepoints.borrow_mut().begin(facts);
         }
@@ -126,7 +127,7 @@ impl Connection {
         let is_late = began >= budget.deadline() && !facts.may_be_late() && self.watch.is_over();
         let stepped = match is_late {
             true => Err(failure(rusqlite::ffi::SQLITE_INTERRUPT)),
-            false => self.step_current(statement, wanted, budget),
+            false => self.sparing_references(facts, || self.step_current(statement, wanted, budget)),
         };
         if facts.compares_polygons {
             self.set_value_bytes(value_bytes);
@@ -152,6 +153,9 @@ impl Connection {
         if result.is_ok() && statement.is_explain() == 0 {
             self.announce_statistics(facts.analyzes || seen.analyzes);
             self.note_write(writes, facts);
+            if let Some(are_on) = facts.sets_foreign_keys {
+                self.wants_no_foreign_keys.set(!are_on);
+            }
             if facts.transaction.is_some() {
                 self.note_opening(statement, was_open);
                 if was_open {

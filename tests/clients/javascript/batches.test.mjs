@@ -114,6 +114,17 @@ for (const [transport, createClient] of Object.entries(transports)) {
             assert.deepEqual(rows.map((row) => [row.id, row.name, row.added]), [[10, "one", 5]]);
         });
 
+        test("a rebuild that turns foreign keys off within its transaction keeps the rows", async (t) => {
+            const client = await connect(t, { createClient });
+            await client.migrate(tables);
+            const statements = ["PRAGMA foreign_keys = OFF", ...rebuild, "PRAGMA foreign_keys = ON"];
+            await client.batch(statements, "write");
+            const transaction = await client.transaction("deferred");
+            for (const sql of statements) await transaction.execute(sql);
+            await transaction.commit();
+            assert.equal(await count(client, "child"), 1);
+        });
+
         test("a rebuild by single statements is stopped before it loses rows", async (t) => {
             const client = await connect(t, { createClient });
             await client.execute("PRAGMA foreign_keys=OFF");

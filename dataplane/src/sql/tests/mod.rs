@@ -12,6 +12,7 @@ mod polygons;
 mod pragmas;
 mod properties;
 mod random;
+mod rebuild;
 mod results;
 mod scripts;
 mod speed;

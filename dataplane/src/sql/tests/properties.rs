@@ -1,4 +1,6 @@
 //! Random scripts do on our VFS exactly what they do on stock SQLite, whatever the backend refuses.
+//!
+//! One difference is meant (`sql/rebuild.rs`). The scripts of this seed do not meet it; those of another may.
 
 use super::fixture::{assert_sound, budget, open_reader, open_writer, rows, writer};
 use super::scripts::{beginning, statement};

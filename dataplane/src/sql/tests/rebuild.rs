@@ -1,0 +1,92 @@
+//! `PRAGMA foreign_keys=OFF` within a transaction counts for DROP TABLE.
+
+use super::fixture::{error, integer, rows, script, writer};
+use crate::sql::{Connection, Kind};
+
+const OFF: &str = "PRAGMA foreign_keys = OFF";
+const DROP: &str = "DROP TABLE IF EXISTS parent";
+const CHILDREN: &str = "SELECT count(parent) FROM child";
+
+fn make_family(connection: &mut Connection, on_delete: &str) {
+    let sql = format!(
+        "CREATE TABLE parent (id INTEGER PRIMARY KEY);
+         CREATE TABLE child (parent REFERENCES parent ON DELETE {on_delete});
+         INSERT INTO parent VALUES (1), (2);
+         INSERT INTO child VALUES (1), (2);"
+    );
+    script(connection, &sql);
+}
+
+fn one_by_one(connection: &mut Connection, statements: &[&str]) {
+    for sql in statements {
+        rows(connection, sql);
+    }
+}
+
+#[test]
+fn a_table_is_rebuilt_within_a_transaction_and_no_row_goes() {
+    let rebuild = [
+        "BEGIN",
+        OFF,
+        "CREATE TABLE anew (id INTEGER PRIMARY KEY, name)",
+        "INSERT INTO anew (id) SELECT id FROM parent",
+        DROP,
+        "ALTER TABLE anew RENAME TO parent",
+        "COMMIT",
+    ];
+    for on_delete in ["CASCADE", "SET NULL", "RESTRICT", "NO ACTION"] {
+        let (_memory, mut connection) = writer();
+        // It is cached as one that has nothing to do.
+        rows(&mut connection, DROP);
+        make_family(&mut connection, on_delete);
+        for _ in 0..2 {
+            one_by_one(&mut connection, &rebuild);
+        }
+        script(&mut connection, &rebuild.join(";"));
+        assert_eq!(integer(&mut connection, CHILDREN), 2, "{on_delete}");
+        assert!(rows(&mut connection, "PRAGMA foreign_key_check").is_empty());
+    }
+}
+
+#[test]
+fn foreign_keys_hold_for_all_else() {
+    let (_memory, mut connection) = writer();
+    make_family(&mut connection, "CASCADE");
+    one_by_one(
+        &mut connection,
+        &["BEGIN", OFF, "CREATE TABLE other (v)", "DROP TABLE other"],
+    );
+    assert_eq!(
+        error(&mut connection, "INSERT INTO child VALUES (3)").kind(),
+        Kind::Constraint
+    );
+    rows(&mut connection, "DELETE FROM parent WHERE id = 1");
+    assert_eq!(integer(&mut connection, CHILDREN), 1);
+    assert_eq!(integer(&mut connection, "PRAGMA foreign_keys"), 1);
+}
+
+#[test]
+fn the_pragma_ends_with_its_transaction_or_the_next_one() {
+    let cases: [&[&str]; 5] = [
+        &["BEGIN"],
+        &["BEGIN", OFF, "PRAGMA foreign_keys = ON"],
+        &["BEGIN", OFF, "COMMIT"],
+        &["BEGIN", OFF, DROP, "ROLLBACK", "BEGIN"],
+        &["BEGIN", "EXPLAIN PRAGMA foreign_keys = OFF"],
+    ];
+    for before in cases {
+        let (_memory, mut connection) = writer();
+        make_family(&mut connection, "CASCADE");
+        one_by_one(&mut connection, before);
+        rows(&mut connection, DROP);
+        assert_eq!(integer(&mut connection, CHILDREN), 0, "{before:?}");
+    }
+}
+
+#[test]
+fn foreign_keys_that_were_off_stay_off() {
+    let (_memory, mut connection) = writer();
+    make_family(&mut connection, "CASCADE");
+    one_by_one(&mut connection, &[OFF, "BEGIN", OFF, DROP, "COMMIT"]);
+    assert_eq!(integer(&mut connection, "PRAGMA foreign_keys"), 0);
+}
