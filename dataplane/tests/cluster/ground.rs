@@ -4,6 +4,7 @@ use crate::disks::Disk;
 use crate::s3::{BUCKET, KEY_ID, S3Server, SECRET};
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::time::Duration;
 
 /// What a group is put on. The default is a folder for each node's data and one for all objects.
 #[derive(Default)]
@@ -38,6 +39,8 @@ impl Ground {
 /// What belongs to one node and outlives its process.
 pub struct Place {
     disk: Option<Disk>,
+    /// Says how slow its disk is.
+    delay: PathBuf,
     clocks: PathBuf,
     slept_ms: u64,
 }
@@ -47,6 +50,7 @@ impl Place {
     pub fn new(ground: &Ground, data: &Path) -> Place {
         let place = Place {
             disk: ground.disk_mib.map(|mib| Disk::new(data, mib)),
+            delay: data.with_extension("delay"),
             clocks: data.with_extension("clocks"),
             slept_ms: 0,
         };
@@ -62,6 +66,7 @@ impl Place {
         };
         command
             .env("ORION_CLOCKS", &self.clocks)
+            .env("ORION_DISK", &self.delay)
             .env("AWS_ACCESS_KEY_ID", KEY_ID)
             .env("AWS_SECRET_ACCESS_KEY", SECRET);
         command
@@ -79,16 +84,25 @@ impl Place {
         }
     }
 
+    /// Each write of the log takes so much longer, also one that is under way.
+    pub fn delay_flushes(&self, time: Duration) {
+        replace(&self.delay, &time.as_millis().to_string());
+    }
+
     /// The machine slept so much longer, and its wall clock is `wall_ms` off the right time.
     pub fn set_clocks(&mut self, slept_ms: u64, wall_ms: i64) {
         self.slept_ms += slept_ms;
         self.write_clocks(wall_ms);
     }
 
-    /// By a rename: the process never reads half of it.
     fn write_clocks(&self, wall_ms: i64) {
-        let anew = self.clocks.with_extension("anew");
-        std::fs::write(&anew, format!("{} {wall_ms}\n", self.slept_ms)).expect("written");
-        std::fs::rename(&anew, &self.clocks).expect("renamed");
+        replace(&self.clocks, &format!("{} {wall_ms}\n", self.slept_ms));
     }
+}
+
+/// By a rename: the process never reads half of it.
+fn replace(file: &Path, text: &str) {
+    let anew = file.with_extension("anew");
+    std::fs::write(&anew, text).expect("written");
+    std::fs::rename(&anew, file).expect("renamed");
 }

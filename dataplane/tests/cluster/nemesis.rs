@@ -2,7 +2,7 @@
 //! so that the laws are tested on a group that works.
 
 use crate::links::Rule;
-use crate::nodes::{Cluster, Node};
+use crate::nodes::{Cluster, Node, PATIENCE};
 use crate::s3::Trouble;
 use rand::RngExt;
 use rand::rngs::SmallRng;
@@ -30,6 +30,10 @@ enum Fault {
     Restart,
     /// Not a byte fits on its disk, where it has one of its own.
     Fill,
+    /// Each flush of all nodes takes long, as on storage that they share, and the node is killed.
+    Crawl,
+    /// Its disk neither ends a write nor fails it.
+    Hang,
     /// Its wall clock is set forward or back, and its machine slept.
     Clocks,
     /// The object store throttles, fails, is slow, breaks connections, or is away, where it is a server.
@@ -46,6 +50,8 @@ const FAULTS: &[Fault] = &[
     Fault::Lose,
     Fault::Restart,
     Fault::Fill,
+    Fault::Crawl,
+    Fault::Hang,
     Fault::Clocks,
     Fault::Objects,
 ];
@@ -58,6 +64,15 @@ const HOUR_MS: i64 = 3_600_000;
 
 /// A fault, and whether it aims at the node that leads: that is where it hurts.
 type Card = (Fault, bool);
+
+/// How long the group needs to act on it at all. It lasts so much longer than others.
+fn time_to_act(card: &Card) -> Duration {
+    match card {
+        (Fault::Crawl, true) => Duration::from_secs(2),
+        (Fault::Hang, true) => Duration::from_secs(12),
+        _ => Duration::ZERO,
+    }
+}
 
 /// Every fault that can happen on the cluster's ground, once, and a kill of the leader. Drawn by lot each time, a short run would miss some.
 pub async fn strike_with_all(cluster: &mut Cluster, rng: &mut SmallRng) {
@@ -79,7 +94,8 @@ pub async fn strike_with_all(cluster: &mut Cluster, rng: &mut SmallRng) {
 
 /// One fault or two, how long they last, and their end.
 async fn strike(cluster: &mut Cluster, rng: &mut SmallRng, cards: &[Card]) {
-    let lasts = Duration::from_millis(rng.random_range(50..1500));
+    let lasts =
+        Duration::from_millis(rng.random_range(50..1500)) + cards.iter().map(time_to_act).sum::<Duration>();
     for card in cards {
         begin(cluster, rng, *card, lasts).await;
     }
@@ -100,15 +116,12 @@ async fn begin(cluster: &mut Cluster, rng: &mut SmallRng, (fault, at_leader): Ca
     let others = (0..cluster.nodes.len()).filter(|other| *other != victim);
     let node = &mut cluster.nodes[victim];
     match fault {
-        Fault::Kill => {
-            // The kill would hide it.
-            node.has_not_ended_by_itself();
-            node.kill();
-        }
+        Fault::Kill => kill(node),
         Fault::Freeze => node.freeze(),
         Fault::Restart => {
-            // One that is stopped would not hear it.
+            // One that is stopped would not hear it, and one whose disk hangs would not end.
             node.wake();
+            node.place.delay_flushes(Duration::ZERO);
             node.terminate().await;
         }
         Fault::Isolate => cluster.links.isolate(victim),
@@ -140,6 +153,14 @@ async fn begin(cluster: &mut Cluster, rng: &mut SmallRng, (fault, at_leader): Ca
             });
         }
         Fault::Fill => assert!(node.place.fill(), "it has a disk of its own"),
+        Fault::Crawl => {
+            kill(node);
+            for node in &cluster.nodes {
+                node.place
+                    .delay_flushes(Duration::from_millis(rng.random_range(20..400)));
+            }
+        }
+        Fault::Hang => node.place.delay_flushes(PATIENCE),
         Fault::Clocks => {
             let slept_ms = rng.random_range(0..10_000);
             node.place
@@ -150,6 +171,12 @@ async fn begin(cluster: &mut Cluster, rng: &mut SmallRng, (fault, at_leader): Ca
             server.expect("they are on a server").make(trouble(rng));
         }
     }
+}
+
+fn kill(node: &mut Node) {
+    // The kill would hide it.
+    node.has_not_ended_by_itself();
+    node.kill();
 }
 
 /// A little of everything, or all of one kind. Garbage is not among it: it is an error that somebody must look at.

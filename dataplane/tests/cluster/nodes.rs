@@ -239,7 +239,10 @@ impl Cluster {
         if let Some(server) = &self.ground.s3 {
             server.make(Trouble::default());
         }
-        self.nodes.iter().for_each(|node| node.place.empty());
+        for node in &self.nodes {
+            node.place.empty();
+            node.place.delay_flushes(Duration::ZERO);
+        }
     }
 
     /// Everything works, and every process runs and serves.

@@ -1,7 +1,9 @@
-//! Nodes that stand still for a moment, as on a host that is paused.
+//! Nodes that stand still for a moment, as on a host that is paused or a disk that is throttled.
 
+use crate::laws::surely;
 use crate::nodes::Cluster;
 use orion_api::admin::Group;
+use std::time::Duration;
 
 /// Whether a heartbeat or a pre-vote is read first afterwards is a race.
 const ROUNDS: usize = 10;
@@ -31,4 +33,17 @@ async fn followers_that_stall_together_keep_their_leader() {
             assert_eq!(group.term, term, "an election in round {round}");
         }
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn followers_whose_flushes_take_a_second_replace_their_leader() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let mut cluster = Cluster::start(dir.path(), 3).await;
+    let leader = cluster.wait_for_leader().await;
+    for node in &cluster.nodes {
+        node.place.delay_flushes(Duration::from_secs(1));
+    }
+    cluster.nodes[leader].kill();
+    let urls = [cluster.nodes[(leader + 1) % 3].url.clone()];
+    surely(&urls, "PRAGMA user_version = 1").await;
 }
