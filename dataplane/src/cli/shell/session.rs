@@ -308,8 +308,8 @@ impl Session {
                 let name = name.parse()?;
                 self.client.create_database(&CreateDatabase::named(name)).await?;
             }
-            Dot::Databases => db::databases(&self.client.all_databases(false).await?).print(out)?,
-            Dot::Metrics => db::metrics(&self.client.metrics().await?).print(out)?,
+            Dot::Databases => db::tables::databases(&self.client.all_databases(false).await?).print(out)?,
+            Dot::Metrics => db::tables::metrics(&self.client.metrics().await?).print(out)?,
             Dot::Tables if self.client.database() == Some(DatabaseName::of_views().as_str()) => {
                 writeln!(out, "{}", views::names().join("\n"))?;
             }
@@ -327,8 +327,8 @@ impl Session {
                 }
             }
             Dot::System(None) => {
-                db::groups(&self.client.list_groups().await?.groups).print(out)?;
-                db::nodes(&self.client.list_nodes().await?).print(out)?;
+                db::tables::groups(&self.client.list_groups().await?.groups).print(out)?;
+                db::tables::nodes(&self.client.list_nodes().await?).print(out)?;
             }
             Dot::System(Some(view)) => {
                 let sql = format!("SELECT * FROM \"{}\"", view.replace('"', "\"\""));

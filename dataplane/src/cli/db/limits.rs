@@ -1,0 +1,85 @@
+//! A database's limits as options of the command line.
+
+use orion_api::admin::{Limits, LimitsChange};
+
+/// A limit, as its option is called.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub(super) enum LimitName {
+    SizeBytes,
+    TransactionBytes,
+    StatementTimeMs,
+    ResultBytes,
+    Streams,
+}
+
+#[derive(Debug, clap::Args)]
+pub(super) struct LimitOptions {
+    /// Largest size.
+    #[arg(long)]
+    size_bytes: Option<u64>,
+    /// Changed pages of one transaction.
+    #[arg(long)]
+    transaction_bytes: Option<u64>,
+    /// Time of all statements of one request.
+    #[arg(long)]
+    statement_time_ms: Option<u64>,
+    /// Result of one request.
+    #[arg(long)]
+    result_bytes: Option<u64>,
+    /// Open streams.
+    #[arg(long)]
+    streams: Option<u64>,
+}
+
+impl LimitOptions {
+    pub(super) fn change(&self, reset: &[LimitName]) -> anyhow::Result<LimitsChange> {
+        let of = |wish: Option<u64>, name| match (wish, reset.contains(&name)) {
+            (Some(_), true) => Err(anyhow::anyhow!(
+                "a limit is both set and reset; say one of the two"
+            )),
+            (None, false) => Ok(None),
+            (wish, _) => Ok(Some(wish)),
+        };
+        Ok(LimitsChange {
+            size_bytes: of(self.size_bytes, LimitName::SizeBytes)?,
+            transaction_bytes: of(self.transaction_bytes, LimitName::TransactionBytes)?,
+            statement_time_ms: of(self.statement_time_ms, LimitName::StatementTimeMs)?,
+            result_bytes: of(self.result_bytes, LimitName::ResultBytes)?,
+            streams: of(self.streams, LimitName::Streams)?,
+        })
+    }
+}
+
+impl From<&LimitOptions> for Limits {
+    fn from(options: &LimitOptions) -> Limits {
+        Limits {
+            size_bytes: options.size_bytes,
+            transaction_bytes: options.transaction_bytes,
+            statement_time_ms: options.statement_time_ms,
+            result_bytes: options.result_bytes,
+            streams: options.streams,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn wishes_that_contradict_each_other_are_refused() {
+        let limits = LimitOptions {
+            size_bytes: Some(1),
+            transaction_bytes: None,
+            statement_time_ms: None,
+            result_bytes: None,
+            streams: None,
+        };
+        let change = limits.change(&[LimitName::Streams]).expect("another one");
+        assert_eq!(
+            (change.size_bytes, change.streams, change.result_bytes),
+            (Some(Some(1)), Some(None), None)
+        );
+        assert!(limits.change(&[LimitName::SizeBytes]).is_err());
+    }
+}

@@ -1,0 +1,140 @@
+//! The admin API's objects as tables, for `orion db` and the shell.
+
+use crate::cli::output::{Rows, size};
+use orion_api::GroupName;
+use orion_api::admin::{Database, Group, Metrics, NodeList};
+
+/// A line for each database.
+pub(in crate::cli) fn databases(all: &[Database]) -> Rows {
+    let mut rows = Rows::new(&["NAME", "STATE", "GROUP", "VERSION", "SIZE", "ID"]);
+    for database in all {
+        rows.add(vec![
+            database.name.to_string(),
+            database.state.as_str().to_owned(),
+            database.group.to_string(),
+            format!("{}.{}", database.epoch, database.version),
+            size(database.size_bytes),
+            database.id.to_string(),
+        ]);
+    }
+    rows
+}
+
+/// A line for each field: one object has room.
+pub(super) fn fields(object: &impl serde::Serialize) -> Rows {
+    let mut rows = Rows::new(&["FIELD", "VALUE"]);
+    flatten(
+        String::new(),
+        &serde_json::to_value(object).unwrap_or_default(),
+        &mut rows,
+    );
+    rows
+}
+
+/// A line for each group.
+pub(in crate::cli) fn groups(all: &[Group]) -> Rows {
+    let mut rows = Rows::new(&[
+        "GROUP",
+        "STATE",
+        "TERM",
+        "LEADER",
+        "MEMBERS",
+        "APPLIED",
+        "COMMITTED",
+        "DATABASES",
+    ]);
+    for group in all {
+        rows.add(vec![
+            group.name.to_string(),
+            match group.ended {
+                true => "ended".to_owned(),
+                false => format!("{:?}", group.state).to_lowercase(),
+            },
+            group.term.to_string(),
+            group
+                .leader
+                .map_or_else(|| "-".into(), |leader| leader.to_string()),
+            group.members.len().to_string(),
+            group.applied_index.to_string(),
+            group.committed_index.to_string(),
+            group.databases.to_string(),
+        ]);
+    }
+    rows
+}
+
+/// A line for each member.
+pub(super) fn members(group: &Group) -> Rows {
+    let mut rows = Rows::new(&[
+        "NODE", "ROLE", "VOTES", "LEADS", "ANSWERS", "LACKS", "FORMAT", "ADDRESS",
+    ]);
+    let yes = |flag: bool| if flag { "yes" } else { "-" }.to_owned();
+    for member in &group.members {
+        let role = serde_json::to_value(member.role).unwrap_or_default();
+        rows.add(vec![
+            member.node.to_string(),
+            role.as_str().unwrap_or_default().to_owned(),
+            yes(member.votes),
+            yes(group.leader == Some(member.node)),
+            // Only the leader knows.
+            member
+                .reachable
+                .map_or("?", |answers| if answers { "yes" } else { "NO" })
+                .to_owned(),
+            member.matched_index.map_or_else(
+                || "-".into(),
+                |matched| group.last_log_index.0.saturating_sub(matched.0).to_string(),
+            ),
+            member.format_level.to_string(),
+            member.address.clone().unwrap_or_else(|| "-".into()),
+        ]);
+    }
+    rows
+}
+
+/// A line for each node.
+pub(in crate::cli) fn nodes(list: &NodeList) -> Rows {
+    let mut rows = Rows::new(&["NODE", "VERSION", "URL", "GROUPS"]);
+    for node in &list.nodes {
+        let groups: Vec<&str> = node.groups.iter().map(GroupName::as_str).collect();
+        rows.add(vec![
+            node.id.to_string(),
+            node.version.clone(),
+            node.url.clone(),
+            groups.join(","),
+        ]);
+    }
+    rows
+}
+
+/// A line for each number, named as in JSON.
+pub(in crate::cli) fn metrics(metrics: &Metrics) -> Rows {
+    let mut rows = Rows::new(&["METRIC", "VALUE"]);
+    let tree = serde_json::to_value(metrics).unwrap_or_default();
+    flatten(String::new(), &tree, &mut rows);
+    rows
+}
+
+fn flatten(path: String, value: &serde_json::Value, rows: &mut Rows) {
+    let below = |key: &str| {
+        if path.is_empty() {
+            key.to_owned()
+        } else {
+            format!("{path}.{key}")
+        }
+    };
+    match value {
+        serde_json::Value::Object(fields) => {
+            for (key, value) in fields {
+                flatten(below(key), value, rows);
+            }
+        }
+        serde_json::Value::Array(items) => {
+            for (index, value) in items.iter().enumerate() {
+                flatten(below(&index.to_string()), value, rows);
+            }
+        }
+        serde_json::Value::String(text) => rows.add(vec![path, text.clone()]),
+        other => rows.add(vec![path, other.to_string()]),
+    }
+}
