@@ -39,10 +39,10 @@ impl Rows {
     }
 
     /// Goes on with another table, whose columns have widths of their own.
-    pub(super) fn then(self, columns: &[&str]) -> Rows {
+    pub(super) fn then(self, next: Rows) -> Rows {
         Rows {
-            above: format!("{}{}\n\n", self.above, self.table.trim_fmt()),
-            ..Rows::new(columns)
+            above: format!("{}{}\n\n{}", self.above, self.table.trim_fmt(), next.above),
+            ..next
         }
     }
 

@@ -370,7 +370,7 @@ fn rows(report: &Report) -> Rows {
     rows.add(line("snapshot", number(report.snapshot_index)));
     rows.add(line("last index", number(report.last_index)));
     rows.add(line("ends", report.ends.clone().unwrap_or_else(|| "-".into())));
-    let mut rows = rows.then(&["DATABASE", "VERSION", "SIZE", "CHECKSUM"]);
+    let mut rows = rows.then(Rows::new(&["DATABASE", "VERSION", "SIZE", "CHECKSUM"]));
     for database in &report.databases {
         rows.add(vec![
             database.name.clone(),

@@ -21,6 +21,11 @@ async fn members_and_leader_are_changed_from_the_command_line() {
 
     let table = groups(&["members", "default"]).await;
     assert!(table.contains("ANSWERS") && !table.contains('?'), "{table}");
+    let table = groups(&["runtime"]).await;
+    assert!(table.contains("default  leader"), "{table}");
+    let table = cluster.nodes[old].db(&["placement", "default"]).await;
+    assert!(table.contains("default  active  default"), "{table}");
+    assert_eq!(table.matches(" voter ").count(), 3, "{table}");
 
     // Each twice: they may be repeated.
     for _ in 0..2 {

@@ -1,6 +1,6 @@
 //! `orion db groups`: replication groups and their members.
 
-use super::tables::{groups, members};
+use super::tables::{groups, members, runtime};
 use crate::cli::output::Format;
 use orion_api::admin::{ChangeMembers, Role};
 use orion_api::client::Client;
@@ -12,6 +12,8 @@ use std::io::Write;
 pub(super) enum Command {
     /// List groups with a member on the node.
     List,
+    /// Show how far the node's log is in each of its groups, and what keeps it from doing its part.
+    Runtime,
     /// Show a group.
     Get {
         /// Its name.
@@ -68,6 +70,10 @@ pub(super) async fn ask(
         Command::List => {
             let all = client.list_groups().await?.groups;
             format.print(&all, |all| groups(all), out)
+        }
+        Command::Runtime => {
+            let all = client.list_groups().await?.groups;
+            format.print(&all, |all| runtime(all), out)
         }
         Command::Get { name } => {
             let group = client.get_group(name).await?;

@@ -18,7 +18,7 @@ use orion_api::hrana::ReadPolicy;
 use orion_api::{DatabaseName, GroupName};
 use std::io::Write;
 use std::path::PathBuf;
-use tables::{databases, fields, metrics, nodes};
+use tables::{Placement, databases, fields, metrics, nodes, placement};
 
 /// Options of `orion db`.
 #[derive(Debug, clap::Args)]
@@ -58,6 +58,11 @@ enum Command {
     },
     /// Show a database.
     Get {
+        /// Its name.
+        name: DatabaseName,
+    },
+    /// Show where a database lives: its group, and that one's members.
+    Placement {
         /// Its name.
         name: DatabaseName,
     },
@@ -187,6 +192,11 @@ async fn ask(client: &Client, command: &Command, format: Format, out: &mut impl 
             format.print(&client.create_database(&wish).await?, fields, out)
         }
         Command::Get { name } => format.print(&client.get_database(name).await?, fields, out),
+        Command::Placement { name } => {
+            let database = client.get_database(name).await?;
+            let group = client.get_group(&database.group).await?;
+            format.print(&Placement { database, group }, placement, out)
+        }
         Command::Import {
             name,
             file,

@@ -46,10 +46,7 @@ pub(in crate::cli) fn groups(all: &[Group]) -> Rows {
     for group in all {
         rows.add(vec![
             group.name.to_string(),
-            match group.ended {
-                true => "ended".to_owned(),
-                false => format!("{:?}", group.state).to_lowercase(),
-            },
+            state(group),
             group.term.to_string(),
             group
                 .leader
@@ -61,6 +58,56 @@ pub(in crate::cli) fn groups(all: &[Group]) -> Rows {
         ]);
     }
     rows
+}
+
+fn state(group: &Group) -> String {
+    match group.ended {
+        true => "ended".to_owned(),
+        false => format!("{:?}", group.state).to_lowercase(),
+    }
+}
+
+/// A line for each group, with the indexes of the member that was asked.
+pub(super) fn runtime(all: &[Group]) -> Rows {
+    let mut rows = Rows::new(&[
+        "GROUP",
+        "STATE",
+        "PURGED",
+        "SNAPSHOT",
+        "APPLIED",
+        "COMMITTED",
+        "LAST",
+        "TROUBLES",
+    ]);
+    for group in all {
+        let troubles = Vec::from_iter(group.troubles.iter().map(|trouble| trouble.message.as_str()));
+        rows.add(vec![
+            group.name.to_string(),
+            state(group),
+            group.purged_index.to_string(),
+            group.snapshot_index.to_string(),
+            group.applied_index.to_string(),
+            group.committed_index.to_string(),
+            group.last_log_index.to_string(),
+            match troubles.is_empty() {
+                true => "-".to_owned(),
+                false => troubles.join("; "),
+            },
+        ]);
+    }
+    rows
+}
+
+/// Where a database lives.
+#[derive(serde::Serialize)]
+pub(super) struct Placement {
+    pub(super) database: Database,
+    pub(super) group: Group,
+}
+
+/// The database's line, and one for each member that has it.
+pub(super) fn placement(placement: &Placement) -> Rows {
+    databases(std::slice::from_ref(&placement.database)).then(members(&placement.group))
 }
 
 /// A line for each member.

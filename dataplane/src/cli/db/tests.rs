@@ -77,3 +77,20 @@ fn one_database_shows_every_field() {
         assert!(text.contains(part), "{text}");
     }
 }
+
+#[test]
+fn the_runtime_of_a_group_says_its_troubles() {
+    let group = serde_json::json!({
+        "name": "eu", "incarnation": 1, "state": "follower", "term": 2, "members": [], "format_level": 1, "databases": 0,
+        "purged_index": 3, "snapshot_index": 4, "applied_index": 5, "committed_index": 6, "last_log_index": 7,
+        "troubles": [{"kind": "disk_full", "message": "no room"}, {"kind": "object_store_denied", "message": "refused"}],
+    });
+    let mut out = Vec::new();
+    let rows = tables::runtime(&[serde_json::from_value(group).expect("a group")]);
+    rows.print(&mut out).expect("memory");
+    assert_eq!(
+        String::from_utf8_lossy(&out),
+        "GROUP  STATE     PURGED  SNAPSHOT  APPLIED  COMMITTED  LAST  TROUBLES\n\
+         eu     follower  3       4         5        6          7     no room; refused\n"
+    );
+}
