@@ -128,6 +128,8 @@ pub mod type_ {
     pub const GROUP_ACCEPTED: &str = "GroupAccepted";
     /// Its name in the group is its own.
     pub const NAME_ACCEPTED: &str = "NameAccepted";
+    /// Its changes get into the object store; only where damage keeps them out.
+    pub const STORED: &str = "Stored";
     /// Its Secret is there.
     pub const SECRET_READY: &str = "SecretReady";
     /// Its Service is there.
@@ -166,6 +168,8 @@ pub mod reason {
     pub const SOURCE_NOT_LOADED: &str = "SourceNotLoaded";
     /// The database is there, and its Secret is made next.
     pub const SECRET_PENDING: &str = "SecretPending";
+    /// What the object store has of it is damaged or gone.
+    pub const CORRUPT: &str = "Corrupt";
     /// The spec asks for what this version cannot do.
     pub const NOT_SUPPORTED: &str = "NotSupported";
     /// It is in another group than the spec names.

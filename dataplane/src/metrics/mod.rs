@@ -269,6 +269,13 @@ impl Numbers {
             "Databases with such changes",
             dirty.len() as u64,
         )?;
+        let corrupt = dirty.iter().filter(|database| database.is_stuck.load(Relaxed));
+        gauge(
+            encoder,
+            "orion_databases_corrupt",
+            "Those of them that this leader cannot store, because their objects are damaged or gone",
+            corrupt.count() as u64,
+        )?;
         gauge(
             encoder,
             "orion_materialization_lag_milliseconds",

@@ -72,16 +72,12 @@ impl NodeAdmin {
     }
 
     fn database(&self, info: DatabaseInfo) -> Database {
-        let is_active = info.dropped_at_ms.is_none();
+        let state = info.state();
         Database {
-            endpoint: is_active.then(|| format!("{}/{}/", self.url, info.name)),
+            endpoint: (state != DatabaseState::Dropped).then(|| format!("{}/{}/", self.url, info.name)),
             id: info.id,
             name: info.name,
-            state: if is_active {
-                DatabaseState::Active
-            } else {
-                DatabaseState::Dropped
-            },
+            state,
             group: info.group,
             epoch: info.epoch,
             version: info.version,

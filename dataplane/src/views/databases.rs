@@ -17,11 +17,7 @@ pub(super) const PLACEMENT: &str = "database_id TEXT, database_name TEXT, group_
 
 pub(super) fn catalog(node: &Node) -> Vec<Vec<Value>> {
     let rows = node.list(true).into_iter().map(|info| {
-        let state = match (info.dropped_at_ms, info.purged_at_ms) {
-            (_, Some(_)) => "purged",
-            (Some(_), None) => "dropped",
-            (None, None) => "active",
-        };
+        let state = info.purged_at_ms.map_or(info.state().as_str(), |_| "purged");
         let updated = info.purged_at_ms.or(info.dropped_at_ms);
         vec![
             text(info.id),

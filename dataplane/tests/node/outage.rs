@@ -12,7 +12,7 @@ use crate::running::{PATIENCE, Running, config};
 use crate::s3::{S3Server, Trouble};
 use futures::future::join_all;
 use orion::config::Config;
-use orion_api::admin::{Group, RaftState};
+use orion_api::admin::{DatabaseState, Group, RaftState};
 use orion_api::{Code, Kind, Value};
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -326,6 +326,46 @@ async fn a_lost_base_is_not_begun_anew() {
         .expect("starts again");
     node.materialized().await;
     oracle.check(&node, "mounted again").await;
+    node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_database_is_said_to_be_corrupt_until_its_objects_are_back() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let start = async || {
+        Running::start(config(dir.path(), SETTINGS))
+            .await
+            .expect("starts")
+    };
+    let node = start().await;
+    let app = node.create("app").await;
+    node.run("app", "CREATE TABLE t AS SELECT 1 AS v")
+        .await
+        .expect("written");
+    node.materialized().await;
+    // Its base is not open any more, and its pages are cached.
+    node.stop().await;
+    let node = start().await;
+    node.run("app", "SELECT * FROM t").await.expect("read");
+    let says = async |state, gauge: &str| {
+        let said = async {
+            while node.client.get_database(&app.name).await.expect("there").state != state {
+                tokio::time::sleep(Duration::from_millis(20)).await;
+            }
+        };
+        tokio::time::timeout(PATIENCE, said).await.expect(gauge);
+        let metrics = node.client.text("/metrics").await.expect("it answers");
+        assert!(metrics.lines().any(|line| line == gauge), "{gauge}");
+    };
+    let (objects, aside) = (dir.path().join("objects/db"), dir.path().join("aside"));
+    std::fs::rename(&objects, &aside).expect("moved aside");
+    node.run("app", "INSERT INTO t VALUES (2)")
+        .await
+        .expect("written");
+    says(DatabaseState::Corrupt, "orion_databases_corrupt 1").await;
+    std::fs::rename(&aside, &objects).expect("brought back");
+    says(DatabaseState::Active, "orion_databases_corrupt 0").await;
+    node.materialized().await;
     node.stop().await;
 }
 

@@ -159,8 +159,15 @@ impl<'a> Planner<'a> {
                 );
             }
         }
-        if made.state != DatabaseState::Active {
-            self.phase = Phase::Degraded;
+        match made.state {
+            DatabaseState::Active => {}
+            DatabaseState::Corrupt => self.stop(
+                Phase::Degraded,
+                condition::STORED,
+                reason::CORRUPT,
+                "its objects are damaged or gone, so it takes no writes; the leader's log says which",
+            ),
+            _ => self.phase = Phase::Degraded,
         }
         let keys = self.observed.token_keys.clone();
         let keys = ChangeDatabase {

@@ -163,7 +163,7 @@ impl Look<'_> {
     pub(super) async fn rotate(&mut self) -> Result<Option<Duration>, Error> {
         let status = self.database.status.as_ref();
         let own = status.and_then(|status| status.database_id.as_deref());
-        let is_own = |made: &Made| own == Some(&made.id.to_string()) && made.state == DatabaseState::Active;
+        let is_own = |made: &Made| own == Some(&made.id.to_string()) && made.state != DatabaseState::Dropped;
         let may_change = self.database.metadata.deletion_timestamp.is_none()
             && self.made().is_some_and(is_own)
             && self.group.as_deref().is_some_and(knows_keys);

@@ -891,3 +891,23 @@ fn a_source_that_cannot_be_had_is_said_and_nothing_is_made() {
     let plan = plan(&observed(adopts, Seen::Known(Some(made(ID)))));
     assert!(plan.actions.is_empty(), "{:?}", plan.actions);
 }
+
+#[test]
+fn a_database_with_damaged_objects_says_so_and_keeps_its_secret() {
+    let damaged = Made {
+        state: DatabaseState::Corrupt,
+        ..made(ID)
+    };
+    let mut seen = observed(with_id(database(json!({})), ID), Seen::Known(Some(damaged)));
+    let said = plan(&seen);
+    assert_eq!(
+        (said.status.phase, ready_reason(&said)),
+        (Some(Phase::Degraded), reason::CORRUPT)
+    );
+    seen.database.status = Some(said.status);
+    let healed = plan(&observed(seen.database.clone(), Seen::Known(Some(made(ID)))));
+    assert_eq!(ready_reason(&healed), reason::AS_WISHED);
+    assert!(find(&healed.status.conditions, condition::STORED).is_none());
+    seen.objects.as_mut().expect("seen").are_right = false;
+    assert_eq!(plan(&seen).actions, [DatabaseAction::ApplyObjects]);
+}

@@ -100,7 +100,8 @@ pub enum DatabaseState {
     Released,
     /// Dropped: a tombstone, until a week after its objects are purged.
     Dropped,
-    /// Data of it failed a check: not served.
+    /// The leader cannot add to what the object store has of it, which is damaged or gone. Sound pages are served;
+    /// writes are refused. Other members do not know.
     Corrupt,
 }
 

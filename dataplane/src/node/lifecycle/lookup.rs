@@ -6,6 +6,7 @@ use crate::group::{self, State};
 use crate::node::Hosted;
 use crate::overlay::{self, Snapshot, Walk, WalkError};
 use crate::page::Checksum;
+use orion_api::admin::DatabaseState;
 use orion_api::{DatabaseId, DatabaseName, Epoch, GroupName, Version};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -41,6 +42,17 @@ pub struct DatabaseInfo {
     pub token_keys: Option<Arc<TokenKeys>>,
     /// How fresh its reads are, and how long its objects stay.
     pub policy: Policy,
+}
+
+impl DatabaseInfo {
+    /// What can be done with it, as far as this node knows.
+    pub fn state(&self) -> DatabaseState {
+        match (self.dropped_at_ms, self.is_stuck) {
+            (Some(_), _) => DatabaseState::Dropped,
+            (None, true) => DatabaseState::Corrupt,
+            (None, false) => DatabaseState::Active,
+        }
+    }
 }
 
 /// The pages of a version, summed up.

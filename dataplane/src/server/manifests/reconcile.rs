@@ -341,7 +341,7 @@ impl Reconciler {
         fail::fail_point!("manifests::after_act");
         match made {
             Ok(made) => {
-                if is_create && made.state == DatabaseState::Active {
+                if is_create && made.state != DatabaseState::Dropped {
                     // From now on it is this object's, by its id.
                     let status = observed.database.status.get_or_insert_default();
                     status.database_id = Some(made.id.to_string());
