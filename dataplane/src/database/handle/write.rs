@@ -5,12 +5,12 @@ use crate::database::deadline::{OfCommit, PARTS};
 use crate::database::hints::Unit;
 use crate::database::queue::disk_full;
 use crate::database::request::{Erased, GivenUp, Phase, Reply, Request, Ticket, Wait};
-use crate::database::{Error, RequestOptions, Work, WorkResult};
+use crate::database::{Error, Finished, RequestOptions, Work, WorkResult};
 use crate::group;
 use crate::pause::Urgent;
 use orion_api::Code;
 use std::sync::atomic::Ordering;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
 
 impl Database {
@@ -55,17 +55,31 @@ impl Database {
         self.check_leads()?;
         self.wait_to_write(options).await?;
         let mut first_return = None;
-        loop {
+        let no_room = loop {
             self.check_leads()?;
-            self.wait_for_room().await?;
+            if let Err(no_room) = self.wait_for_room().await {
+                break no_room;
+            }
             work = match self.queue_up(work, unit, options).await? {
                 Reply::Finished(finished) => return Ok(finished),
                 Reply::NoRoom(work) => work,
             };
             if first_return.get_or_insert_with(Instant::now).elapsed() > self.options.commit_deadline {
-                return Err(overloaded());
+                break overloaded();
             }
-        }
+        };
+        // Else the successor may have room, and records that are not here.
+        self.check_leads()?;
+        let replayed = match &options.idempotency {
+            Some(key) => Box::pin(self.queue.replay(key)).await?,
+            None => None,
+        };
+        Ok(Finished {
+            work,
+            seen: self.position(),
+            staleness: Duration::ZERO,
+            idempotency: Some(replayed.ok_or(no_room)?),
+        })
     }
 
     async fn queue_up<W: Work>(

@@ -34,26 +34,59 @@ impl Queue {
     pub(in crate::database) async fn look_up(&self, key: &IdempotencyKey) -> Result<Box<Key>, Error> {
         let (record, asked) = (idempotency::record_key(key), key.clone());
         let (in_memory, snapshot) = self.in_memory(&record);
-        let checkpoint = snapshot.checkpoint.as_deref().copied();
-        let counted = snapshot.expiries.clone();
-        // It is not held while the object store is asked.
-        drop(snapshot);
-        let mut stored = None;
-        if let (None, Some(checkpoint)) = (in_memory, checkpoint) {
-            let value = self
-                .group
-                .pages
-                .stored_record(&checkpoint, &record, &counted, now_ms())
-                .await;
-            let value = value.map_err(|error| Error::read(&error))?;
-            let is_small = value.as_ref().is_none_or(|value| value.len() as u64 <= GRAIN);
-            stored = is_small.then_some((checkpoint, value));
-        }
+        let stored = match in_memory {
+            Some(_) => None,
+            None => self.in_base(snapshot, &record).await?,
+        };
+        let stored =
+            stored.filter(|(_, value)| value.as_ref().is_none_or(|value| value.len() as u64 <= GRAIN));
         Ok(Box::new(Key {
             asked,
             record,
             stored,
         }))
+    }
+
+    /// What an earlier request with this key left, for one that has no room to join the line.
+    ///
+    /// INVARIANT: who repeats a write is not told that nothing was applied, where it was or is on its way through Raft. Tested by `a_reply_is_replayed_without_room`
+    /// and `without_room_the_outcome_of_a_key_on_its_way_is_unknown`.
+    /// LIMIT: a twin that still waits in line or runs has no record yet.
+    pub(in crate::database) async fn replay(&self, key: &IdempotencyKey) -> Result<Option<Recorded>, Error> {
+        let record = idempotency::record_key(key);
+        let (in_memory, snapshot) = self.in_memory(&record);
+        if in_memory.as_ref() != snapshot.record(&record).map(|applied| &applied.value) {
+            let message = "an earlier request with this idempotency key is not confirmed yet; it may or may not be applied";
+            return Err(Error::new(Code::CommitUnknown, message));
+        }
+        let stored = match in_memory {
+            Some(value) => Some(value),
+            None => self
+                .in_base(snapshot, &record)
+                .await?
+                .and_then(|(_, value)| value),
+        };
+        self.recall(key, stored)
+    }
+
+    /// What the base of this version has under a key, and its checkpoint; None where there is no base yet.
+    async fn in_base(
+        &self,
+        snapshot: Arc<Snapshot>,
+        record: &Bytes,
+    ) -> Result<Option<(Checkpoint, Option<Bytes>)>, Error> {
+        let Some(checkpoint) = snapshot.checkpoint.as_deref().copied() else {
+            return Ok(None);
+        };
+        let counted = snapshot.expiries.clone();
+        // It is not held while the object store is asked.
+        drop(snapshot);
+        let read = self
+            .group
+            .pages
+            .stored_record(&checkpoint, record, &counted, now_ms());
+        let value = read.await.map_err(|error| Error::read(&error))?;
+        Ok(Some((checkpoint, value)))
     }
 
     /// A record that is on its way or in the overlay, empty if it was deleted; and the version whose base has it otherwise.
@@ -66,14 +99,8 @@ impl Queue {
 
     /// What an earlier request with this key left; None for a new key that there is room for.
     pub(super) fn admit_key(&self, key: &Key) -> Result<Option<Recorded>, Error> {
-        let recorded = self.recorded(key).inspect_err(|error| {
-            if error.code == Code::IdempotencyConflict {
-                self.counters.keys_conflicts.fetch_add(1, Ordering::Relaxed);
-            }
-        })?;
-        if recorded.is_some() {
-            self.counters.keys_reused.fetch_add(1, Ordering::Relaxed);
-        } else {
+        let recorded = self.recorded(key)?;
+        if recorded.is_none() {
             self.check_room_for_a_key()?;
         }
         Ok(recorded)
@@ -87,7 +114,7 @@ impl Queue {
         let (in_memory, snapshot) = self.in_memory(&key.record);
         let lacks = |at: &Arc<Checkpoint>| self.group.pages.stored_keys.lacks(at, &key.record);
         let stored = match (in_memory, &key.stored) {
-            (Some(value), _) => Some(value).filter(|value| !value.is_empty()),
+            (Some(value), _) => Some(value),
             (None, Some((at, value))) if snapshot.checkpoint.as_deref() == Some(at) => value.clone(),
             (None, _) if snapshot.checkpoint.as_ref().is_some_and(lacks) => None,
             (None, _) => {
@@ -95,10 +122,22 @@ impl Queue {
                 read.map_err(|error| Error::read(&error))?
             }
         };
-        stored
-            .map(|value| idempotency::recall(&key.asked, &value))
-            .transpose()
-            .map(Option::flatten)
+        self.recall(&key.asked, stored)
+    }
+
+    /// What the record that is `stored` under a key says to this request. Counts replays and conflicts.
+    fn recall(&self, key: &IdempotencyKey, stored: Option<Bytes>) -> Result<Option<Recorded>, Error> {
+        let Some(value) = stored.filter(|value| !value.is_empty()) else {
+            return Ok(None);
+        };
+        let recalled = idempotency::recall(key, &value);
+        let counter = match &recalled {
+            Ok(Some(_)) => &self.counters.keys_reused,
+            Err(error) if error.code == Code::IdempotencyConflict => &self.counters.keys_conflicts,
+            _ => return recalled,
+        };
+        counter.fetch_add(1, Ordering::Relaxed);
+        recalled
     }
 
     /// INVARIANT: what is refused is a new key, and never is a key dropped early to make room

@@ -390,3 +390,46 @@ async fn a_key_that_reaches_the_base_while_its_twin_waits_is_found() {
     assert_eq!(setup.number("SELECT count(*) FROM t").await, 1);
     setup.node.stop().await;
 }
+
+#[cfg(feature = "failpoints")]
+#[tokio::test(flavor = "multi_thread")]
+async fn a_reply_is_replayed_without_room() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let setup = Setup::start(dir.path(), |_| {}).await;
+    let database = &setup.database;
+    keyed(database, "in the base", 1, INSERT).await.expect("it runs");
+    setup.materialize().await;
+    keyed(database, "in the overlay", 1, INSERT)
+        .await
+        .expect("it runs");
+    // The first segment is smaller than the reserve.
+    let full = crate::failpoints::Fault::inject("log::no_spare", "return", dir.path());
+    let told = async |key, hash| {
+        let ran = keyed(database, key, hash, INSERT).await;
+        ran.map(|ran| ran.idempotency).map_err(|error| error.code)
+    };
+    assert_eq!(told("new", 1).await, Err(Code::Overloaded));
+    for (key, reply) in [("in the base", "[Some(1)]"), ("in the overlay", "[Some(2)]")] {
+        assert_eq!(told(key, 1).await, Ok(Some(Recorded::Replayed(reply.into()))));
+        assert_eq!(told(key, 2).await, Err(Code::IdempotencyConflict));
+    }
+    drop(full);
+    assert_eq!(setup.number("SELECT count(*) FROM t").await, 2);
+    setup.node.stop().await;
+}
+
+#[cfg(feature = "failpoints")]
+#[tokio::test(flavor = "multi_thread")]
+async fn without_room_the_outcome_of_a_key_on_its_way_is_unknown() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let setup = Setup::start(dir.path(), |_| {}).await;
+    let stalls = crate::failpoints::Fault::inject("log::sync_error", "pause", dir.path());
+    let first = send(&setup);
+    until("it is proposed", || setup.node.home.group.on_their_way() == 1).await;
+    fail::cfg("log::no_spare", "return").expect("the disk is full too");
+    let again = keyed(&setup.database, "k", 1, INSERT).await;
+    drop(stalls.turn_into("log::no_spare", "off"));
+    assert_eq!(again.err().map(|error| error.code), Some(Code::CommitUnknown));
+    assert_eq!(recorded(first).await, Some(Recorded::Stored));
+    setup.node.stop().await;
+}
