@@ -12,7 +12,7 @@ use std::time::Duration;
 pub enum Kind {
     /// Another writer was opened later. Drop this one and begin again from the barrier.
     Fenced,
-    /// Stored content is damaged or missing. Never served; heal from another member or the archive.
+    /// Stored content is damaged or missing. Never served, and not repaired: a person must bring the object back.
     Corrupt,
     /// The checkpoint or the whole base is gone. Use a newer checkpoint.
     NotFound,

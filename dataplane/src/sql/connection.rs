@@ -481,7 +481,7 @@ impl Connection {
         self.link.take_wants_patience()
     }
 
-    /// Since the last call a statement failed because the object store did not give it a page.
+    /// Since the last call a statement failed because the object store did not give it a sound page.
     pub fn take_lacked_page(&mut self) -> bool {
         self.link.take_lacked_page()
     }

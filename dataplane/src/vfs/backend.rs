@@ -70,7 +70,7 @@ pub enum Refusal {
 /// Why a page could not be had.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum ReadError {
-    /// Its checksum does not match, here and wherever it could be healed from.
+    /// Its checksum does not match.
     #[error("page {page} is corrupt: {detail}")]
     Corrupt {
         /// The page.

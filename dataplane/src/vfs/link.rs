@@ -240,7 +240,10 @@ impl Link {
         if matches!(fault, Fault::Read(ReadError::WouldWait { .. })) {
             self.set_wants_patience();
         }
-        if matches!(fault, Fault::Read(ReadError::Unavailable { .. })) {
+        if matches!(
+            fault,
+            Fault::Read(ReadError::Unavailable { .. } | ReadError::Corrupt { .. })
+        ) {
             self.lacked_page.store(true, Ordering::Relaxed);
         }
         // The first failure is the reason; what follows while SQLite rolls back is its consequence.

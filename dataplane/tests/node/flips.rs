@@ -252,7 +252,7 @@ impl std::fmt::Display for Flip {
     }
 }
 
-fn find_files(dir: &Path, files: &mut Vec<PathBuf>) {
+pub fn find_files(dir: &Path, files: &mut Vec<PathBuf>) {
     for entry in std::fs::read_dir(dir).expect("a folder") {
         let path = entry.expect("an entry").path();
         match path.is_dir() {

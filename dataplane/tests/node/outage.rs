@@ -397,6 +397,34 @@ async fn voters(dir: &Path, many: usize) -> Vec<(Running, S3Server)> {
     nodes
 }
 
+/// Three voters. The last needs the object store to read `app`.
+async fn with_a_cold_database(dir: &Path) -> Vec<(Running, S3Server)> {
+    let nodes = voters(dir, 3).await;
+    let ((leader, _), (follower, _)) = (&nodes[0], &nodes[2]);
+    leader.create("app").await;
+    let larger_than_the_cache = "CREATE TABLE t AS SELECT randomblob(3000000) AS v";
+    leader.run("app", larger_than_the_cache).await.expect("written");
+    follower.run("app", "SELECT 1").await.expect("it has all");
+    follower.materialized().await;
+    nodes
+}
+
+/// Flips bits all over the middle of each, and not in the index at its end.
+fn damage_large_tables(dir: &Path) {
+    let mut files = Vec::new();
+    crate::flips::find_files(dir, &mut files);
+    for path in files
+        .iter()
+        .filter(|path| path.extension() == Some("sst".as_ref()))
+    {
+        let mut bytes = std::fs::read(path).expect("a table");
+        if let Some(middle) = bytes.get_mut(500_000..2_500_000) {
+            middle.iter_mut().step_by(10_000).for_each(|byte| *byte ^= 1);
+            std::fs::write(path, bytes).expect("written");
+        }
+    }
+}
+
 fn hangs() -> Trouble {
     Trouble {
         hung: 1000,
@@ -432,15 +460,27 @@ async fn a_leader_that_stops_or_leaves_hands_over_to_who_has_the_store() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_follower_that_gets_damaged_pages_leaves_the_read_to_the_leader() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let nodes = with_a_cold_database(dir.path()).await;
+    damage_large_tables(&dir.path().join("objects"));
+    let follower = &nodes[2].0;
+    // The leader has the blocks that it wrote in SlateDB's cache.
+    let read = follower.run("app", "SELECT length(hex(v)) FROM t").await;
+    assert_eq!(read.expect("from the leader"), [[Value::Integer(6_000_000)]]);
+    let metrics = follower.client.text("/metrics").await.expect("it answers");
+    let met = r#"orion_statement_errors_total{code="SQLITE_CORRUPT"} 1"#;
+    assert!(metrics.contains(met), "{metrics}");
+    for (node, _way) in nodes {
+        node.stop().await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_follower_that_alone_has_no_store_soon_passes_cold_reads_on_at_once() {
     let dir = tempfile::tempdir().expect("a folder");
-    let nodes = voters(dir.path(), 3).await;
-    let ((leader, _), (follower, way)) = (&nodes[0], &nodes[2]);
-    leader.create("app").await;
-    let larger_than_the_cache = "CREATE TABLE t AS SELECT randomblob(3000000) AS v";
-    leader.run("app", larger_than_the_cache).await.expect("written");
-    follower.run("app", "SELECT 1").await.expect("it has all");
-    follower.materialized().await;
+    let nodes = with_a_cold_database(dir.path()).await;
+    let (follower, way) = &nodes[2];
     way.make(hangs());
     let read = || follower.run("app", "SELECT length(hex(v)) FROM t");
     read().await.expect("after the time-out");

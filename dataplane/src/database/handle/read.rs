@@ -40,7 +40,11 @@ impl Database {
             let run = |connection: &mut Connection| resume(connection, &mut work);
             let progress = briefly(&mut reader.connection, &reader.backend, until, run);
             let version = reader.backend.read_version();
+            let lacked_page = reader.connection.take_lacked_page();
             self.readers.give_back(reader);
+            if lacked_page && let Some(leader) = self.leader_elsewhere() {
+                return Err(no_page(leader));
+            }
             if progress != Progress::NeedsPatience {
                 self.queue.allowance.note_served(&self.counters.crowd);
                 return Ok(self.read_ended(work, progress, version));
@@ -85,7 +89,7 @@ impl Database {
         let lacked_page = match &read {
             Ok((.., lacked_page)) => *lacked_page,
             // Opening reads pages too.
-            Err(error) => error.code == Code::Unavailable,
+            Err(error) => matches!(error.code, Code::Unavailable | Code::Corrupt),
         };
         // The leader may have it: in its cache, or in a newer checkpoint where this member lags so far that its own is gone.
         if lacked_page && let Some(leader) = self.leader_elsewhere() {
@@ -129,7 +133,7 @@ impl Database {
 }
 
 fn no_page(leader: Elsewhere) -> Error {
-    let message = "this member could not read a page from the object store; nothing was done";
+    let message = "this member could not read a sound page from the object store; nothing was done";
     Error {
         elsewhere: Some(leader),
         ..Error::new(Code::Unavailable, message)
