@@ -4,7 +4,7 @@
 
 use super::Group;
 use super::leadership::ANSWER;
-use super::membership::{Metrics, voters};
+use super::membership::{Metrics, is_majority, voters};
 use orion_api::NodeId;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -72,8 +72,7 @@ impl Group {
         if !self.serves() || self.has_disk_room() {
             return;
         }
-        let (voters, able) = (voters(&self.metrics()), self.reachable_with_room().len());
-        if 2 * able > voters.len() && self.hand_over().await {
+        if is_majority(&self.metrics(), self.reachable_with_room().len()) && self.hand_over().await {
             tracing::warn!(group = %self.name, "the disk is full: another node leads now");
         }
     }

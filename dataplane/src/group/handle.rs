@@ -128,6 +128,8 @@ pub(crate) struct Group {
     pub(super) committed_below: u64,
     /// Bytes applied when the newest local snapshot was taken.
     pub(super) snapshot_bytes: AtomicU64,
+    /// When one was last made small for another member (`newcomers.rs`).
+    pub(super) made_small: parking_lot::Mutex<Option<Instant>>,
 }
 
 impl std::fmt::Debug for Group {
@@ -249,6 +251,7 @@ impl Group {
             assent: Assent::new(),
             written_late: parking_lot::Mutex::default(),
             snapshot_bytes: AtomicU64::new(0),
+            made_small: parking_lot::Mutex::default(),
             deferred: peers.is_some().then(Arc::default),
             peers,
             options,

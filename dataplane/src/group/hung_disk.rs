@@ -8,7 +8,7 @@
 //! LIMIT: until its disk answers, it passes requests on to its successor, also if that one leads no more.
 
 use super::Group;
-use super::membership::voters;
+use super::membership::is_majority;
 use crate::entry::{Archived, Kind, Proposal};
 use crate::log::HANG;
 use orion_api::NodeId;
@@ -47,7 +47,7 @@ impl Group {
         let write = self.those_that_write(LOOK).await;
         let mut able = self.reachable_with_room();
         able.retain(|node| write.contains(node) || !wrote.contains(node));
-        able.iter().any(|node| write.contains(node)) && 2 * able.len() > voters(&self.metrics()).len()
+        able.iter().any(|node| write.contains(node)) && is_majority(&self.metrics(), able.len())
     }
 
     /// The members that have a new entry after so long.

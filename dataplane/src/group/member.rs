@@ -140,6 +140,10 @@ impl Member for Group {
         transferred.map_err(|error| gone(&error))
     }
 
+    async fn shrink_snapshot(&self) -> bool {
+        self.receive_again().await
+    }
+
     /// INVARIANT: Raft gets no damaged one: it would take it for a disk that fails, and end. Tested by
     /// `a_flipped_bit_in_a_local_snapshot_is_corruption_and_never_another_state`.
     async fn install(&self, vote: Vote, file: SnapshotFile) -> Result<SnapshotResponse<Types>, Gone> {

@@ -47,6 +47,11 @@ pub(super) fn voters(metrics: &Metrics) -> BTreeSet<u64> {
     metrics.membership_config.membership().voter_ids().collect()
 }
 
+/// Whether so many are more than half of them.
+pub(super) fn is_majority(metrics: &Metrics, many: usize) -> bool {
+    2 * many > voters(metrics).len()
+}
+
 /// Old voters and new ones must agree.
 fn is_joint(metrics: &Metrics) -> bool {
     metrics.membership_config.membership().get_joint_config().len() > 1

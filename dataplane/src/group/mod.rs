@@ -20,6 +20,7 @@ mod leadership;
 mod machine;
 mod member;
 mod membership;
+mod newcomers;
 mod objects;
 mod read_index;
 #[cfg(test)]

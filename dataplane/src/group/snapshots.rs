@@ -2,7 +2,6 @@
 
 use super::{Error, Group};
 use crate::backoff::Backoff;
-use crate::pause::Urgent;
 use orion_api::NodeId;
 use std::convert::identity;
 use std::sync::Arc;
@@ -10,15 +9,6 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
-
-/// Log and local snapshot, or overlays, that a new member is sent as they are.
-const NEWCOMER_BYTES: u64 = 1 << 20;
-
-/// How long it waits for the rest to reach the object store. Well within the time that it waits for an answer.
-const NEWCOMER_FLUSH: Duration = Duration::from_secs(3);
-
-/// And then for a local snapshot; both together are within that time too.
-const NEWCOMER_SNAPSHOT: Duration = Duration::from_secs(5);
 
 /// See [`Options::snapshot_log_bytes`]; bounds what is replayed at a start.
 const LARGE_OVERLAYS: u64 = 4;
@@ -195,7 +185,7 @@ impl Group {
     /// `a_newcomer_makes_no_gap_in_the_archive`.
     ///
     /// LIMIT: `archive_log_bytes_max` of log, whatever becomes of the archive.
-    async fn purge(&self, upto: u64, pace: impl FnOnce(u64) -> u64) {
+    pub(super) async fn purge(&self, upto: u64, pace: impl FnOnce(u64) -> u64) {
         let upto = pace(match self.options.archive_log_bytes_max {
             Some(bytes) if self.log.is_writable() => {
                 let archived = self.archived_below().saturating_sub(1);
@@ -216,45 +206,6 @@ impl Group {
             true => upto.min(self.log.index_before(self.options.member_lag_bytes_max)),
             false => upto,
         });
-    }
-
-    /// Before a member is taken in that has nothing: what it is to be sent is a local snapshot, which has no page that is in the
-    /// object store, and not a long log of pages. Who lags behind now is sent the same.
-    /// As long as nothing at all is archived, or no snapshot is written in time, the log stays and is what is sent.
-    pub(super) async fn receive_newcomer(&self) {
-        let stored = std::fs::metadata(&self.snapshot_path).map_or(0, |file| file.len());
-        if self.log.bytes() + stored <= NEWCOMER_BYTES {
-            return;
-        }
-        let _urgent = Urgent::new();
-        // Without the object store it is sent the overlays.
-        let _ = tokio::time::timeout(NEWCOMER_FLUSH, self.flush_overlays(NEWCOMER_BYTES)).await;
-        if let Ok(Ok(())) = tokio::time::timeout(NEWCOMER_SNAPSHOT, self.snapshot()).await {
-            let newest = self.metrics().snapshot;
-            self.purge(newest.map_or(0, |id| id.index), identity).await;
-        }
-    }
-
-    /// Has what is applied now materialized, but for the smallest overlays of at most `bytes_left` together, and waits for that.
-    async fn flush_overlays(&self, bytes_left: u64) {
-        let mut dirty = self.catalog.dirty();
-        dirty.sort_by_cached_key(|database| database.published.load().overlay_bytes);
-        let (mut bytes, mut asked) = (0, Vec::new());
-        for database in dirty {
-            let snapshot = database.published.load_full();
-            bytes += snapshot.overlay_bytes;
-            if bytes > bytes_left {
-                self.catalog.ask_for_materialization(database.id);
-                asked.push((database, snapshot.version));
-            }
-        }
-        for (database, version) in asked {
-            let is_stored = || {
-                let stored = database.published.load().checkpoint.as_ref().map(|at| at.version);
-                stored >= Some(version) || !database.is_active()
-            };
-            self.wait_applied(is_stored).await;
-        }
     }
 
     /// Writes a local snapshot now and waits for it.

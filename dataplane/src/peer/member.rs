@@ -54,6 +54,9 @@ pub(crate) trait Member: Send + Sync {
         request: TransferLeaderRequest<Types>,
     ) -> Result<TransferLeaderResponse<Types>, Gone>;
 
+    /// As the leader, before a member is sent its snapshot: writes a smaller one, if that pays. True if it did.
+    async fn shrink_snapshot(&self) -> bool;
+
     /// Takes over a snapshot that arrived in `file`.
     async fn install(&self, vote: Vote, file: SnapshotFile) -> Result<SnapshotResponse<Types>, Gone>;
 

@@ -71,6 +71,7 @@ impl RaftNetworkFactory<Types> for Network {
             network: self.clone(),
             target: NodeId(target),
             broken: Arc::default(),
+            may_shrink: true,
         }
     }
 }
@@ -82,6 +83,8 @@ pub(crate) struct Connection {
     target: NodeId,
     /// When a stream to it last broke. openraft begins the next one at once.
     broken: Arc<Mutex<Option<Instant>>>,
+    /// openraft has a connection for each snapshot, with all of its attempts. It is made smaller once.
+    may_shrink: bool,
 }
 
 type CallError = RPCError<Types>;
@@ -183,6 +186,18 @@ impl Connection {
         let SnapshotTaken { vote } = taken.map_err(|status| unreachable(&status))?.into_inner();
         let vote = vote.ok_or_else(|| NetworkError::new(&Malformed("answer to a snapshot")))?;
         Ok(SnapshotResponse::new(vote.into()))
+    }
+
+    /// Whether this node has replaced its snapshot by a smaller one. Not while the member is away: it would be old by its return.
+    async fn shrinks_snapshot(&mut self) -> bool {
+        let Some(own) = self.network.peers.member(self.network.group.as_str()) else {
+            return false;
+        };
+        if !self.may_shrink || !self.is_there().await {
+            return false;
+        }
+        self.may_shrink = false;
+        own.shrink_snapshot().await
     }
 
     /// After a snapshot that was not taken.
@@ -342,6 +357,10 @@ impl RaftNetworkV2<Types> for Connection {
         _option: RPCOption,
     ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
         let attempt = async {
+            if self.shrinks_snapshot().await {
+                // After this kind of error openraft reads the newest one, at once.
+                return Err(NetworkError::new(&AnyError::error("there is a smaller snapshot now")).into());
+            }
             let sent = self.send_snapshot(&vote, &snapshot.snapshot).await;
             if sent.is_err() {
                 self.until_worth_another(&snapshot.snapshot).await;

@@ -512,6 +512,10 @@ impl Member for InIncarnation {
         nothing()
     }
 
+    async fn shrink_snapshot(&self) -> bool {
+        false
+    }
+
     async fn install(&self, _: Vote, _: SnapshotFile) -> Result<SnapshotResponse<Types>, Gone> {
         nothing()
     }

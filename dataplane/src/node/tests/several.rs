@@ -375,6 +375,53 @@ async fn nobody_too_old_joins_while_the_level_is_raised_for_a_client_that_left()
     node.stop().await;
 }
 
+/// Of entries and snapshots, to all other members.
+fn sent_bytes(node: &Node) -> u64 {
+    let counters = &node.peers().expect("several").counters;
+    let both = [&counters.entries, &counters.snapshots].into_iter();
+    both.map(|counter| counter.load(std::sync::atomic::Ordering::Relaxed))
+        .sum()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_member_that_was_away_for_long_is_sent_no_pages() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let addresses = [free_address(), free_address(), free_address()];
+    let options = |number| Options {
+        snapshot_age: Duration::ZERO,
+        ..options_of(dir.path(), &addresses, number)
+    };
+    let mut nodes = group_of((0..3).map(options)).await;
+    nodes.pop().expect("the third").stop().await;
+    let first = Arc::clone(leader(&nodes).await);
+    first
+        .create(None, "app", Default::default(), None)
+        .await
+        .expect("created");
+    super::run(
+        &first,
+        "app",
+        &["CREATE TABLE t AS SELECT randomblob(4000000) AS v"],
+    )
+    .await;
+    let group = &first.home.group;
+    let written = group.applied_index().0;
+    until("the log is gone", || {
+        group.metrics().purged.is_some_and(|id| id.index >= written)
+    })
+    .await;
+    assert!(group.catalog.overlay_bytes() > 4_000_000);
+    let before = sent_bytes(&first);
+    nodes.push(start(dir.path(), &addresses, 2).await);
+    wait(&nodes[2], "it has all", || {
+        nodes[2].home.group.applied_index().0 >= written
+    })
+    .await;
+    let sent = sent_bytes(&first) - before;
+    assert!(sent < 1 << 20, "{sent} bytes for 4 MB of pages");
+    stop(nodes).await;
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_new_member_is_sent_no_log_of_pages() {
     let dir = tempfile::tempdir().expect("a folder");
@@ -397,15 +444,7 @@ async fn a_new_member_is_sent_no_log_of_pages() {
         first.home.group.archived_below() > 1
     })
     .await;
-    let peers = first.peers().expect("several");
-    let sent = || {
-        let counters = [&peers.counters.entries, &peers.counters.snapshots];
-        counters
-            .map(|counter| counter.load(std::sync::atomic::Ordering::Relaxed))
-            .iter()
-            .sum::<u64>()
-    };
-    let before = sent();
+    let before = sent_bytes(&first);
     nodes.push(start(dir.path(), &addresses, 2).await);
     wait(&nodes[2], "it votes", || {
         let metrics = nodes[2].home.group.metrics();
@@ -414,7 +453,7 @@ async fn a_new_member_is_sent_no_log_of_pages() {
     .await;
     let catalog = &nodes[2].home.group.catalog;
     wait(&nodes[2], "it has the database", || catalog.find("app").is_some()).await;
-    let sent = sent() - before;
+    let sent = sent_bytes(&first) - before;
     assert!(sent < 1 << 20, "{sent} bytes for 4 MB of pages");
     stop(nodes).await;
 }
