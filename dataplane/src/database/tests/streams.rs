@@ -244,7 +244,12 @@ async fn a_pinned_reader_sees_its_version_through_writes_and_materialization() {
                 .await
                 .expect("materialized");
         }
-        let now = number(&on(&stream, &[SUM]).await.expect("it runs")[0]);
+        // Not from SQLite's own cache.
+        let results = on(&stream, &["PRAGMA shrink_memory", SUM])
+            .await
+            .expect("it runs");
+        results[0].as_ref().expect("the cache is empty");
+        let now = number(&results[1]);
         assert_eq!(now, before, "round {round}");
     }
     let results = on(&stream, &["PRAGMA integrity_check", "COMMIT", SUM])

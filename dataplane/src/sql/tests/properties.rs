@@ -1,6 +1,4 @@
 //! Random scripts do on our VFS exactly what they do on stock SQLite, whatever the backend refuses.
-//!
-//! One difference is meant (`sql/rebuild.rs`). The scripts of this seed do not meet it; those of another may.
 
 use super::fixture::{assert_sound, budget, open_reader, open_writer, rows, writer};
 use super::scripts::{beginning, statement};
@@ -143,7 +141,6 @@ fn cases(cases: u32) -> ProptestConfig {
         cases,
         max_shrink_iters: 2000,
         failure_persistence: None,
-        rng_seed: proptest::test_runner::RngSeed::Fixed(0x0110),
         ..ProptestConfig::default()
     }
 }
@@ -162,6 +159,8 @@ proptest! {
         }
         for (sql, refusal) in &script {
             match refusal {
+                // The one difference that is meant: see `rebuild.rs`.
+                _ if sql == "PRAGMA foreign_keys=OFF" && !pair.stock.is_autocommit() => {}
                 Some(refusal) => pair.run_refused(sql, *refusal),
                 None => pair.run(sql),
             }
@@ -192,8 +191,9 @@ proptest! {
             if *pin && readers.len() < 6 {
                 let mut reader = open_reader(&memory);
                 reader.run("BEGIN").expect("begins");
-                let content = reader.content();
-                readers.push((reader, content));
+                // No more: what it has read it would find in SQLite's own cache.
+                reader.run("PRAGMA user_version").expect("takes its snapshot");
+                readers.push((reader, open_reader(&memory).content()));
             }
             let _ = writer.run(sql);
         }
