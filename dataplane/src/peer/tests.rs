@@ -1,5 +1,6 @@
 //! Greetings, who is meant, and certificates.
 
+use super::links::MESSAGE_BYTES_MAX;
 use super::wire::{FROM, Join, Joined, KnownGroup, OLDEST_PROTOCOL, PROTOCOL, ReadAt, ReadIndex, Stored, TO};
 use super::{Error, Gone, Link, Member, Network, Peers, Threads, Tls, own};
 use crate::authority::{Authority, write};
@@ -101,6 +102,21 @@ async fn a_call_without_a_common_protocol_is_refused() {
     let refused = refused.expect_err("refused");
     assert_eq!(refused.code(), tonic::Code::Unimplemented, "{refused}");
     assert!(refused.message().contains("speaks protocols"), "{refused}");
+}
+
+#[tokio::test]
+async fn a_message_beyond_the_limit_is_refused_by_its_length() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let (one, _, _stop) = peer(1, dir.path(), None).await;
+    for (bytes, is_too_long) in [(MESSAGE_BYTES_MAX, false), (MESSAGE_BYTES_MAX + 1, true)] {
+        // gRPC's prefix of a message, and none of its bytes.
+        let prefix = [&[0][..], &(bytes as u32).to_be_bytes()].concat();
+        let call = http::Request::post("/orion.peer.v1.Peer/Hello").body(Body::from(prefix));
+        let answers = super::service::answers(Arc::clone(&one));
+        let Ok(answer) = tower::ServiceExt::oneshot(answers, call.expect("a request")).await;
+        let status = tonic::Status::from_header_map(answer.headers()).expect("an error");
+        assert_eq!(status.code() == tonic::Code::OutOfRange, is_too_long, "{status}");
+    }
 }
 
 #[tokio::test]

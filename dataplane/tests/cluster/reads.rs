@@ -2,7 +2,7 @@
 
 use crate::ground::Ground;
 use crate::laws::{Told, ask, at, integer, surely};
-use crate::nodes::{Cluster, PATIENCE};
+use crate::nodes::{Cluster, Node, PATIENCE};
 use orion_api::admin::Group;
 use orion_api::client::{Error, SqlOptions};
 use orion_api::hrana::{Outcome, PipelineReply, PipelineRequest, ReadPolicy, Request, Statement};
@@ -272,5 +272,50 @@ async fn a_replaced_leader_knows_how_old_its_copy_is() {
         let freshness = reply.orion.and_then(|orion| orion.freshness).expect("it is said");
         let age = Duration::from_millis(freshness.staleness_ms);
         assert!(!age.is_zero() && age < HOUR, "{age:?}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn followers_answer_reads_themselves_and_pass_writes_on_in_one_hop() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let cluster = Cluster::start(dir.path(), 3).await;
+    let leads = cluster.wait_for_leader().await;
+    let [leader, one, other] = [0, 1, 2].map(|next| &cluster.nodes[(leads + next) % 3]);
+    let id = async |node: &Node| {
+        node.group()
+            .await
+            .expect("the group")
+            .node
+            .expect("its own")
+            .to_string()
+    };
+    let answer = async |node: &Node, sql: &str, options: &SqlOptions| {
+        let told = ask(&node.client(), Statement::new(sql), options).await;
+        told.done().expect(sql).1.orion.expect("who answered")
+    };
+    let written = answer(one, "CREATE TABLE t (v)", &SqlOptions::default()).await;
+    assert_eq!(
+        (written.node, written.forwarded_from),
+        (id(leader).await, Some(id(one).await))
+    );
+    for policy in [
+        ReadPolicy::Session,
+        ReadPolicy::Strong,
+        ReadPolicy::RevocationSafe,
+        ReadPolicy::BoundedStaleness,
+        ReadPolicy::Local,
+    ] {
+        let options = SqlOptions {
+            read_policy: Some(policy),
+            session_token: written.session_token.clone(),
+            max_staleness: Some(PATIENCE),
+            ..SqlOptions::default()
+        };
+        let read = answer(other, COUNT, &options).await;
+        assert_eq!(
+            (read.node, read.forwarded_from),
+            (id(other).await, None),
+            "{policy}"
+        );
     }
 }

@@ -4,7 +4,7 @@
 //! reach their limit; then writes are refused with `ORION_OVERLOADED`, and with nothing else. Nothing grows past
 //! the limit. When the store is back all goes on by itself, and exactly what was acknowledged is there.
 //!
-//! The store is away until so many writes were refused: no time is measured.
+//! The store is away until so many writes were refused; by hand, for `ORION_OUTAGE_SECONDS` at least.
 
 use crate::away;
 use crate::port::free_address;
@@ -18,7 +18,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::net::TcpListener;
 
 const DATABASES: &[&str] = &["first", "second", "third", "fourth"];
@@ -73,6 +73,8 @@ impl Oracle {
 
     /// Writers and readers until enough writes were refused.
     async fn write_until_refused(&self, node: &Running, what: &str) {
+        let seconds = std::env::var("ORION_OUTAGE_SECONDS").map_or(0, |text| text.parse().expect("a number"));
+        let (began, least) = (Instant::now(), Duration::from_secs(seconds));
         let (refused, is_over) = (AtomicU64::new(0), AtomicBool::new(false));
         let writer = |i: usize| {
             let (refused, is_over) = (&refused, &is_over);
@@ -81,7 +83,7 @@ impl Oracle {
                     if let Err(error) = self.insert(node, DATABASES[i % DATABASES.len()]).await {
                         assert_eq!(error.code(), Some(Code::Overloaded), "{what}: {error}");
                         let so_far = refused.fetch_add(1, Ordering::Relaxed) + 1;
-                        is_over.fetch_or(so_far >= REFUSALS, Ordering::Relaxed);
+                        is_over.fetch_or(so_far >= REFUSALS && began.elapsed() >= least, Ordering::Relaxed);
                     }
                 }
             }
@@ -97,7 +99,7 @@ impl Oracle {
             }
         };
         let all = futures::future::join(join_all((0..WRITERS).map(writer)), reader);
-        tokio::time::timeout(PATIENCE, all)
+        tokio::time::timeout(least + PATIENCE, all)
             .await
             .expect("writes are refused");
         let overlay = node.overlay_bytes().await;

@@ -464,6 +464,52 @@ fn a_hand_over_on_slow_disks_takes_one_term() {
 }
 
 #[test]
+fn strong_reads_that_wait_together_share_a_question() {
+    on_one_thread(0, async {
+        let (world, leader) = three_voters(0).await;
+        tokio::time::sleep(LEASE).await;
+        let follower = world.lives().into_iter().find(|life| life.node != leader.node);
+        let follower = follower.expect("a follower");
+        world.net.slow((follower.node, leader.node), 50);
+        let read = async |after_ms| {
+            tokio::time::sleep(Duration::from_millis(after_ms)).await;
+            follower.group.catch_up(false).await.expect("confirmed");
+        };
+        futures::future::join_all((0..40).map(read)).await;
+        // Not one: the answer to the first may be older than those who came after it.
+        assert_eq!(world.chance.newest().matches("sends ReadIndex").count(), 2);
+    });
+}
+
+#[test]
+fn entries_are_sent_while_earlier_ones_have_no_answer() {
+    const ANSWER: Duration = Duration::from_millis(200);
+    on_one_thread(0, async {
+        let (world, leader) = three_voters(0).await;
+        tokio::time::sleep(LEASE).await;
+        let follower = world.lives().into_iter().find(|life| life.node != leader.node);
+        let follower = follower.expect("a follower");
+        world
+            .net
+            .slow((follower.node, leader.node), ANSWER.as_millis() as u64);
+        let began = Instant::now();
+        for element in 2..6 {
+            assert_eq!(commit(&leader, 0, element).await, Told::Done);
+        }
+        let newest = leader.group.applied_index();
+        follower
+            .group
+            .wait_applied(|| follower.group.applied_index() >= newest)
+            .await;
+        assert!(
+            began.elapsed() < ANSWER,
+            "{:?} of simulated time",
+            began.elapsed()
+        );
+    });
+}
+
+#[test]
 fn entries_wake_nobody_who_waits_for_other_members() {
     struct Woken(AtomicU64);
     impl Wake for Woken {
