@@ -2,11 +2,12 @@
 
 use crate::ground::Ground;
 use crate::groups::{self, SECOND};
-use crate::laws::{accounts, at, bounds, lists, retries, sessions, surely};
+use crate::laws::{accounts, at, bounds, lists, retries, sessions, surely, transactions};
 use crate::nemesis;
 use crate::nodes::{Cluster, PATIENCE};
 use crate::s3::S3Server;
 use crate::seed::seeded;
+use orion_api::GroupName;
 use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
 use std::time::{Duration, Instant};
@@ -55,8 +56,13 @@ async fn in_second_group(cluster: &Cluster, urls: &[String]) -> Vec<String> {
         return urls.to_vec();
     }
     groups::wait_until_all_vote(cluster).await;
-    groups::create(&at(&urls[0]), "second", Some(groups::second())).await;
-    urls.iter().map(|url| format!("{url}/second/")).collect()
+    another_database(urls, "second", Some(groups::second())).await
+}
+
+/// Where clients reach it.
+async fn another_database(urls: &[String], name: &str, group: Option<GroupName>) -> Vec<String> {
+    groups::create(&at(&urls[0]), name, group).await;
+    urls.iter().map(|url| format!("{url}/{name}/")).collect()
 }
 
 async fn run(ground: Ground, rng: &mut SmallRng) {
@@ -70,6 +76,7 @@ async fn run(ground: Ground, rng: &mut SmallRng) {
     let retries = retries::Law::begin(&of_second).await;
     let sessions = sessions::Law::begin(&urls).await;
     let bounds = bounds::Law::begin(&urls).await;
+    let transactions = transactions::Law::begin(&another_database(&urls, "interactive", None).await).await;
     let stop = CancellationToken::new();
     let (seed, faults_seed) = (rng.random(), rng.random());
     let clients = async {
@@ -79,6 +86,7 @@ async fn run(ground: Ground, rng: &mut SmallRng) {
             retries.run(seed, &stop),
             sessions.run(seed, &stop),
             bounds.run(seed, &stop),
+            transactions.run(seed, &stop),
         );
     };
     let mut faults_rng = SmallRng::seed_from_u64(faults_seed);
@@ -102,6 +110,7 @@ async fn run(ground: Ground, rng: &mut SmallRng) {
     retries.check(&of_second).await;
     sessions.check();
     bounds.check();
+    transactions.check().await;
     crate::laws::same_everywhere::check(&urls).await;
     crate::laws::same_everywhere::check(&of_second).await;
     crate::archive::check_replay(&cluster, &urls).await;

@@ -59,6 +59,9 @@ const FAULTS: &[Fault] = &[
 /// Of so many times two faults strike at once.
 const DOUBLE: f64 = 0.25;
 
+/// So many outlast the wait for a leader, the deadline of a commit and the idle time of a transaction.
+const LONG: f64 = 0.1;
+
 /// A wall clock is set by at most so much: less than idempotency keys are kept, which the wall clock decides.
 const HOUR_MS: i64 = 3_600_000;
 
@@ -94,8 +97,13 @@ pub async fn strike_with_all(cluster: &mut Cluster, rng: &mut SmallRng) {
 
 /// One fault or two, how long they last, and their end.
 async fn strike(cluster: &mut Cluster, rng: &mut SmallRng, cards: &[Card]) {
+    let millis = if rng.random_bool(LONG) {
+        6000..9000
+    } else {
+        50..1500
+    };
     let lasts =
-        Duration::from_millis(rng.random_range(50..1500)) + cards.iter().map(time_to_act).sum::<Duration>();
+        Duration::from_millis(rng.random_range(millis)) + cards.iter().map(time_to_act).sum::<Duration>();
     for card in cards {
         begin(cluster, rng, *card, lasts).await;
     }

@@ -6,6 +6,7 @@ pub mod lists;
 pub mod retries;
 pub mod same_everywhere;
 pub mod sessions;
+pub mod transactions;
 
 use orion_api::client::{Client, Error, SqlOptions};
 use orion_api::hrana::{
