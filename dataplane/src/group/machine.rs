@@ -3,7 +3,9 @@
 //! Every rule here is a function of the entry and of the state, so that all members decide the same.
 
 use super::Error;
-use super::catalog::{Catalog, Database, Parts, State};
+use super::catalog::Catalog;
+use super::database::{Database, State};
+use super::parts::Parts;
 use super::rules::{self, Position};
 use super::snapshot_file::{Captured, Loaded};
 use crate::alone;

@@ -10,6 +10,7 @@ mod assent;
 mod catalog;
 mod change;
 mod contact;
+mod database;
 mod deferred;
 mod format_level;
 mod groups;
@@ -22,6 +23,7 @@ mod member;
 mod membership;
 mod newcomers;
 mod objects;
+mod parts;
 mod read_index;
 #[cfg(test)]
 mod read_model;
@@ -33,12 +35,14 @@ mod snapshots;
 pub(crate) mod tests;
 mod without_store;
 
-pub(crate) use catalog::{Catalog, Database, PartsHash, State, place};
+pub(crate) use catalog::{Catalog, place};
 pub(crate) use change::{Change, ChangeLock, NameLocks, to_its_end};
+pub(crate) use database::{Database, State};
 pub(crate) use groups::Groups;
 pub(crate) use handle::{Group, NotProposed, Outcome, Start};
 pub(crate) use machine::Machine;
 pub(crate) use objects::{Object, ObjectKey};
+pub(crate) use parts::PartsHash;
 pub(crate) use replay::{Replay, found};
 pub(crate) use snapshots::Options;
 

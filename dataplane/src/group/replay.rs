@@ -3,7 +3,8 @@
 //! INVARIANT: it is the members' own machine, entry by entry: epoch, base version, chain and parts are checked as when they
 //! were applied first. Tested by `a_replay_is_the_state_machine`.
 
-use super::catalog::{Catalog, Database, Origin, State};
+use super::catalog::Catalog;
+use super::database::{Database, Origin, State};
 use super::machine::Machine;
 use super::snapshot_file::{Captured, Loaded};
 use super::{Error, snapshot_file};

@@ -1,8 +1,10 @@
 //! What the state machine refuses, and what a local snapshot keeps or finds damaged.
 
-use super::catalog::{Catalog, Database, PartsHash, State};
+use super::catalog::Catalog;
+use super::database::{Database, State};
 use super::machine::Machine;
 use super::objects::{Object, ObjectKey};
+use super::parts::PartsHash;
 use super::snapshot_file::Captured;
 use super::{Error, snapshot_file};
 use crate::base::{Bases, Options};

@@ -6,6 +6,7 @@
 
 mod cluster;
 mod ending;
+mod error;
 mod first_entries;
 mod forgetting;
 mod hosted;
@@ -24,17 +25,15 @@ mod witness;
 
 use crate::base::Bases;
 use crate::database::{Databases, SqlThreads};
-use crate::entry::{Limits, Policy, TokenKeys};
-use crate::group::{self, Group, Groups};
+use crate::group::{Group, Groups};
 use crate::log::{self, Disk};
-use crate::overlay::{DiskCache, PageCache, Pages, Walk, WalkError};
+use crate::overlay::{DiskCache, PageCache, Pages};
 use crate::owner::Chains;
 use crate::peer::{self, Peers};
 use crate::store::Store;
 use futures::future;
 use hosted::Shared;
-use lifecycle::Summed;
-use orion_api::{DatabaseId, DatabaseName, GroupName, NodeId};
+use orion_api::{GroupName, NodeId};
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -44,8 +43,8 @@ use tokio::net::TcpListener;
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
-use uuid::Uuid;
 
+pub use error::Error;
 pub(crate) use hosted::Hosted;
 pub use lifecycle::{DatabaseInfo, LifecycleError, Meant};
 pub use options::{Cluster, Options};
@@ -75,106 +74,6 @@ impl std::fmt::Debug for Node {
             .field("home", &self.home.group.name)
             .finish_non_exhaustive()
     }
-}
-
-/// Why a node does not start.
-#[derive(Debug, thiserror::Error)]
-pub enum Error {
-    /// A file or folder of the data directory.
-    #[error("{what} {path}")]
-    Io {
-        /// What was tried.
-        what: &'static str,
-        /// On which file.
-        path: std::path::PathBuf,
-        /// What the system said.
-        #[source]
-        source: std::io::Error,
-    },
-    /// The node's identity file is damaged.
-    #[error(
-        "{0} is missing or damaged, and does not say which node this is; restore the file from a copy, or start as a new node with an empty data directory, in which `objects` stays if that is the object store: what only the log holds is lost then, and a group that has no other member comes back by `orion recover`"
-    )]
-    Identity(std::path::PathBuf),
-    /// SQLite was built without what the service needs.
-    #[error(transparent)]
-    CompileOptions(#[from] crate::sql::compile_options::CompileOptionsError),
-    /// The log.
-    #[error(transparent)]
-    Log(#[from] crate::log::Error),
-    /// The group.
-    #[error(transparent)]
-    Group(#[from] group::Error),
-    /// The object store.
-    #[error("the object store's settings")]
-    Store(#[from] crate::store::ConfigError),
-    /// The data directory was used with another object store.
-    #[error(
-        "this data directory is of a group {0} that was not begun in this object store; go back to the object_store.url of before, or copy all its objects to this one first"
-    )]
-    OtherStore(GroupName),
-    /// The object store is an older copy of the one that was used.
-    #[error(
-        "this object store lacks what the database {0} has stored, and the end of the log archive: it is an older copy; go back to the object_store.url that was used last, or copy all its objects to this one first; if that one is lost, see `orion recover`"
-    )]
-    OlderStore(DatabaseName),
-    /// The data directory was used under another name.
-    #[error(
-        "this data directory is of the group {found}, and `group` says {group}; correct that, or start with an empty data directory"
-    )]
-    OtherGroup {
-        /// What is configured.
-        group: GroupName,
-        /// Whose logs it has.
-        found: String,
-    },
-    /// The first request of a new node got no answer.
-    #[error(
-        "the object store gave no answer within {0:?}; check its endpoint, and that no firewall drops what is sent there"
-    )]
-    StoreSilent(Duration),
-    /// The beginning of the group could not be claimed.
-    #[error("the object store did not say who began the group")]
-    Owner(#[from] crate::owner::Error),
-    /// The object store belongs to a group of this name that another disk has the log of.
-    #[error(
-        "the group {group} was begun by node {founder}, and its log is not in this data directory; start with the directory of that node. If it is lost, `orion recover` brings the group back from the object store; a new group needs another name or object store"
-    )]
-    OtherFounder {
-        /// The group.
-        group: orion_api::GroupName,
-        /// Whose log it is.
-        founder: NodeId,
-    },
-    /// The group was recovered without this disk.
-    #[error(
-        "the group {group} was recovered, and this data directory is of its incarnation {incarnation}, which is over; start with an empty data directory, in which `objects` stays if that is the object store. What was acknowledged and is not in the archive is in this one alone: keep it as long as anybody may miss it"
-    )]
-    Over {
-        /// The group.
-        group: orion_api::GroupName,
-        /// Its incarnation here.
-        incarnation: u64,
-    },
-    /// Another process is this node already.
-    #[error(
-        "node {node} runs at {address}, and this data directory is a copy of its own; start with an empty one to be another member"
-    )]
-    Twin {
-        /// The id that both have.
-        node: NodeId,
-        /// Where the other one answers.
-        address: String,
-    },
-    /// A recovery did not get to its end.
-    #[error("a recovery of the group {0} was begun and has not ended; run `orion recover` again")]
-    BeingRecovered(orion_api::GroupName),
-    /// What a recovered group begins with.
-    #[error("what was recovered cannot be fetched")]
-    Seed(#[from] crate::archive::Error),
-    /// The other nodes.
-    #[error(transparent)]
-    Peers(#[from] peer::Error),
 }
 
 impl Node {
@@ -413,159 +312,6 @@ impl Node {
             threads.stop();
             disk.close();
         });
-    }
-}
-
-/// Databases of all groups.
-impl Node {
-    /// All databases, tombstones included where asked for, by name.
-    pub fn list(&self, with_dropped: bool) -> Vec<DatabaseInfo> {
-        let mut infos: Vec<DatabaseInfo> = self
-            .hosted
-            .iter()
-            .flat_map(|hosted| hosted.list(with_dropped))
-            .collect();
-        infos.sort_by(|a, b| (&a.name, a.created_at_ms).cmp(&(&b.name, b.created_at_ms)));
-        infos
-    }
-
-    /// The first `most` whose [place](group::place) is after this one, in that order.
-    pub(crate) fn after(&self, place: &str, with_dropped: bool, most: usize) -> Vec<DatabaseInfo> {
-        let groups = self.hosted.iter();
-        let mut infos: Vec<DatabaseInfo> = groups
-            .flat_map(|hosted| hosted.after(place, with_dropped, most))
-            .collect();
-        infos.sort_by(|a, b| (&a.name, a.id).cmp(&(&b.name, b.id)));
-        infos.truncate(most);
-        infos
-    }
-
-    /// The database that has this name, and those that had it.
-    pub(crate) fn named(&self, name: &str) -> Vec<DatabaseInfo> {
-        self.hosted.iter().flat_map(|hosted| hosted.named(name)).collect()
-    }
-
-    /// How many databases are served.
-    pub(crate) fn served(&self) -> usize {
-        self.hosted
-            .iter()
-            .map(|hosted| hosted.group.catalog.served())
-            .sum()
-    }
-
-    /// A served database by name.
-    pub fn get(&self, name: &str) -> Result<DatabaseInfo, LifecycleError> {
-        self.of(name).get(name)
-    }
-
-    /// Creates a database in a group; none: in the home. With the same `operation` it may be repeated until its outcome is known.
-    pub async fn create(
-        &self,
-        group: Option<&GroupName>,
-        name: &str,
-        limits: Limits,
-        operation: Option<Uuid>,
-    ) -> Result<DatabaseInfo, LifecycleError> {
-        let hosted = match group {
-            None => Arc::clone(&self.home),
-            Some(group) => self
-                .hosted_named(group)
-                .ok_or_else(|| LifecycleError::NoGroup(group.clone()))?,
-        };
-        // Tokens name databases by either.
-        let has = |id| {
-            self.hosted
-                .iter()
-                .any(|hosted| hosted.group.catalog.get(id).is_some())
-        };
-        if name
-            .parse()
-            .is_ok_and(|id| id == group::Database::VIEWS || has(id))
-        {
-            return Err(LifecycleError::Name(format!(
-                "\"{name}\" is the id of another database; choose another name"
-            )));
-        }
-        hosted.create(name, limits, operation, &self.hosted).await
-    }
-
-    /// The checksum of a database's pages as this node has them, at the newest version that is applied here. `None` if
-    /// there is no such database.
-    pub(crate) async fn checksum(&self, name: &str) -> Result<Option<Summed>, WalkError> {
-        self.of(name).checksum(name).await
-    }
-
-    /// All pages of a database at one version that holds everything acknowledged by now, and its size. Only where its group is led.
-    pub(crate) async fn copy(&self, name: &str) -> Result<(Walk, u64), LifecycleError> {
-        self.of(name).copy(name).await
-    }
-
-    /// Changes a database's limits. Whoever uses it is held to them from its next statement on; a stream to
-    /// the bytes of a transaction once it is opened anew.
-    pub async fn change_limits(
-        &self,
-        database: impl Into<Meant<'_>>,
-        change: impl FnOnce(&Limits) -> Limits,
-    ) -> Result<DatabaseInfo, LifecycleError> {
-        let meant = database.into();
-        self.of(meant.name).change_limits(meant, change).await
-    }
-
-    /// Says whose signature counts under a database's tokens.
-    pub async fn set_token_keys(
-        &self,
-        database: impl Into<Meant<'_>>,
-        keys: TokenKeys,
-    ) -> Result<DatabaseInfo, LifecycleError> {
-        let meant = database.into();
-        self.of(meant.name).set_token_keys(meant, keys).await
-    }
-
-    /// Changes a database's policies. A database that is dropped keeps those that it had.
-    pub async fn change_policy(
-        &self,
-        database: impl Into<Meant<'_>>,
-        change: impl FnOnce(Policy) -> Policy,
-    ) -> Result<DatabaseInfo, LifecycleError> {
-        let meant = database.into();
-        self.of(meant.name).change_policy(meant, change).await
-    }
-
-    /// Drops a database: it is not served any more, and its objects go when retention is over.
-    pub async fn drop_database(
-        &self,
-        database: impl Into<Meant<'_>>,
-    ) -> Result<DatabaseInfo, LifecycleError> {
-        let meant = database.into();
-        self.of(meant.name).drop_database(meant).await
-    }
-
-    /// Frees the name of a dropped database whose drop was interrupted.
-    pub(crate) async fn finish_drop(&self, id: DatabaseId) -> Result<(), LifecycleError> {
-        for hosted in &self.hosted {
-            // One that is served was made meanwhile.
-            if let Some(database) = hosted.group.catalog.get(id).filter(|it| !it.is_active()) {
-                hosted.finish_drop(&database).await?;
-            }
-        }
-        Ok(())
-    }
-
-    /// The database that a name means, by the object store.
-    pub(crate) async fn holder(
-        &self,
-        name: &DatabaseName,
-    ) -> Result<Option<DatabaseId>, crate::owner::Error> {
-        self.shared.chains.resolve(name).await
-    }
-
-    /// The group that has a database of this name; if there is none, the home, which says so.
-    pub(crate) fn of(&self, name: &str) -> Arc<Hosted> {
-        let its = self
-            .hosted
-            .iter()
-            .find(|hosted| hosted.group.catalog.find(name).is_some());
-        Arc::clone(its.unwrap_or(&self.home))
     }
 }
 

@@ -14,7 +14,7 @@ mod messages;
 mod read;
 mod write;
 
-use super::catalog::{Database, State};
+use super::database::{Database, State};
 use super::objects::Object;
 use crate::entry::{self, Limits, Policy, TokenKeys};
 use crate::overlay::Snapshot;

@@ -8,7 +8,7 @@ use super::{Captured, CapturedDatabase, FORMAT, MAGIC, NAMING};
 use crate::durable;
 use crate::entry::{self, Policy};
 use crate::group::Error;
-use crate::group::catalog::{Database, State};
+use crate::group::database::{Database, State};
 use crate::log::membership_to_bytes;
 use crate::overlay::{Content, Prior, Slot, StoredRecord};
 use crate::page::{PageNo, PageSize};

@@ -7,9 +7,9 @@ mod create;
 mod drop;
 mod error;
 mod lookup;
+mod routing;
 mod settings;
 
 pub(super) use drop::PURGES_AT_ONCE;
 pub use error::LifecycleError;
-pub(super) use lookup::Summed;
 pub use lookup::{DatabaseInfo, Meant};

@@ -1,0 +1,163 @@
+//! The databases of all of a node's groups as one list: each call goes to the group that has the name.
+
+use super::lookup::Summed;
+use super::{DatabaseInfo, LifecycleError, Meant};
+use crate::entry::{Limits, Policy, TokenKeys};
+use crate::group;
+use crate::node::{Hosted, Node};
+use crate::overlay::{Walk, WalkError};
+use orion_api::{DatabaseId, DatabaseName, GroupName};
+use std::sync::Arc;
+use uuid::Uuid;
+
+impl Node {
+    /// All databases, tombstones included where asked for, by name.
+    pub fn list(&self, with_dropped: bool) -> Vec<DatabaseInfo> {
+        let mut infos: Vec<DatabaseInfo> = self
+            .hosted
+            .iter()
+            .flat_map(|hosted| hosted.list(with_dropped))
+            .collect();
+        infos.sort_by(|a, b| (&a.name, a.created_at_ms).cmp(&(&b.name, b.created_at_ms)));
+        infos
+    }
+
+    /// The first `most` whose [place](group::place) is after this one, in that order.
+    pub(crate) fn after(&self, place: &str, with_dropped: bool, most: usize) -> Vec<DatabaseInfo> {
+        let groups = self.hosted.iter();
+        let mut infos: Vec<DatabaseInfo> = groups
+            .flat_map(|hosted| hosted.after(place, with_dropped, most))
+            .collect();
+        infos.sort_by(|a, b| (&a.name, a.id).cmp(&(&b.name, b.id)));
+        infos.truncate(most);
+        infos
+    }
+
+    /// The database that has this name, and those that had it.
+    pub(crate) fn named(&self, name: &str) -> Vec<DatabaseInfo> {
+        self.hosted.iter().flat_map(|hosted| hosted.named(name)).collect()
+    }
+
+    /// How many databases are served.
+    pub(crate) fn served(&self) -> usize {
+        self.hosted
+            .iter()
+            .map(|hosted| hosted.group.catalog.served())
+            .sum()
+    }
+
+    /// A served database by name.
+    pub fn get(&self, name: &str) -> Result<DatabaseInfo, LifecycleError> {
+        self.of(name).get(name)
+    }
+
+    /// Creates a database in a group; none: in the home. With the same `operation` it may be repeated until its outcome is known.
+    pub async fn create(
+        &self,
+        group: Option<&GroupName>,
+        name: &str,
+        limits: Limits,
+        operation: Option<Uuid>,
+    ) -> Result<DatabaseInfo, LifecycleError> {
+        let hosted = match group {
+            None => Arc::clone(&self.home),
+            Some(group) => self
+                .hosted_named(group)
+                .ok_or_else(|| LifecycleError::NoGroup(group.clone()))?,
+        };
+        // Tokens name databases by either.
+        let has = |id| {
+            self.hosted
+                .iter()
+                .any(|hosted| hosted.group.catalog.get(id).is_some())
+        };
+        if name
+            .parse()
+            .is_ok_and(|id| id == group::Database::VIEWS || has(id))
+        {
+            return Err(LifecycleError::Name(format!(
+                "\"{name}\" is the id of another database; choose another name"
+            )));
+        }
+        hosted.create(name, limits, operation, &self.hosted).await
+    }
+
+    /// The checksum of a database's pages as this node has them, at the newest version that is applied here. `None` if
+    /// there is no such database.
+    pub(crate) async fn checksum(&self, name: &str) -> Result<Option<Summed>, WalkError> {
+        self.of(name).checksum(name).await
+    }
+
+    /// All pages of a database at one version that holds everything acknowledged by now, and its size. Only where its group is led.
+    pub(crate) async fn copy(&self, name: &str) -> Result<(Walk, u64), LifecycleError> {
+        self.of(name).copy(name).await
+    }
+
+    /// Changes a database's limits. Whoever uses it is held to them from its next statement on; a stream to
+    /// the bytes of a transaction once it is opened anew.
+    pub async fn change_limits(
+        &self,
+        database: impl Into<Meant<'_>>,
+        change: impl FnOnce(&Limits) -> Limits,
+    ) -> Result<DatabaseInfo, LifecycleError> {
+        let meant = database.into();
+        self.of(meant.name).change_limits(meant, change).await
+    }
+
+    /// Says whose signature counts under a database's tokens.
+    pub async fn set_token_keys(
+        &self,
+        database: impl Into<Meant<'_>>,
+        keys: TokenKeys,
+    ) -> Result<DatabaseInfo, LifecycleError> {
+        let meant = database.into();
+        self.of(meant.name).set_token_keys(meant, keys).await
+    }
+
+    /// Changes a database's policies. A database that is dropped keeps those that it had.
+    pub async fn change_policy(
+        &self,
+        database: impl Into<Meant<'_>>,
+        change: impl FnOnce(Policy) -> Policy,
+    ) -> Result<DatabaseInfo, LifecycleError> {
+        let meant = database.into();
+        self.of(meant.name).change_policy(meant, change).await
+    }
+
+    /// Drops a database: it is not served any more, and its objects go when retention is over.
+    pub async fn drop_database(
+        &self,
+        database: impl Into<Meant<'_>>,
+    ) -> Result<DatabaseInfo, LifecycleError> {
+        let meant = database.into();
+        self.of(meant.name).drop_database(meant).await
+    }
+
+    /// Frees the name of a dropped database whose drop was interrupted.
+    pub(crate) async fn finish_drop(&self, id: DatabaseId) -> Result<(), LifecycleError> {
+        for hosted in &self.hosted {
+            // One that is served was made meanwhile.
+            if let Some(database) = hosted.group.catalog.get(id).filter(|it| !it.is_active()) {
+                hosted.finish_drop(&database).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// The database that a name means, by the object store.
+    pub(crate) async fn holder(
+        &self,
+        name: &DatabaseName,
+    ) -> Result<Option<DatabaseId>, crate::owner::Error> {
+        self.shared.chains.resolve(name).await
+    }
+
+    /// The group that has a database of this name; if there is none, the home, which says so.
+    pub(crate) fn of(&self, name: &str) -> Arc<Hosted> {
+        let its = self
+            .hosted
+            .iter()
+            .find(|hosted| hosted.group.catalog.find(name).is_some());
+        Arc::clone(its.unwrap_or(&self.home))
+    }
+}
