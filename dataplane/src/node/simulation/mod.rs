@@ -245,6 +245,7 @@ impl World {
         let members = self.members.lock().clone();
         for member in members {
             member.platter.slow(0);
+            member.platter.crawl(0);
             self.start(&member).await;
         }
     }

@@ -28,7 +28,7 @@ pub(super) async fn faults(world: Arc<World>) {
             Some(leader) if world.chance.happens(0.5) => leader,
             _ => victim,
         };
-        match world.chance.number(0..10) {
+        match world.chance.number(0..11) {
             0 | 1 => kill(&world, victim.node).await,
             2 => isolate(&world, victim.node, true, true),
             3 => isolate(&world, victim.node, true, false),
@@ -37,6 +37,7 @@ pub(super) async fn faults(world: Arc<World>) {
             6 => slow_links(&world, victim.node),
             7 => slow_disk(&world, victim.node),
             8 => sleep_of_a_machine(&world, victim.node),
+            9 => cut_power(&world).await,
             _ => {
                 world.chance.note(format_args!("streams are reset"));
                 world.net.reset();
@@ -67,6 +68,19 @@ async fn kill(world: &Arc<World>, node: u64) {
         tokio::time::sleep(pause).await;
         world.start(&member).await;
     });
+}
+
+/// All disks stall, and then all processes die at once. One that dies alone gets from the others what its disk has lost, and a quick
+/// disk has mostly written an entry before anybody is told of it: a flush that is missing would hardly ever show.
+async fn cut_power(world: &Arc<World>) {
+    const STALL_MS: u64 = 100;
+    let members = Vec::from_iter(world.lives().iter().filter_map(|life| world.member(life.node)));
+    members.iter().for_each(|member| member.platter.crawl(STALL_MS));
+    tokio::time::sleep(world.chance.millis(1..STALL_MS)).await;
+    for member in members {
+        member.platter.crawl(0);
+        kill(world, member.id).await;
+    }
 }
 
 pub(super) fn isolate(world: &World, node: u64, hears: bool, is_heard: bool) {

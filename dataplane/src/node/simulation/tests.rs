@@ -105,23 +105,22 @@ fn the_same_seed_is_the_same_run() {
     assert_ne!(others.0.trace, others.1.trace);
 }
 
-/// Each is a rule that the product or its disk keeps, and a seed that finds it out. Where that became another run, one of the
-/// next ones does.
-const BROKEN: [(Broken, u64); 3] = [
-    (Broken::FlushIsToldBeforeItIsDone, 78),
-    (Broken::VoteIsNotKept, 23),
-    (Broken::Rule(Lapse::ChangeIsLeftHalfWay), 22),
+/// Each is a rule that the product or its disk keeps.
+const BROKEN: [Broken; 3] = [
+    Broken::FlushIsToldBeforeItIsDone,
+    Broken::VoteIsNotKept,
+    Broken::Rule(Lapse::ChangeIsLeftHalfWay),
 ];
 
 #[test]
 fn each_rule_that_is_broken_is_found_out() {
     // By hand one of them alone.
     let wanted = std::env::var("ORION_BROKEN").unwrap_or_default();
-    for (broken, seed) in BROKEN {
+    for broken in BROKEN {
         if !format!("{broken:?}").contains(&wanted) {
             continue;
         }
-        let (seed, rounds) = (ordered("ORION_SEED", seed), ordered("ORION_ROUNDS", FOUND_WITHIN));
+        let (seed, rounds) = (ordered("ORION_SEED", 0), ordered("ORION_ROUNDS", FOUND_WITHIN));
         let found = first(seed, rounds, broken, |_| {});
         let (seed, outcome) = found.unwrap_or_else(|| panic!("{broken:?} is not found out"));
         let violation = outcome.violation.unwrap_or_default();
