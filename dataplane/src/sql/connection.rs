@@ -49,6 +49,8 @@ pub struct Connection {
     pub(super) has_analyzed: Cell<bool>,
     /// It has sent `PRAGMA foreign_keys=OFF` (`rebuild.rs`).
     pub(super) wants_no_foreign_keys: Cell<bool>,
+    /// A DROP TABLE of it has changed rows of other tables.
+    pub(super) has_cascaded: Cell<bool>,
     /// A statement that writes has succeeded in the open transaction.
     pub(super) is_to_write: Cell<bool>,
     /// Such a transaction was committed in this unit.
@@ -107,6 +109,7 @@ impl Connection {
             savepoints: RefCell::default(),
             has_analyzed: Cell::new(false),
             wants_no_foreign_keys: Cell::new(false),
+            has_cascaded: Cell::new(false),
             has_written: Cell::new(false),
             is_to_write: Cell::new(false),
             opening: RefCell::default(),

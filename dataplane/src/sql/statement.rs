@@ -89,6 +89,7 @@ impl Connection {
             self.refresh_modules();
             self.check_transaction()?;
         }
+        let actions = self.actions_before(facts)?;
         let has_columns = wanted != Wanted::Nothing && !facts.without_columns;
         let taken = budget.taken();
         if has_columns && writes {
@@ -113,6 +114,7 @@ impl Connection {
         if !was_open {
             self.has_analyzed.set(false);
             self.wants_no_foreign_keys.set(false);
+            self.has_cascaded.set(false);
             self.is_to_write.set(false);
             self.savepoints.borrow_mut().begin(facts);
         }
@@ -138,7 +140,10 @@ impl Connection {
             self.look_again();
         }
         let result = match stepped {
-            Ok(Some(rows)) => self.check_reads().map(|()| rows),
+            Ok(Some(rows)) => self
+                .check_reads()
+                .and_then(|()| self.check_rebuild(actions))
+                .map(|()| rows),
             Ok(None) => Err(too_large()),
             Err(error) => Err(self.failed(error)),
         };
@@ -171,6 +176,7 @@ impl Connection {
             None => Vec::new(),
         };
         let written = self.inner.total_changes() - changes_before;
+        self.note_cascade(facts, written);
         // Else `changes()` is of what a module wrote for itself.
         let has_changed_rows = written > 0 && writes && !facts.is_command;
         let scanned = u64::try_from(statement.reset_status(StatementStatus::FullscanStep)).unwrap_or(0);
@@ -245,7 +251,11 @@ impl Connection {
         }
         // The client meant to go on, also after a step with a savepoint.
         if !matches!(step, Some(TransactionStep::Commit | TransactionStep::Rollback)) {
-            self.lost_transaction.replace(Some(Error::transaction_lost()));
+            self.lost_transaction.replace(Some(match error.kind() {
+                // To begin again would not help, and Knex reports the error of its ROLLBACK TO in place of this one.
+                Kind::Denied => error.clone(),
+                _ => Error::transaction_lost(),
+            }));
         } else if !matches!(error.kind(), Kind::Interrupted | Kind::Deadline) || self.link.has_committed() {
             return error;
         }

@@ -125,6 +125,14 @@ for (const [transport, createClient] of Object.entries(transports)) {
             assert.equal(await count(client, "child"), 1);
         });
 
+        test("a rebuild that forgets foreign keys is rolled back", async (t) => {
+            const client = await connect(t, { createClient });
+            await client.migrate(tables);
+            const error = await errorOf(client.batch(rebuild, "write"));
+            assert.match(error.message, /send PRAGMA foreign_keys=OFF/);
+            assert.equal(await count(client, "child"), 1);
+        });
+
         test("a rebuild by single statements is stopped before it loses rows", async (t) => {
             const client = await connect(t, { createClient });
             await client.execute("PRAGMA foreign_keys=OFF");

@@ -1,4 +1,4 @@
-//! `PRAGMA foreign_keys=OFF` within a transaction counts for DROP TABLE.
+//! A table that is rebuilt within a transaction costs no rows of others.
 
 use super::fixture::{error, integer, rows, script, writer};
 use crate::sql::{Connection, Kind};
@@ -89,4 +89,47 @@ fn foreign_keys_that_were_off_stay_off() {
     make_family(&mut connection, "CASCADE");
     one_by_one(&mut connection, &[OFF, "BEGIN", OFF, DROP, "COMMIT"]);
     assert_eq!(integer(&mut connection, "PRAGMA foreign_keys"), 0);
+}
+
+const COPY: &str =
+    "BEGIN; CREATE TABLE anew (id INTEGER PRIMARY KEY); INSERT INTO anew SELECT id FROM parent";
+const RENAME: &str = "ALTER TABLE anew RENAME TO Parent";
+
+#[test]
+fn a_rebuild_that_has_cost_rows_is_rolled_back() {
+    for on_delete in ["CASCADE", "SET NULL"] {
+        let (_memory, mut connection) = writer();
+        make_family(&mut connection, on_delete);
+        script(&mut connection, &format!("{COPY}; {DROP}"));
+        assert_eq!(error(&mut connection, RENAME).kind(), Kind::Denied);
+        assert_eq!(error(&mut connection, "COMMIT").kind(), Kind::Denied);
+        assert_eq!(integer(&mut connection, CHILDREN), 2, "{on_delete}");
+        script(
+            &mut connection,
+            &format!("{COPY}; {OFF}; {DROP}; {RENAME}; COMMIT"),
+        );
+        assert_eq!(integer(&mut connection, CHILDREN), 2, "{on_delete}");
+    }
+}
+
+#[test]
+fn a_drop_that_is_meant_or_costs_nothing_stands() {
+    let cases: [&[&str]; 5] = [
+        &["DELETE FROM child", DROP, RENAME],
+        &[DROP, "DROP TABLE child", RENAME],
+        &[DROP, "ALTER TABLE anew RENAME TO other"],
+        &[
+            DROP,
+            "ALTER TABLE child ADD COLUMN v",
+            "ALTER TABLE child DROP COLUMN parent",
+        ],
+        &[DROP, "CREATE TABLE parent (id INTEGER PRIMARY KEY)"],
+    ];
+    for statements in cases {
+        let (_memory, mut connection) = writer();
+        make_family(&mut connection, "CASCADE");
+        script(&mut connection, COPY);
+        one_by_one(&mut connection, statements);
+        rows(&mut connection, "COMMIT");
+    }
 }
