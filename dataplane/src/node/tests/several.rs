@@ -131,6 +131,9 @@ async fn a_voter_that_was_started_again_waits() {
         request.leadership_transfer_from = transfer.then(|| Vote::new_committed(999, nodes[0].id().0));
         request
     };
+    // First: after a slow start the vote below is given, and then no pre-vote for a while (`raft/election.rs`).
+    let voted = Member::vote(&*third.home.group, request(true), true).await;
+    assert!(voted.is_ok(), "the leader itself wants it: {voted:?}");
     for pre in [true, false] {
         let voted = Member::vote(&*third.home.group, request(false), pre).await;
         assert!(
@@ -139,8 +142,6 @@ async fn a_voter_that_was_started_again_waits() {
             began.elapsed()
         );
     }
-    let voted = Member::vote(&*third.home.group, request(true), true).await;
-    assert!(voted.is_ok(), "the leader itself wants it");
     nodes.push(third);
     stop(nodes).await;
 }

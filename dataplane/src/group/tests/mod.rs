@@ -1,5 +1,7 @@
 //! What the state machine refuses, and what a local snapshot keeps or finds damaged.
 
+mod running;
+
 use super::catalog::Catalog;
 use super::database::{Database, State};
 use super::machine::Machine;
@@ -808,46 +810,4 @@ async fn two_members_decide_the_same() {
         *members[0].catalog.get(id).expect("there").state.read(),
         State::Active
     );
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn who_lacks_what_is_archived_starts_and_votes_only_for_who_has_it() {
-    use openraft::storage::RaftLogStorage;
-    let dir = tempfile::tempdir().expect("a folder");
-    let disk = crate::log::Disk::open(&dir.path().join("log"), crate::log::Options::default());
-    let disk = disk.expect("the log opens");
-    let mut log = disk.group("default");
-    let of_the_leader = crate::raft::Vote::new_committed(1, 7);
-    log.save_vote(&of_the_leader).await.expect("durable");
-    let bases = Arc::new(Bases::new(Store::memory(), Options::default()));
-    let here = tokio::runtime::Handle::current();
-    let pages = Pages::new(
-        PageCache::new(1 << 16),
-        bases,
-        here,
-        std::time::Duration::from_secs(5),
-    );
-    let started = super::Group::start(super::Start {
-        name: "default".parse().expect("a name"),
-        incarnation: crate::owner::Incarnation(1),
-        node: orion_api::NodeId(8),
-        // The group's archive has so much.
-        committed_below: 100,
-        format_level: 1,
-        log,
-        clock: crate::clock::Clock::default(),
-        dir: dir.path().join("group"),
-        pages: Arc::new(pages),
-        peers: None,
-        options: super::Options::default(),
-    });
-    let group = started.await.expect("it waits for its leader");
-    for (newest, is_heard) in [(98, false), (99, true)] {
-        let newest = crate::log::log_id(1, 7, newest);
-        let mut request = openraft::raft::VoteRequest::new(crate::raft::Vote::new(2, 9), Some(newest));
-        request.leadership_transfer_from = Some(crate::raft::Vote::new_committed(1, 7));
-        let voted = crate::peer::Member::vote(&*group, request, true).await;
-        assert_eq!(voted.is_ok(), is_heard, "{newest}: {voted:?}");
-    }
-    group.stop().await;
 }

@@ -1,0 +1,61 @@
+//! A group with its Raft and its log, and no node around it.
+
+use crate::base::{self, Bases};
+use crate::group::{Group, Options, Start};
+use crate::log::{self, Disk};
+use crate::overlay::{PageCache, Pages};
+use crate::peer::Member;
+use crate::raft::Vote;
+use crate::store::Store;
+use openraft::raft::VoteRequest;
+use openraft::storage::RaftLogStorage;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+const NAME: &str = "default";
+
+fn open_log(dir: &Path) -> Disk {
+    Disk::open(&dir.join("log"), log::Options::default()).expect("the log opens")
+}
+
+/// The group's archive has the entries before `committed_below`.
+async fn start(dir: &Path, disk: &Disk, committed_below: u64) -> Arc<Group> {
+    let bases = Arc::new(Bases::new(Store::memory(), base::Options::default()));
+    let here = tokio::runtime::Handle::current();
+    let pages = Pages::new(PageCache::new(1 << 16), bases, here, Duration::from_secs(5));
+    let started = Group::start(Start {
+        name: NAME.parse().expect("a name"),
+        incarnation: crate::owner::Incarnation(1),
+        node: orion_api::NodeId(8),
+        committed_below,
+        format_level: 1,
+        log: disk.group(NAME),
+        clock: crate::clock::Clock::default(),
+        dir: dir.join("group"),
+        pages: Arc::new(pages),
+        peers: None,
+        options: Options::default(),
+    });
+    started.await.expect("it starts")
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn who_lacks_what_is_archived_starts_and_votes_only_for_who_has_it() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let of_the_leader = Vote::new_committed(1, 7);
+    // In an earlier life: who has just written a vote grants no pre-vote (`raft/election.rs`).
+    let disk = open_log(dir.path());
+    disk.group(NAME).save_vote(&of_the_leader).await.expect("durable");
+    drop(disk);
+    let disk = open_log(dir.path());
+    let group = start(dir.path(), &disk, 100).await;
+    for (newest, is_heard) in [(98, false), (99, true)] {
+        let newest = log::log_id(1, 7, newest);
+        let mut request = VoteRequest::new(Vote::new(2, 9), Some(newest));
+        request.leadership_transfer_from = Some(of_the_leader);
+        let voted = Member::vote(&*group, request, true).await;
+        assert_eq!(voted.is_ok(), is_heard, "{newest}: {voted:?}");
+    }
+    group.stop().await;
+}
