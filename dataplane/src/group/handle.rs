@@ -436,41 +436,39 @@ impl Group {
     }
 
     /// Hands a proposal to Raft; `on_result` is called once if this answers `Ok`, with none if Raft stopped.
+    ///
+    /// INVARIANT: what Raft did not take is refused, and for the right reason: a client that hears of overload comes back to this
+    /// node. Tested by `what_is_sent_to_a_raft_that_ends_is_refused_as_by_no_leader`.
     pub(super) fn send(
         &self,
         proposal: Proposal,
         on_result: impl FnOnce(Option<WriteResult>) + Send + 'static,
     ) -> Result<(), NotProposed> {
-        // `sent` is what tells "was never handed over" from "was handed over and then dropped".
-        let sent = Arc::new(AtomicBool::new(false));
-        let was_sent = Arc::clone(&sent);
-        let proposals = Arc::clone(self.log.proposals());
+        // Raft drops the callback of what it never took, as of what it lost. So who waits hears "none" only when this has let go of it too.
+        let waiting = Arc::new(parking_lot::Mutex::new(Some(Callback::new(on_result))));
+        let (of_raft, proposals) = (Arc::clone(&waiting), Arc::clone(self.log.proposals()));
         proposals.fetch_add(1, Ordering::Relaxed);
         let callback = Callback::new(move |result| {
             proposals.fetch_sub(1, Ordering::Relaxed);
-            if result.is_some() || was_sent.load(Ordering::Acquire) {
-                on_result(result);
+            let answered = result.and_then(|result| Some((of_raft.lock().take()?, result)));
+            if let Some((waiting, result)) = answered {
+                waiting.complete(result);
             }
         });
         fail::fail_point!("group::propose");
-        sent.store(true, Ordering::Release);
         // Out of tokio's budget for one turn of a task: else a queue with room would seem full to whoever did much without
         // ever waiting. Tested by `a_task_that_never_waits_is_not_refused`.
         let sending = self.raft.client_write_ff(proposal, Some(callback));
-        let mut sending = Box::pin(tokio::task::unconstrained(sending));
-        match sending.as_mut().now_or_never() {
-            Some(Ok(())) => Ok(()),
-            Some(Err(_)) => {
-                // The callback was dropped and has said "unknown" already, which is true and enough.
-                Ok(())
-            }
-            None => {
-                // Raft's queue is full. The future still holds the proposal: it was not sent.
-                sent.store(false, Ordering::Release);
-                drop(sending);
-                Err(NotProposed::Overloaded)
-            }
+        let why = match Box::pin(tokio::task::unconstrained(sending)).now_or_never() {
+            Some(Ok(())) => return Ok(()),
+            // It waits for room in Raft's queue; or, where that is closed, for the end of Raft's task, which has said so before.
+            None if self.metrics().running_state.is_ok() => NotProposed::Overloaded,
+            None | Some(Err(_)) => NotProposed::NotLeader,
+        };
+        if let Some(waiting) = waiting.lock().take() {
+            waiting.cancel();
         }
+        Err(why)
     }
 
     /// The same, for a request that waits for the outcome: where nobody else asks anything, its thread runs Raft's tasks, and the

@@ -6,7 +6,7 @@
 use super::Types;
 use openraft::raft::responder::Responder;
 
-/// Called exactly once: with the outcome, or with `None` when Raft stops without saying one.
+/// Called exactly once, unless it is cancelled: with the outcome, or with `None` when Raft stops without saying one.
 pub struct Callback<T>(Option<Box<dyn FnOnce(Option<T>) + Send>>);
 
 impl<T> Callback<T> {
@@ -18,6 +18,11 @@ impl<T> Callback<T> {
     /// Says the outcome.
     pub(crate) fn complete(mut self, outcome: T) {
         self.call(Some(outcome));
+    }
+
+    /// Says nothing, ever.
+    pub(crate) fn cancel(mut self) {
+        self.0 = None;
     }
 
     fn call(&mut self, outcome: Option<T>) {

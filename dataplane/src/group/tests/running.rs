@@ -59,3 +59,39 @@ async fn who_lacks_what_is_archived_starts_and_votes_only_for_who_has_it() {
     }
     group.stop().await;
 }
+
+#[cfg(feature = "failpoints")]
+#[tokio::test(flavor = "multi_thread")]
+async fn what_is_sent_to_a_raft_that_ends_is_refused_as_by_no_leader() {
+    use crate::entry::{Kind, Proposal, SetFormatLevel};
+    use crate::group::NotProposed;
+    use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
+
+    /// Raft gives up what it has in the midst of its end, and so the next one meets that moment.
+    fn send_until_refused(group: &Arc<Group>, most: u32, refusals: UnboundedSender<NotProposed>) {
+        let (again, told) = (Arc::clone(group), refusals.clone());
+        let proposal = Proposal::new(Kind::SetFormatLevel(SetFormatLevel { level: 1 }));
+        let sent = group.send(proposal, move |_| {
+            if most > 1 {
+                send_until_refused(&again, most - 1, told);
+            }
+        });
+        if let Err(why) = sent {
+            refusals.send(why).expect("the test listens");
+        }
+    }
+
+    let dir = tempfile::tempdir().expect("a folder");
+    let disk = open_log(dir.path());
+    let group = start(dir.path(), &disk, 0).await;
+    group.wait_until_serving().await.expect("it leads");
+    let _fault = crate::failpoints::Fault::inject("log::sync_error", "return", dir.path());
+    for moment in ["while it ends", "after its end"] {
+        let (refusals, mut refused) = unbounded_channel();
+        send_until_refused(&group, 10, refusals);
+        assert_eq!(refused.recv().await, Some(NotProposed::NotLeader), "{moment}");
+        assert_eq!(refused.recv().await, None, "what is refused has no outcome");
+        group.stop().await;
+    }
+    assert_eq!(group.on_their_way(), 0);
+}
