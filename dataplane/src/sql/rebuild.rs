@@ -12,6 +12,7 @@
 //! LIMIT: such a DROP is missing from that count too. A transaction that also violates a deferred key may fail though the DROP has mended that,
 //! or commit though nothing has.
 //! LIMIT: it is not known which DROP it was, or that a savepoint has undone it: a harmless rebuild later in that transaction is refused too.
+//! So is one whose DROP comes right after a write to a full-text index: that is flushed within the DROP, and counts as rows of other tables.
 
 use super::connection::Connection;
 use super::facts::Facts;
@@ -26,7 +27,7 @@ pub(super) struct Actions {
     dangling: i64,
 }
 
-const ACTIONS: &str = "SELECT count(*), count(*) FILTER (WHERE lower(k.\"table\") NOT IN (SELECT lower(name) FROM main.sqlite_schema)) \
+const ACTIONS: &str = "SELECT count(*), count(*) FILTER (WHERE lower(k.\"table\") NOT IN (SELECT lower(name) FROM main.sqlite_schema WHERE type = 'table')) \
     FROM main.sqlite_schema s, pragma_foreign_key_list(s.name, 'main') k \
     WHERE s.type = 'table' AND k.on_delete NOT IN ('NO ACTION', 'RESTRICT')";
 

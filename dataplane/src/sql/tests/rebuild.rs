@@ -113,6 +113,17 @@ fn a_rebuild_that_has_cost_rows_is_rolled_back() {
 }
 
 #[test]
+fn a_trigger_with_the_tables_name_hides_no_rebuild() {
+    let (_memory, mut connection) = writer();
+    make_family(&mut connection, "CASCADE");
+    let trigger = "CREATE TRIGGER parent AFTER INSERT ON child BEGIN SELECT 1; END";
+    script(&mut connection, &format!("{trigger}; {COPY}; {DROP}"));
+    assert_eq!(error(&mut connection, RENAME).kind(), Kind::Denied);
+    rows(&mut connection, "ROLLBACK");
+    assert_eq!(integer(&mut connection, CHILDREN), 2);
+}
+
+#[test]
 fn a_drop_that_is_meant_or_costs_nothing_stands() {
     let cases: [&[&str]; 5] = [
         &["DELETE FROM child", DROP, RENAME],
