@@ -11,6 +11,7 @@ use super::membership::is_majority;
 use crate::pause::Urgent;
 use orion_api::NodeId;
 use std::convert::identity;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
 
@@ -85,7 +86,9 @@ impl Group {
         for (database, version) in asked {
             let is_stored = || {
                 let stored = database.published.load().checkpoint.as_ref().map(|at| at.version);
-                stored >= Some(version) || !database.is_active()
+                // The checkpoint shows before its entry counts as applied, and the snapshot before that entry would pass for new enough.
+                let is_applied = self.applied_index().0 + 1 >= database.stored_below.load(Ordering::Relaxed);
+                (stored >= Some(version) && is_applied) || !database.is_active()
             };
             self.wait_applied(is_stored).await;
         }

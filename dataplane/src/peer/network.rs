@@ -188,29 +188,26 @@ impl Connection {
         Ok(SnapshotResponse::new(vote.into()))
     }
 
-    /// Whether this node has replaced its snapshot by a smaller one. Not while the member is away: it would be old by its return.
-    async fn shrinks_snapshot(&mut self) -> bool {
-        let Some(own) = self.network.peers.member(self.network.group.as_str()) else {
-            return false;
-        };
-        if !self.may_shrink || !self.is_there().await {
-            return false;
+    /// Waits until the member is there. True if it was not.
+    ///
+    /// INVARIANT: no attempts at a snapshot for a member that is away. For each the whole file is checked: one that was down cost its
+    /// leader 800 MB/s of reading. And the one that meets its return has not been made small. Tested by
+    /// `a_snapshot_is_tried_again_only_when_its_member_is_back`.
+    async fn comes_back(&self) -> bool {
+        let mut was_away = false;
+        while !self.is_there().await {
+            was_away = true;
+            tokio::time::sleep(PAUSE).await;
         }
-        self.may_shrink = false;
-        own.shrink_snapshot().await
+        was_away
     }
 
-    /// After a snapshot that was not taken.
-    ///
-    /// INVARIANT: no attempts for a member that is away. For each the whole file is checked: one that was down
-    /// cost its leader 800 MB/s of reading. Tested by `a_snapshot_is_tried_again_only_when_its_member_is_back`.
-    async fn until_worth_another(&self, file: &SnapshotFile) {
-        if self.is_there().await {
-            let bytes = std::fs::metadata(&file.path).map_or(0, |file| file.len());
-            tokio::time::sleep(Duration::from_millis(bytes / REFUSED_BYTES_A_MS)).await;
-        }
-        while !self.is_there().await {
-            tokio::time::sleep(PAUSE).await;
+    /// Whether this node has replaced its snapshot by a smaller one.
+    async fn shrinks_snapshot(&mut self) -> bool {
+        let own = self.network.peers.member(self.network.group.as_str());
+        match own.filter(|_| std::mem::take(&mut self.may_shrink)) {
+            Some(own) => own.shrink_snapshot().await,
+            None => false,
         }
     }
 
@@ -357,13 +354,14 @@ impl RaftNetworkV2<Types> for Connection {
         _option: RPCOption,
     ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
         let attempt = async {
-            if self.shrinks_snapshot().await {
+            if self.comes_back().await || self.shrinks_snapshot().await {
                 // After this kind of error openraft reads the newest one, at once.
-                return Err(NetworkError::new(&AnyError::error("there is a smaller snapshot now")).into());
+                return Err(NetworkError::new(&AnyError::error("there may be a newer snapshot now")).into());
             }
             let sent = self.send_snapshot(&vote, &snapshot.snapshot).await;
-            if sent.is_err() {
-                self.until_worth_another(&snapshot.snapshot).await;
+            if sent.is_err() && self.is_there().await {
+                let bytes = std::fs::metadata(&snapshot.snapshot.path).map_or(0, |file| file.len());
+                tokio::time::sleep(Duration::from_millis(bytes / REFUSED_BYTES_A_MS)).await;
             }
             sent
         };

@@ -436,7 +436,10 @@ async fn a_snapshot_is_tried_again_only_when_its_member_is_back() {
     two.register(&"default".parse().expect("a name"), Arc::new(InIncarnation(1)));
     one.links.learn_from_itself(NodeId(2), &at_two);
     let back = tokio::time::timeout(Duration::from_secs(30), sent).await;
-    back.expect("it is back").expect_err("and Raft is to try again");
+    let again = back.expect("it is back").expect_err("and Raft is to try again");
+    // Not one that failed: it would have got through to a member that came back just then, with all its pages.
+    let is_unsent = matches!(again, openraft::errors::StreamingError::Network(_));
+    assert!(is_unsent, "{again}");
 }
 
 async fn to_two(one: &Arc<Peers>, at_two: String, lease: Arc<Lease>) -> super::network::Connection {
