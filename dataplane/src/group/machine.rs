@@ -342,7 +342,6 @@ impl Machine {
     fn materialized(&self, materialized: &entry::Materialized) -> Result<(), Refused> {
         fail::fail_point!("machine::materialized");
         let database = self.active(&materialized.database)?;
-        database.is_stuck.store(false, Ordering::Relaxed);
         let before = database.published.load_full();
         let (epoch, version) = (Epoch(materialized.epoch), Version(materialized.version));
         rules::materialized(&Position::of(&before), epoch, version)?;
@@ -369,6 +368,7 @@ impl Machine {
             self.pages
                 .keep_materialized(&before, &next, materialized.records_expired_ms);
             self.catalog.publish(&database, next);
+            database.is_stuck.store(false, Ordering::Relaxed);
             self.pages.forget_replaced(&before);
             self.pages.discard(before);
         };
