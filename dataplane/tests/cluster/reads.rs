@@ -298,6 +298,12 @@ async fn followers_answer_reads_themselves_and_pass_writes_on_in_one_hop() {
         (written.node, written.forwarded_from),
         (id(leader).await, Some(id(one).await))
     );
+    // The write needed two of them, and one that lags passes reads on.
+    let applied = leader.group().await.expect("the group").applied_index;
+    let has_all = cluster.wait_for_group((leads + 2) % 3, "it has all", |group| {
+        group.applied_index >= applied
+    });
+    has_all.await;
     for policy in [
         ReadPolicy::Session,
         ReadPolicy::Strong,

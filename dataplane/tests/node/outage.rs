@@ -406,7 +406,12 @@ async fn with_a_cold_database(dir: &Path) -> Vec<(Running, S3Server)> {
     leader.create("app").await;
     let larger_than_the_cache = "CREATE TABLE t AS SELECT randomblob(3000000) AS v";
     leader.run("app", larger_than_the_cache).await.expect("written");
-    follower.run("app", "SELECT 1").await.expect("it has all");
+    // A read would not show it: one that lags passes it on.
+    let name = "default".parse().expect("a name");
+    let written = leader.client.get_group(&name).await.expect("the group");
+    let has_all = |group: &Group| group.applied_index >= written.applied_index;
+    group_when(follower, "it has all", has_all).await;
+    follower.run("app", "SELECT 1").await.expect("it has a reader");
     follower.materialized().await;
     nodes
 }
