@@ -32,6 +32,8 @@ pub(crate) struct Catalog {
     overlay_bytes_max: Option<u64>,
     /// Those of them that no materialization makes fewer.
     pub(crate) stuck_bytes: AtomicU64,
+    /// Databases whose last merge by this leader found damage.
+    pub(crate) unmergeable: Mutex<HashSet<DatabaseId>>,
     /// The last local snapshot that was tried had no room on the disk.
     pub(crate) snapshot_lacks_room: AtomicBool,
     /// Notes of pages that are in the base, of all databases.

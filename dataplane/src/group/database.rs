@@ -77,6 +77,9 @@ impl Database {
     /// What is said of one that [is stuck](Database::is_stuck).
     pub(crate) const STUCK: &str = "what the object store has of this database is damaged or gone, so that nothing can be added to it; the node's log says what";
 
+    /// What is said of one that is [unmergeable](super::Catalog::unmergeable).
+    pub(crate) const UNMERGEABLE: &str = "this database's tables in the object store cannot be merged: one may be damaged, and then writes will come to be refused; the node's log says more";
+
     pub(super) fn new(create: &entry::Create, id: DatabaseId, name: DatabaseName) -> Database {
         let epoch = Epoch(create.epoch);
         Database {

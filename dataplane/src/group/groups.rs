@@ -64,6 +64,13 @@ impl Groups {
         all.iter().flat_map(|group| group.catalog.dirty()).collect()
     }
 
+    /// How many databases of all groups are [unmergeable](super::Catalog::unmergeable).
+    pub(crate) fn unmergeable(&self) -> usize {
+        let all = self.all.load();
+        let counts = all.iter().map(|group| group.catalog.unmergeable.lock().len());
+        counts.sum()
+    }
+
     /// Bytes of all overlays of all groups.
     pub(crate) fn overlay_bytes(&self) -> u64 {
         let all = self.all.load();

@@ -148,9 +148,18 @@ impl Merges {
     }
 }
 
+/// INVARIANT: damage is said by the first merge that meets it. Materializations go on for dozens of tables, in a quiet database for weeks,
+/// and by then the bucket may have no sound version any more. Tested by `a_damaged_table_is_said_by_the_first_merge_that_fails`.
 pub(crate) async fn merge(group: &Group, database: &Database, tables: Tables) -> Result<(), base::Error> {
     let merged = group.pages.bases.merge(database.id, database.epoch, tables).await;
     leftovers::note(group, database, merged.is_err());
+    let mut unmergeable = group.catalog.unmergeable.lock();
+    match merged.as_ref().map_err(base::Error::kind) {
+        Ok(()) => _ = unmergeable.remove(&database.id),
+        Err(base::Kind::Corrupt) => _ = unmergeable.insert(database.id),
+        // It has not found out.
+        Err(_) => {}
+    }
     merged
 }
 

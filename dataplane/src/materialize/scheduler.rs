@@ -303,7 +303,8 @@ impl Scheduler {
         Some(id)
     }
 
-    /// Says of databases that are stuck that they are, for as long as this node leads and until one is materialized.
+    /// Says of databases that are stuck that they are, for as long as this node leads and until one is materialized. Of those that it leads
+    /// no more it says nothing, also not that they are unmergeable.
     fn count_stuck(&mut self) {
         let (catalog, leads) = (&self.group.catalog, self.group.serves());
         let mut bytes = 0;
@@ -322,6 +323,8 @@ impl Scheduler {
             is_stuck
         });
         catalog.stuck_bytes.store(bytes, Ordering::Relaxed);
+        let is_led = |id: &DatabaseId| leads && catalog.get(*id).is_some_and(|it| it.is_active());
+        catalog.unmergeable.lock().retain(is_led);
     }
 
     /// INVARIANT: no room is expected of a database whose last attempt failed, and it goes behind others: a few large ones that cannot be stored would

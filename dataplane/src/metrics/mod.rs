@@ -278,6 +278,12 @@ impl Numbers {
         )?;
         gauge(
             encoder,
+            "orion_databases_unmergeable",
+            "Databases whose tables this leader cannot merge: probably damaged, and corrupt if that goes on",
+            node.groups.unmergeable() as u64,
+        )?;
+        gauge(
+            encoder,
             "orion_materialization_lag_milliseconds",
             "Age of the oldest such change",
             lag,

@@ -19,6 +19,8 @@ pub(super) fn catalog(node: &Node) -> Vec<Vec<Value>> {
     let rows = node.list(true).into_iter().map(|info| {
         let state = info.purged_at_ms.map_or(info.state().as_str(), |_| "purged");
         let updated = info.purged_at_ms.or(info.dropped_at_ms);
+        let unmergeable = info.is_unmergeable.then_some(Database::UNMERGEABLE);
+        let error = info.is_stuck.then_some(Database::STUCK).or(unmergeable);
         vec![
             text(info.id),
             text(&info.name),
@@ -29,7 +31,7 @@ pub(super) fn catalog(node: &Node) -> Vec<Vec<Value>> {
             integer(updated.unwrap_or(info.created_at_ms)),
             maybe(info.dropped_at_ms),
             maybe(info.purged_at_ms),
-            info.is_stuck.then_some(Database::STUCK).map_or(Value::Null, text),
+            error.map_or(Value::Null, text),
             integer(info.size_bytes),
         ]
     });

@@ -30,6 +30,8 @@ pub struct DatabaseInfo {
     pub overlay_bytes: u64,
     /// This node could not add them to it: what it has of the database is damaged or gone.
     pub is_stuck: bool,
+    /// This node could not merge its tables there, which comes before that.
+    pub is_unmergeable: bool,
     /// When it was created, by the clock of the node that did it.
     pub created_at_ms: u64,
     /// When it was dropped.
@@ -170,6 +172,7 @@ impl Hosted {
             size_bytes: snapshot.extent.bytes(),
             overlay_bytes: snapshot.overlay_bytes,
             is_stuck: database.is_stuck.load(Ordering::Relaxed),
+            is_unmergeable: self.group.catalog.unmergeable.lock().contains(&database.id),
             created_at_ms: database.created_at_ms,
             dropped_at_ms,
             purged_at_ms,

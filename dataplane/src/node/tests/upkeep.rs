@@ -1,8 +1,8 @@
 //! What stays in the object store, and what goes.
 
-use super::{PATIENCE, insert, options, run, started, until, with_table};
+use super::{PATIENCE, insert, options, rows, run, started, until, with_table};
 use crate::base::{self, Checkpoint};
-use crate::materialize::{Left, materialize, tidy};
+use crate::materialize::{Left, materialize, merge, tidy};
 use crate::node::Node;
 use crate::overlay::Walk;
 use object_store::ObjectMeta;
@@ -251,6 +251,36 @@ async fn attempts_with_a_page_that_cannot_be_read_write_nothing() {
     let failed = materialize(group, &database, &mut None).await;
     assert!(failed.expect_err("its base is gone").is_of_damage());
     assert_eq!(objects(&node).await.len(), before);
+    node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_damaged_table_is_said_by_the_first_merge_that_fails() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let node = started(options(dir.path())).await;
+    crate::views::install(&node, "http://here");
+    with_table(&node, "app").await;
+    stored(&node).await;
+    let mut tables = objects(&node).await.into_iter().map(|object| object.location);
+    let table = tables.find(|path| path.extension() == Some("sst"));
+    let table = dir.path().join("objects").join(table.expect("one").as_ref());
+    insert(&node, "app", 1).await;
+    stored(&node).await;
+    let sound = std::fs::read(&table).expect("read");
+    let mut damaged = sound.clone();
+    damaged[20] ^= 1;
+    let (group, database) = node.groups.find("app").expect("there");
+    let said = "SELECT name FROM database_catalog WHERE state = 'active' AND error LIKE '%merged%'";
+    for (content, unmergeable) in [(&damaged, 1), (&sound, 0)] {
+        std::fs::write(&table, content).expect("written");
+        let merged = merge(&group, &database, base::Tables::All).await;
+        assert_eq!(merged.is_err(), unmergeable == 1, "{merged:?}");
+        assert_eq!(rows(&node, "_orion", said).await.len(), unmergeable);
+        assert_eq!(node.groups.unmergeable(), unmergeable);
+    }
+    group.catalog.unmergeable.lock().insert(database.id);
+    node.drop_database("app").await.expect("dropped");
+    until("a dropped one is forgotten", || node.groups.unmergeable() == 0).await;
     node.stop().await;
 }
 
