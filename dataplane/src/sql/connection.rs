@@ -8,6 +8,7 @@ use super::options::{Access, Options, Role};
 use super::policy::Policy;
 use super::prepare::For;
 use super::quietly::hush_expected_panics;
+use super::rebuild::Rebuild;
 use super::result::{Description, Parameter, StatementResult};
 use super::savepoints::Savepoints;
 use super::statement::{Wanted, column_bytes, columns, too_large};
@@ -47,10 +48,7 @@ pub struct Connection {
     pub(super) savepoints: RefCell<Savepoints>,
     /// The open transaction has changed the statistics of the query planner.
     pub(super) has_analyzed: Cell<bool>,
-    /// It has sent `PRAGMA foreign_keys=OFF` (`rebuild.rs`).
-    pub(super) wants_no_foreign_keys: Cell<bool>,
-    /// A DROP TABLE of it has changed rows of other tables.
-    pub(super) has_cascaded: Cell<bool>,
+    pub(super) rebuild: Rebuild,
     /// A statement that writes has succeeded in the open transaction.
     pub(super) is_to_write: Cell<bool>,
     /// Such a transaction was committed in this unit.
@@ -108,8 +106,7 @@ impl Connection {
             was_open: Cell::new(false),
             savepoints: RefCell::default(),
             has_analyzed: Cell::new(false),
-            wants_no_foreign_keys: Cell::new(false),
-            has_cascaded: Cell::new(false),
+            rebuild: Rebuild::default(),
             has_written: Cell::new(false),
             is_to_write: Cell::new(false),
             opening: RefCell::default(),

@@ -60,7 +60,7 @@ pub(super) struct Facts {
     /// It writes a table of `main`. Changes of the schema do not count: with IF NOT EXISTS they may need no lock.
     pub(super) writes_rows: bool,
     pub(super) drops_table: bool,
-    pub(super) alters_table: bool,
+    pub(super) renames_table: bool,
     /// It is the pragma that turns them on, or off.
     pub(super) sets_foreign_keys: Option<bool>,
     /// It gathers statistics for the query planner, or writes them as a dump does.
@@ -141,7 +141,6 @@ pub(super) fn note(facts: &mut Facts, context: &AuthContext<'_>, runs: bool) {
         && matches!(context.action, AuthAction::Insert { table_name } if table_name.ends_with("_config"));
     match context.action {
         AuthAction::Insert { .. } => facts.inserts = true,
-        AuthAction::AlterTable { .. } => facts.alters_table = true,
         AuthAction::Select => facts.selects = true,
         AuthAction::DropTable { .. } | AuthAction::DropTempTable { .. } | AuthAction::DropVtable { .. } => {
             facts.drops_table = true
@@ -157,6 +156,8 @@ pub(super) fn note(facts: &mut Facts, context: &AuthContext<'_>, runs: bool) {
         }
         AuthAction::Function { function_name } => {
             facts.may_hold |= !is_prompt(function_name);
+            // SQLite asks the same for each kind of ALTER TABLE, but rewrites the schema by a function of its own for each.
+            facts.renames_table |= function_name == "sqlite_rename_table";
             facts.compares_polygons |= polygons::are_compared_by(function_name);
         }
         AuthAction::Transaction { operation } => {

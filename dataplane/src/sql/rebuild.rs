@@ -4,32 +4,45 @@
 //! table (sqlite.org/foreignkeys.html, section 5). So two things are not as in SQLite:
 //!
 //! 1. `PRAGMA foreign_keys=OFF` within a transaction, which SQLite ignores, counts for DROP TABLE, until the transaction ends or sets it again.
-//! 2. A transaction whose DROP has changed other tables is rolled back when it renames a table into the place of one that is missing. Only
-//!    that shows that the DROP was not meant. Tested by `a_rebuild_that_has_cost_rows_is_rolled_back`.
+//! 2. A transaction that renames a table, and whose DROP changes rows of other tables, is rolled back at the later of the two. Only the RENAME shows
+//!    that the DROP was not meant. Tested by `a_rebuild_that_has_cost_rows_is_rolled_back`.
 //!
 //! INVARIANT: the pragma counts for nothing else: SQLite only counts violations of deferred keys, and writes that it did not see would make the count wrong. Tested by
 //! `a_table_is_rebuilt_within_a_transaction_and_no_row_goes` and `foreign_keys_hold_for_all_else`.
 //! LIMIT: such a DROP is missing from that count too. A transaction that also violates a deferred key may fail though the DROP has mended that,
 //! or commit though nothing has.
-//! LIMIT: it is not known which DROP it was, or that a savepoint has undone it: a harmless rebuild later in that transaction is refused too.
-//! So is one whose DROP comes right after a write to a full-text index: that is flushed within the DROP, and counts as rows of other tables.
+//! LIMIT: it is not asked which tables they are, or whether a savepoint has undone one: a DROP that is meant is refused beside any RENAME. So is that of a
+//! table which others may refer to, right after a write to a full-text index: that is flushed within the DROP, and counts as their rows.
 
 use super::connection::Connection;
 use super::facts::Facts;
 use super::{Code, Error, Kind};
 use rusqlite::config::DbConfig::SQLITE_DBCONFIG_ENABLE_FKEY as FOREIGN_KEYS;
+use std::cell::Cell;
 
-/// Foreign keys with an action ON DELETE.
-#[derive(Clone, Copy)]
-pub(super) struct Actions {
-    all: i64,
-    /// Those that refer to no table.
-    dangling: i64,
+/// What the open transaction has done of one.
+#[derive(Default)]
+pub(super) struct Rebuild {
+    /// It has sent `PRAGMA foreign_keys=OFF`.
+    spares_references: Cell<bool>,
+    /// A DROP TABLE has changed rows of other tables.
+    has_cascaded: Cell<bool>,
+    has_renamed: Cell<bool>,
 }
 
-const ACTIONS: &str = "SELECT count(*), count(*) FILTER (WHERE lower(k.\"table\") NOT IN (SELECT lower(name) FROM main.sqlite_schema WHERE type = 'table')) \
-    FROM main.sqlite_schema s, pragma_foreign_key_list(s.name, 'main') k \
-    WHERE s.type = 'table' AND k.on_delete NOT IN ('NO ACTION', 'RESTRICT')";
+impl Rebuild {
+    /// Before a statement outside of a transaction.
+    pub(super) fn reset(&self) {
+        self.spares_references.set(false);
+        self.has_cascaded.set(false);
+        self.has_renamed.set(false);
+    }
+}
+
+/// Whether a foreign key with an action ON DELETE refers to no table.
+const DANGLES: &str = "SELECT EXISTS (SELECT 1 FROM main.sqlite_schema s, pragma_foreign_key_list(s.name, 'main') k \
+    WHERE s.type = 'table' AND k.on_delete NOT IN ('NO ACTION', 'RESTRICT') \
+    AND lower(k.\"table\") NOT IN (SELECT lower(name) FROM main.sqlite_schema WHERE type = 'table'))";
 
 impl Connection {
     /// Runs a statement by `step`; without foreign keys where it drops a table and its transaction has asked for that.
@@ -38,10 +51,7 @@ impl Connection {
         facts: Facts,
         step: impl FnOnce() -> rusqlite::Result<T>,
     ) -> rusqlite::Result<T> {
-        if !(self.wants_no_foreign_keys.get()
-            && facts.may_drop_table()
-            && self.inner.db_config(FOREIGN_KEYS)?)
-        {
+        if !(self.rebuild.spares_references.get() && self.drops_with_actions(facts)?) {
             return step();
         }
         // Each change makes SQLite prepare its statements anew, this one too.
@@ -51,37 +61,37 @@ impl Connection {
         stepped
     }
 
-    /// After a statement that has `written` so many rows in all. Of a DROP, `changes()` counts those of its own table.
-    pub(super) fn note_cascade(&self, facts: Facts, written: u64) {
-        if facts.may_drop_table() && !self.wants_no_foreign_keys.get() && written > self.inner.changes() {
-            self.has_cascaded.set(true);
+    /// After a statement that succeeded, and has `written` so many rows in all. An error has ended the transaction.
+    pub(super) fn follow_rebuild(&self, facts: Facts, written: u64) -> Result<(), Error> {
+        if self.is_autocommit() {
+            return Ok(());
         }
-    }
-
-    /// Before a statement; None unless it may complete a rebuild that has cost rows.
-    pub(super) fn actions_before(&self, facts: Facts) -> Result<Option<Actions>, Error> {
-        let is_suspect = facts.alters_table && self.has_cascaded.get() && !self.is_autocommit();
-        is_suspect.then(|| self.actions()).transpose()
-    }
-
-    /// After that statement. An error has ended the transaction.
-    pub(super) fn check_rebuild(&self, before: Option<Actions>) -> Result<(), Error> {
-        let Some(before) = before else { return Ok(()) };
-        let error = match self.actions() {
-            // With fewer keys in all, a column was dropped.
-            Ok(now) if now.dangling < before.dangling && now.all == before.all => refusal(),
+        let rebuild = &self.rebuild;
+        if let Some(are_on) = facts.sets_foreign_keys {
+            rebuild.spares_references.set(!are_on);
+        }
+        rebuild.has_renamed.update(|has| has || facts.renames_table);
+        let cascaded = self.has_cascaded(facts, written);
+        rebuild.has_cascaded.update(|has| has || cascaded == Ok(true));
+        let error = match cascaded {
+            Err(error) => self.failed(error),
+            Ok(_) if rebuild.has_cascaded.get() && rebuild.has_renamed.get() => refusal(),
             Ok(_) => return Ok(()),
-            Err(error) => error,
         };
         self.undo_transaction();
         Err(error)
     }
 
-    fn actions(&self) -> Result<Actions, Error> {
-        let counted =
-            self.internally(|sqlite| sqlite.query_row(ACTIONS, [], |row| Ok((row.get(0)?, row.get(1)?))));
-        let (all, dangling) = counted.map_err(|error| self.failed(error))?;
-        Ok(Actions { all, dangling })
+    fn drops_with_actions(&self, facts: Facts) -> rusqlite::Result<bool> {
+        Ok(facts.may_drop_table() && self.inner.db_config(FOREIGN_KEYS)?)
+    }
+
+    /// Of a DROP, `changes()` counts the rows of its own table. More are written also by a key to that table itself, and by modules.
+    fn has_cascaded(&self, facts: Facts, written: u64) -> rusqlite::Result<bool> {
+        Ok(!self.rebuild.spares_references.get()
+            && self.drops_with_actions(facts)?
+            && written > self.inner.changes()
+            && self.internally(|sqlite| sqlite.query_row(DANGLES, [], |row| row.get(0)))?)
     }
 }
 
@@ -89,7 +99,7 @@ fn refusal() -> Error {
     Error::new(
         Code::Sqlite(rusqlite::ffi::SQLITE_AUTH),
         Kind::Denied,
-        "this rebuilds a table whose DROP has deleted or changed the rows that referred to it. To keep them, send PRAGMA foreign_keys=OFF \
-         before the DROP; if they are to go, DELETE them first",
+        "this looks like the rebuild of a table, and its DROP has deleted or changed the rows that referred to it. To keep them, send \
+         PRAGMA foreign_keys=OFF before the DROP; if they are to go, DELETE them first",
     )
 }

@@ -89,7 +89,6 @@ impl Connection {
             self.refresh_modules();
             self.check_transaction()?;
         }
-        let actions = self.actions_before(facts)?;
         let has_columns = wanted != Wanted::Nothing && !facts.without_columns;
         let taken = budget.taken();
         if has_columns && writes {
@@ -113,8 +112,7 @@ impl Connection {
         let was_open = !self.inner.is_autocommit();
         if !was_open {
             self.has_analyzed.set(false);
-            self.wants_no_foreign_keys.set(false);
-            self.has_cascaded.set(false);
+            self.rebuild.reset();
             self.is_to_write.set(false);
             self.savepoints.borrow_mut().begin(facts);
         }
@@ -142,7 +140,10 @@ impl Connection {
         let result = match stepped {
             Ok(Some(rows)) => self
                 .check_reads()
-                .and_then(|()| self.check_rebuild(actions))
+                .and_then(|()| match statement.is_explain() {
+                    0 => self.follow_rebuild(facts, self.inner.total_changes() - changes_before),
+                    _ => Ok(()),
+                })
                 .map(|()| rows),
             Ok(None) => Err(too_large()),
             Err(error) => Err(self.failed(error)),
@@ -158,9 +159,6 @@ impl Connection {
         if result.is_ok() && statement.is_explain() == 0 {
             self.announce_statistics(facts.analyzes || seen.analyzes);
             self.note_write(writes, facts);
-            if let Some(are_on) = facts.sets_foreign_keys {
-                self.wants_no_foreign_keys.set(!are_on);
-            }
             if facts.transaction.is_some() {
                 self.note_opening(statement, was_open);
                 if was_open {
@@ -176,7 +174,6 @@ impl Connection {
             None => Vec::new(),
         };
         let written = self.inner.total_changes() - changes_before;
-        self.note_cascade(facts, written);
         // Else `changes()` is of what a module wrote for itself.
         let has_changed_rows = written > 0 && writes && !facts.is_command;
         let scanned = u64::try_from(statement.reset_status(StatementStatus::FullscanStep)).unwrap_or(0);

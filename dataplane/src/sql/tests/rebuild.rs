@@ -124,14 +124,36 @@ fn a_trigger_with_the_tables_name_hides_no_rebuild() {
 }
 
 #[test]
+fn a_rebuild_is_noticed_in_whichever_order_it_goes() {
+    let aside = "ALTER TABLE parent RENAME TO old";
+    let child_too = "CREATE TABLE child_anew AS SELECT * FROM child; DROP TABLE child";
+    let cases = [
+        (format!("{DROP}; {child_too}"), RENAME),
+        (format!("{aside}; {RENAME}"), "DROP TABLE old"),
+        (aside.to_owned(), "DROP TABLE old"),
+    ];
+    for (before, last) in cases {
+        let (_memory, mut connection) = writer();
+        make_family(&mut connection, "CASCADE");
+        script(&mut connection, &format!("{COPY}; {before}"));
+        assert_eq!(error(&mut connection, last).kind(), Kind::Denied, "{before}");
+        assert_eq!(error(&mut connection, "COMMIT").kind(), Kind::Denied);
+        assert_eq!(integer(&mut connection, CHILDREN), 2, "{before}");
+    }
+}
+
+#[test]
 fn a_drop_that_is_meant_or_costs_nothing_stands() {
-    let cases: [&[&str]; 5] = [
+    let cases: [&[&str]; 7] = [
         &["DELETE FROM child", DROP, RENAME],
-        &[DROP, "DROP TABLE child", RENAME],
-        &[DROP, "ALTER TABLE anew RENAME TO other"],
+        &["DROP TABLE child", DROP, RENAME],
+        &[DROP, "COMMIT", "BEGIN", RENAME],
+        &["ALTER TABLE anew RENAME TO other", "COMMIT", "BEGIN", DROP],
+        &[DROP, "EXPLAIN ALTER TABLE anew RENAME TO other"],
         &[
             DROP,
             "ALTER TABLE child ADD COLUMN v",
+            "ALTER TABLE child RENAME COLUMN v TO w",
             "ALTER TABLE child DROP COLUMN parent",
         ],
         &[DROP, "CREATE TABLE parent (id INTEGER PRIMARY KEY)"],
@@ -142,5 +164,23 @@ fn a_drop_that_is_meant_or_costs_nothing_stands() {
         script(&mut connection, COPY);
         one_by_one(&mut connection, statements);
         rows(&mut connection, "COMMIT");
+    }
+}
+
+#[test]
+fn what_else_a_drop_writes_is_no_row_of_others() {
+    let index = "CREATE VIRTUAL TABLE words USING fts5 (text); INSERT INTO words VALUES ('one')";
+    let tree = "CREATE TABLE tree (id INTEGER PRIMARY KEY, up REFERENCES tree ON DELETE CASCADE);
+                INSERT INTO tree VALUES (1, NULL), (2, 1)";
+    let cases = [
+        format!("{OFF}; {COPY}; {index}; {DROP}; {RENAME}"),
+        format!("{COPY}; {index}; DROP TABLE anew; ALTER TABLE words RENAME TO other"),
+        format!("{COPY}; {tree}; DROP TABLE tree; ALTER TABLE anew RENAME TO tree"),
+    ];
+    for statements in cases {
+        let (_memory, mut connection) = writer();
+        make_family(&mut connection, "CASCADE");
+        script(&mut connection, &format!("{statements}; COMMIT"));
+        assert_eq!(integer(&mut connection, CHILDREN), 2, "{statements}");
     }
 }
