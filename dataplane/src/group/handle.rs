@@ -439,6 +439,8 @@ impl Group {
     ///
     /// INVARIANT: what Raft did not take is refused, and for the right reason: a client that hears of overload comes back to this
     /// node. Tested by `what_is_sent_to_a_raft_that_ends_is_refused_as_by_no_leader`.
+    /// LIMIT: while Raft's task ends by a panic that is still overload. And tokio keeps what it is handed at the very moment when the queue
+    /// closes: that has no outcome, and its request ends by its deadline.
     pub(super) fn send(
         &self,
         proposal: Proposal,

@@ -83,7 +83,7 @@ pub(crate) struct Connection {
     target: NodeId,
     /// When a stream to it last broke. openraft begins the next one at once.
     broken: Arc<Mutex<Option<Instant>>>,
-    /// openraft has a connection for each snapshot, with all of its attempts. It is made smaller once.
+    /// openraft has a connection for each snapshot, with all of its attempts. It is made smaller once, and again after the member was away.
     may_shrink: bool,
 }
 
@@ -193,12 +193,13 @@ impl Connection {
     /// INVARIANT: no attempts at a snapshot for a member that is away. For each the whole file is checked: one that was down cost its
     /// leader 800 MB/s of reading. And the one that meets its return has not been made small. Tested by
     /// `a_snapshot_is_tried_again_only_when_its_member_is_back`.
-    async fn comes_back(&self) -> bool {
+    async fn comes_back(&mut self) -> bool {
         let mut was_away = false;
         while !self.is_there().await {
             was_away = true;
             tokio::time::sleep(PAUSE).await;
         }
+        self.may_shrink |= was_away;
         was_away
     }
 
