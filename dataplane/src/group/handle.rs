@@ -439,13 +439,15 @@ impl Group {
     ///
     /// INVARIANT: what Raft did not take is refused, and for the right reason: a client that hears of overload comes back to this
     /// node. Tested by `what_is_sent_to_a_raft_that_ends_is_refused_as_by_no_leader`.
-    /// LIMIT: while Raft's task ends by a panic that is still overload. And tokio keeps what it is handed at the very moment when the queue
-    /// closes: that has no outcome, and its request ends by its deadline.
+    /// LIMIT: a task that ends by a panic does not [say so](Group::raft_has_ended).
     pub(super) fn send(
         &self,
         proposal: Proposal,
         on_result: impl FnOnce(Option<WriteResult>) + Send + 'static,
     ) -> Result<(), NotProposed> {
+        if self.raft_has_ended() {
+            return Err(NotProposed::NotLeader);
+        }
         // Raft drops the callback of what it never took, as of what it lost. So who waits hears "none" only when this has let go of it too.
         let waiting = Arc::new(parking_lot::Mutex::new(Some(Callback::new(on_result))));
         let (of_raft, proposals) = (Arc::clone(&waiting), Arc::clone(self.log.proposals()));
@@ -462,9 +464,16 @@ impl Group {
         // ever waiting. Tested by `a_task_that_never_waits_is_not_refused`.
         let sending = self.raft.client_write_ff(proposal, Some(callback));
         let why = match Box::pin(tokio::task::unconstrained(sending)).now_or_never() {
-            Some(Ok(())) => return Ok(()),
-            // It waits for room in Raft's queue; or, where that is closed, for the end of Raft's task, which has said so before.
-            None if self.metrics().running_state.is_ok() => NotProposed::Overloaded,
+            Some(Ok(())) => {
+                // tokio keeps what it is handed while the queue closes, and its callback with it: the database's next writes would wait for ever.
+                if self.raft_has_ended() {
+                    let unanswered = waiting.lock().take();
+                    drop(unanswered);
+                }
+                return Ok(());
+            }
+            // It waits for room in Raft's queue; or, where that is closed, for the end of Raft's task.
+            None if !self.raft_has_ended() => NotProposed::Overloaded,
             None | Some(Err(_)) => NotProposed::NotLeader,
         };
         if let Some(waiting) = waiting.lock().take() {
@@ -557,6 +566,12 @@ impl Group {
     pub(crate) fn metrics(&self) -> openraft::RaftMetrics<Types> {
         use openraft::async_runtime::watch::WatchReceiver;
         self.raft.metrics().borrow_watched().clone()
+    }
+
+    /// Raft's task says so before it closes its queue.
+    fn raft_has_ended(&self) -> bool {
+        use openraft::async_runtime::watch::WatchReceiver;
+        self.raft.metrics().borrow_watched().running_state.is_err()
     }
 
     /// Ends the group; what was proposed and has no answer gets "unknown".
