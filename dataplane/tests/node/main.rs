@@ -21,6 +21,7 @@ mod clouds;
 mod descriptors;
 mod files;
 mod flips;
+mod formats;
 mod fuzz;
 mod idle;
 mod manifests;

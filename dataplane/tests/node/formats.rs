@@ -1,0 +1,151 @@
+//! The current server opens data that earlier releases wrote. `../formats/README.md` describes the archives.
+
+use crate::running::{Running, config};
+use orion_api::Value;
+use orion_api::admin::{Database, DatabaseChecksum, DatabaseState};
+use orion_api::client::SqlOptions;
+use orion_api::hrana::Statement;
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::process::Command;
+use tempfile::TempDir;
+
+/// The idempotency keys of `shop`, named after where the fixture holds them, and the row that each inserted.
+const KEYS: [(&str, i64); 3] = [("materialized", 1001), ("snapshotted", 1002), ("logged", 1003)];
+
+#[tokio::test(flavor = "multi_thread")]
+async fn data_of_format_level_4_opens_and_takes_writes() {
+    let fixture = Fixture::open(4).await;
+    fixture.check_contents().await;
+    fixture.check_group("shop", "default").await;
+    fixture.check_group("paris", "eu").await;
+
+    let fixture = fixture.restart().await;
+    fixture.check_contents().await;
+    fixture.check_writes().await;
+    fixture.node.stop().await;
+}
+
+/// A server that runs on an unpacked archive.
+struct Fixture {
+    node: Running,
+    dir: TempDir,
+}
+
+impl Fixture {
+    async fn open(level: u32) -> Fixture {
+        let dir = tempfile::tempdir().expect("a folder");
+        let formats = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/formats");
+        let archive = formats.join(format!("level-{level}.tar.gz"));
+        let mut tar = Command::new("tar");
+        tar.arg("-xzmf").arg(archive).arg("-C").arg(dir.path());
+        assert!(tar.status().expect("tar runs").success());
+        Fixture::start(dir).await
+    }
+
+    async fn start(dir: TempDir) -> Fixture {
+        let started = Running::start(config(dir.path(), "more_groups: [eu]\n")).await;
+        let node = started.expect("the server starts");
+        Fixture { node, dir }
+    }
+
+    async fn restart(self) -> Fixture {
+        self.node.stop().await;
+        Fixture::start(self.dir).await
+    }
+
+    /// Checks what must hold in whichever group a database lives. It changes no data, so it can be repeated.
+    async fn check_contents(&self) {
+        self.check_idempotency_keys().await;
+        self.check_rows().await;
+        self.check_pages().await;
+        self.check_limits().await;
+        self.check_dropped().await;
+    }
+
+    /// A repeated request gets its original reply. `check_rows` shows that it inserted nothing.
+    async fn check_idempotency_keys(&self) {
+        let shop = self.node.client.with_database("shop");
+        for (key, id) in KEYS {
+            let sql = format!("INSERT INTO orders (note) VALUES ('{key}') RETURNING id");
+            let options = SqlOptions {
+                idempotency_key: Some(key.into()),
+                ..SqlOptions::default()
+            };
+            let reply = shop.execute(Statement::new(sql), &options).await;
+            assert_eq!(reply.expect(key).rows, [[Value::Integer(id)]], "{key}");
+        }
+    }
+
+    async fn check_rows(&self) {
+        let count = self.value("shop", "SELECT count(*) FROM orders").await;
+        assert_eq!(count, Value::Integer(1003));
+        for (key, id) in KEYS {
+            let sql = format!("SELECT note FROM orders WHERE id = {id}");
+            assert_eq!(self.value("shop", &sql).await, Value::Text(key.into()));
+        }
+        for name in ["limited", "fresh", "paris"] {
+            let found = self.value(name, "SELECT name FROM t").await;
+            assert_eq!(found, Value::Text(name.into()));
+        }
+    }
+
+    /// Each database has the id and the pages that the writing release reported.
+    async fn check_pages(&self) {
+        for (name, written) in self.checksums() {
+            let parsed = name.parse().expect("a name");
+            let found = self.node.client.checksum(&parsed).await.expect("a checksum");
+            assert_eq!(
+                (found.id, found.checksum),
+                (written.id, written.checksum),
+                "{name}"
+            );
+        }
+    }
+
+    async fn check_limits(&self) {
+        let limits = self.database("limited").await.limits;
+        assert_eq!((limits.size_bytes, limits.streams), (Some(1 << 20), Some(7)));
+    }
+
+    async fn check_dropped(&self) {
+        let all = self.node.client.all_databases(true).await.expect("a list");
+        let dropped = all.iter().find(|database| database.name.as_str() == "dropped");
+        assert_eq!(dropped.expect("a tombstone").state, DatabaseState::Dropped);
+        let read = self.node.run("dropped", "SELECT name FROM t").await;
+        assert_eq!(
+            read.expect_err("it was dropped").kind(),
+            orion_api::Kind::NotFound
+        );
+    }
+
+    async fn check_group(&self, name: &str, group: &str) {
+        assert_eq!(self.database(name).await.group.as_str(), group, "{name}");
+    }
+
+    /// Changes every database, so `check_contents` fails afterwards.
+    async fn check_writes(&self) {
+        for name in self.checksums().keys() {
+            let written = self.node.run(name, "CREATE TABLE added AS SELECT 1 AS one").await;
+            written.expect(name);
+            assert_eq!(self.value(name, "SELECT one FROM added").await, Value::Integer(1));
+            let integrity = self.value(name, "PRAGMA integrity_check").await;
+            assert_eq!(integrity, Value::Text("ok".into()), "{name}");
+        }
+    }
+
+    fn checksums(&self) -> BTreeMap<String, DatabaseChecksum> {
+        let json = std::fs::read(self.dir.path().join("checksums.json")).expect("it is in the archive");
+        serde_json::from_slice(&json).expect("checksums by name")
+    }
+
+    async fn database(&self, name: &str) -> Database {
+        let parsed = name.parse().expect("a name");
+        self.node.client.get_database(&parsed).await.expect(name)
+    }
+
+    /// The first column of the first row.
+    async fn value(&self, database: &str, sql: &str) -> Value {
+        self.node.run(database, sql).await.expect(sql)[0][0].clone()
+    }
+}
