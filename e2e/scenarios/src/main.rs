@@ -1,8 +1,9 @@
 //! Scenarios on a real Kubernetes cluster, one after the other, in the order in which a cluster lives: what the first ones
 //! install the later ones use. `e2e/run` makes the cluster and the images, and runs this.
 //!
-//! `orion-e2e` runs all; `--until NAME` ends after that scenario, `--from NAME` begins with it in a cluster that was kept. The
-//! first failure ends it: what follows would not mean anything. Each line says what was measured, or why it was skipped.
+//! `orion-e2e` runs all scenarios, and `--short` only those in [`SHORT`]. `--until NAME` stops after that
+//! scenario, and `--from NAME` starts with it in a cluster that was kept. The first failure ends the run,
+//! because later scenarios depend on earlier ones. Each line says what was measured, or why it was skipped.
 
 mod load;
 mod machines;
@@ -18,6 +19,8 @@ use std::io::Write;
 use std::pin::Pin;
 use std::process::ExitCode;
 use std::time::Instant;
+
+const USAGE: &str = "usage: orion-e2e [--short] [--from NAME] [--until NAME]";
 
 type Running<'a> = Pin<Box<dyn Future<Output = Result<String>> + 'a>>;
 type Scenario = (&'static str, for<'a> fn(&'a Stage) -> Running<'a>);
@@ -63,6 +66,16 @@ const SCENARIOS: &[Scenario] = scenarios![
     anew::the_chart_brings_a_group_along,
 ];
 
+/// The scenarios that CI runs. They run in the order of [`SCENARIOS`], so each must also be listed there.
+const SHORT: &[Scenario] = scenarios![
+    install::the_chart_installs,
+    group::a_group_is_ready_in_time,
+    group::columns_tell_what_there_is,
+    group::rw_leads_to_the_leader_and_ro_to_the_others,
+    group::an_application_elsewhere_uses_secret_and_service,
+    install::the_operator_was_refused_nothing,
+];
+
 #[tokio::main]
 async fn main() -> Result<ExitCode> {
     let chosen = chosen()?;
@@ -90,22 +103,28 @@ async fn main() -> Result<ExitCode> {
 }
 
 /// The scenarios that the arguments name.
-fn chosen() -> Result<&'static [Scenario]> {
-    let (mut from, mut until) = (0, SCENARIOS.len());
+fn chosen() -> Result<Vec<Scenario>> {
+    let position = |name: &str| {
+        let position = SCENARIOS.iter().position(|(known, _)| *known == name);
+        position.with_context(|| format!("there is no scenario {name}"))
+    };
+    let (mut from, mut until, mut tier) = (0, SCENARIOS.len(), SCENARIOS);
     let mut arguments = std::env::args().skip(1);
     while let Some(option) = arguments.next() {
-        let name = arguments
-            .next()
-            .context("usage: orion-e2e [--from NAME] [--until NAME]")?;
-        let position = SCENARIOS.iter().position(|(known, _)| *known == name);
-        let position = position.with_context(|| format!("there is no scenario {name}"))?;
+        let mut name = || arguments.next().context(USAGE);
         match option.as_str() {
-            "--from" => from = position,
-            "--until" => until = position + 1,
-            _ => bail!("no such option: {option}"),
+            "--short" => tier = SHORT,
+            "--from" => from = position(&name()?)?,
+            "--until" => until = position(&name()?)? + 1,
+            _ => bail!("no such option: {option}\n{USAGE}"),
         }
     }
-    SCENARIOS.get(from..until).context("it ends before it begins")
+    for (name, _) in tier {
+        position(name)?;
+    }
+    let range = SCENARIOS.get(from..until).context("it ends before it begins")?;
+    let is_in_tier = |(name, _): &Scenario| tier.iter().any(|(listed, _)| listed == name);
+    Ok(range.iter().copied().filter(is_in_tier).collect())
 }
 
 /// What people would look at first.
