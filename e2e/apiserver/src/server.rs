@@ -4,7 +4,7 @@ use crate::guarded::Guarded;
 use crate::port::free_address;
 use anyhow::{Context, Result};
 use k8s_openapi::api::core::v1::Namespace;
-use kube::api::PostParams;
+use kube::api::{GetParams, PostParams};
 use kube::{Api, Client};
 use serde_json::json;
 use std::net::{Ipv4Addr, TcpStream};
@@ -173,6 +173,18 @@ async fn ready_client(url: &str) -> Result<Client> {
     Ok(client)
 }
 
+/// On a busy machine, `/healthz` can keep failing for many seconds after the server answers other requests.
+async fn wait_until_healthy(url: &str) -> Result<()> {
+    let client = ready_client(url).await?;
+    let end = Instant::now() + START_TIME_MAX;
+    let request = || kube::core::Request::new("").get("healthz", &GetParams::default());
+    while let Err(error) = client.request_text(request()?).await {
+        anyhow::ensure!(Instant::now() < end, "the API server is not healthy: {error}");
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+    Ok(())
+}
+
 /// On a thread of its own: who starts a server may be within a runtime.
 fn wait_until_ready(url: &str) -> Result<()> {
     let url = url.to_owned();
@@ -180,7 +192,7 @@ fn wait_until_ready(url: &str) -> Result<()> {
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
             .build()?;
-        runtime.block_on(ready_client(&url)).map(drop)
+        runtime.block_on(wait_until_healthy(&url))
     });
     waiting
         .join()
