@@ -6,7 +6,13 @@ DATA ?= orion-data
 TOOLS := $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/orion/tools
 export PATH := $(TOOLS)/languages/bin:$(PATH)
 
-.PHONY: run tools test e2e check fix generate manifests lint deny images bench clean-data
+CARGO_TEST = $(CARGO) test --workspace --features orion/failpoints
+CLIENT_TESTS = ORION_BIN=$${CARGO_TARGET_DIR:-$(CURDIR)/target}/debug/orion tests/clients/run
+# Tests that are ignored for a reason other than "long": measurements, a child process of another test, and
+# the tests that tests/stores/run starts with their emulators.
+NOT_LONG := sql::tests::speed:: what_counting_costs fifty_groups_and_5000 heap_limit_alone clouds::
+
+.PHONY: run tools test-build test test-long e2e-short e2e check fix generate manifests lint deny images bench clean-data
 
 run: ## Build and start a server; data in $(DATA)
 	$(CARGO) run --release --bin orion -- server --data-dir $(DATA)
@@ -14,15 +20,26 @@ run: ## Build and start a server; data in $(DATA)
 tools: ## Go, Node.js, Python and curl, where the machine lacks one
 	tests/tools $(TOOLS)
 
-test: tools ## All tests; installs what they need from the package registries
-	$(CARGO) test --workspace --features orion/failpoints
-	ORION_BIN=$${CARGO_TARGET_DIR:-$(CURDIR)/target}/debug/orion tests/clients/run
+test-build: ## Compile the tests without running them
+	$(CARGO_TEST) --no-run
+
+test: tools ## The short tier, which CI runs; installs what it needs from the package registries
+	$(CARGO_TEST)
+	$(CLIENT_TESTS)
+
+test-long: tools ## Every test with its full number of cases, the store emulators and all e2e scenarios
+	ORION_TEST_LONG=1 $(CARGO_TEST) -- --include-ignored $(addprefix --skip ,$(NOT_LONG))
+	$(CLIENT_TESTS)
 	tests/stores/run
+	e2e/run
+
+e2e-short: ## The scenarios that CI runs: SHORT in e2e/scenarios/src/main.rs
+	e2e/run --short
 
 e2e: ## Scenarios on a Kubernetes cluster of three nodes: by kind where Docker runs, else without it (root, Debian's packages)
 	e2e/run
 
-check: lint deny manifests test e2e ## What CI runs
+check: lint deny manifests test e2e-short ## What CI runs
 
 lint:
 	$(CARGO) fmt --all --check

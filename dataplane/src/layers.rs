@@ -23,6 +23,7 @@ const GROUND: &[&str] = &[
     "seed",
     "signals",
     "tick",
+    "tier",
 ];
 
 #[test]

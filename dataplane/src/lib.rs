@@ -54,5 +54,8 @@ mod signals;
 pub mod sql;
 pub mod store;
 mod tick;
+#[cfg(test)]
+#[path = "../tests/support/tier.rs"]
+mod tier;
 pub mod vfs;
 pub mod views;

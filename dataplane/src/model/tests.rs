@@ -60,6 +60,7 @@ fn a_failover_beside_an_election_and_a_drop_leaves_one_owner() {
 }
 
 #[test]
+#[ignore = "long"]
 fn each_rule_is_needed() {
     for (mistake, scope, law) in [
         (Mistake::NoBarrier, TWO_LEADERS, BASES_KEEP_UP),

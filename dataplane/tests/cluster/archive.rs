@@ -171,7 +171,7 @@ fn replayed(report: &Value) -> BTreeMap<String, (u64, u64, String)> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_group_that_lost_all_disks_has_everything_before_the_loss_window() {
-    let (mut rng, rounds) = seeded(2);
+    let (mut rng, rounds) = seeded(crate::tier::pick(1, 2));
     for round in 0..rounds {
         let many = if round % 2 == 0 { 3 } else { 1 };
         let dir = tempfile::tempdir().expect("a folder");

@@ -179,6 +179,7 @@ async fn wait_for_years(urls: &[String], years: std::ops::Range<u64>) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn certificates_and_their_authority_change_under_load() {
     let dir = tempfile::tempdir().expect("a folder");
     let (old, new, theirs) = (Authority::new(), Authority::new(), Authority::new());

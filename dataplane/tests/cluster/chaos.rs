@@ -18,8 +18,12 @@ const DISK_MIB: u32 = 96;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_laws_hold_whatever_happens() {
-    let (mut rng, rounds) = seeded(2);
+    let (mut rng, rounds) = seeded(crate::tier::pick(1, 2));
     let mut choices: [bool; 3] = rng.random();
+    if rounds == 1 {
+        // Only this setup allows every kind of fault.
+        choices = [true; 3];
+    }
     for round in 0..rounds {
         let seed = rng.random();
         println!("round {round}, seed {seed}");

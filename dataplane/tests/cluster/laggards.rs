@@ -25,6 +25,7 @@ fn memory(node: &Node) -> u64 {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn the_quorum_does_not_wait_for_a_slow_follower() {
     const WRITES: u64 = 50;
     let dir = tempfile::tempdir().expect("a folder");
@@ -46,6 +47,7 @@ async fn the_quorum_does_not_wait_for_a_slow_follower() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn a_stopped_follower_does_not_fill_the_leaders_memory() {
     const MB: u64 = 160;
     let dir = tempfile::tempdir().expect("a folder");

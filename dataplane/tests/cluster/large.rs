@@ -52,6 +52,7 @@ fn large() -> Batch {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn the_largest_transaction_costs_no_leader_and_stops_no_other_database() {
     let dir = tempfile::tempdir().expect("a folder");
     // A build without optimization takes its time for so much: on a slow machine to apply it takes longer than a commit may.

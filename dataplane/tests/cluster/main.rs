@@ -41,4 +41,6 @@ mod s3;
 mod seed;
 mod stalls;
 mod streams;
+#[path = "../support/tier.rs"]
+mod tier;
 mod tokens;

@@ -259,6 +259,7 @@ async fn three_voters_become_one_and_three_again() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn a_member_that_was_removed_stays_out() {
     let dir = tempfile::tempdir().expect("a folder");
     let mut cluster = Cluster::start(dir.path(), 3).await;
@@ -327,6 +328,7 @@ async fn the_wished_member_leads() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn a_wrong_wish_moves_no_leader_and_a_dead_one_is_not_said_to_lead() {
     let dir = tempfile::tempdir().expect("a folder");
     let mut cluster = Cluster::start(dir.path(), 4).await;
@@ -479,6 +481,7 @@ async fn a_leader_that_was_cut_off_answers_no_strong_read_of_the_past() {
 
 /// It is connected, and answers heartbeats: the log that it lacks is not kept for it until the disks of the others are full too.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn a_member_that_takes_nothing_costs_no_other_its_disk() {
     let dir = tempfile::tempdir().expect("a folder");
     let ground = Ground {

@@ -63,6 +63,7 @@ async fn roll(cluster: &mut Cluster, level: u32) -> i64 {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn a_newer_release_takes_over_node_by_node_and_can_be_taken_back_until_the_format_is_raised() {
     let dir = tempfile::tempdir().expect("a folder");
     let ground = Ground {

@@ -23,7 +23,7 @@ async fn followers_that_stall_together_keep_their_leader() {
     let leader = cluster.wait_for_leader().await;
     let term = cluster.nodes[leader].group().await.expect("the group").term;
     let followers = || cluster.nodes.iter().filter(|node| node.number != leader);
-    for round in 0..ROUNDS {
+    for round in 0..crate::tier::pick(2, ROUNDS) {
         for is_awake in [false, true] {
             followers().for_each(|node| if is_awake { node.wake() } else { node.freeze() });
             let has_noticed = |group: &Group| group.term != term || reached(group, is_awake);

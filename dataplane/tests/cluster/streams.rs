@@ -108,6 +108,7 @@ async fn a_stream_that_stores_texts_at_a_follower_can_write() {
 
 /// With no baton, or with that of a stream which only read.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn a_hand_over_fails_no_write_that_opens_its_stream() {
     let dir = tempfile::tempdir().expect("a folder");
     let cluster = Cluster::start(dir.path(), 3).await;
@@ -246,6 +247,7 @@ async fn a_stream_whose_node_is_gone_says_so_and_left_nothing_behind() {
 
 /// Who does not lead and knows nobody who does has certainly done nothing.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn a_follower_without_a_leader_never_says_that_an_outcome_is_unknown() {
     let dir = tempfile::tempdir().expect("a folder");
     let ground = Ground {

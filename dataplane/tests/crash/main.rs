@@ -29,6 +29,8 @@ mod seed;
 mod server;
 mod stale;
 mod stops;
+#[path = "../support/tier.rs"]
+mod tier;
 
 use oracle::Oracle;
 use rand::RngExt;
@@ -99,7 +101,7 @@ async fn a_restarted_server_answers_only_when_what_it_acknowledged_is_applied() 
 
 #[tokio::test(flavor = "multi_thread")]
 async fn acknowledged_commits_survive_kills_at_random() {
-    survives_kills_at_random(Oracle::default(), 6, 8, 50..1500).await;
+    survives_kills_at_random(Oracle::default(), tier::pick(3, 6), 8, 50..1500).await;
 }
 
 /// Lives of so many milliseconds, each ended by a kill while `writers` write. The last one goes on until something

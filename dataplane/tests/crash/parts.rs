@@ -45,6 +45,7 @@ async fn a_log_that_dies_while_it_gets_shorter_loses_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn transactions_in_parts_survive_kills_at_random() {
     // Short, so that reading it all again stays short.
     crate::survives_kills_at_random(Oracle::of(LARGE), 3, 2, 50..500).await;

@@ -37,6 +37,8 @@ mod running;
 mod s3;
 #[path = "../support/seed.rs"]
 mod seed;
+#[path = "../support/tier.rs"]
+mod tier;
 mod tls;
 mod troubles;
 

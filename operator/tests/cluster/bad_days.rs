@@ -403,8 +403,9 @@ async fn a_service_that_the_api_server_refuses_is_said_and_mended() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn a_webhook_that_is_away_leaves_no_status_behind() {
-    let stage = Stage::new().await;
+    let stage = Stage::isolated().await;
     let _operator = stage.operator(Writes::limited(0));
     stage.make_group(1).await;
     stage.make_database("app", json!({})).await;
@@ -469,8 +470,9 @@ async fn a_damaged_secret_of_keys_is_said_and_mended() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn an_api_server_that_is_away_costs_no_pod_and_its_watches_begin_anew() {
-    let stage = Stage::new().await;
+    let stage = Stage::isolated().await;
     let operator = stage.operator(Writes::limited(0));
     stage.make_group(3).await;
     stage.make_database("app", json!({})).await;
@@ -486,7 +488,7 @@ async fn an_api_server_that_is_away_costs_no_pod_and_its_watches_begin_anew() {
         uids
     };
     let before = pods().await;
-    stage.server.interrupt();
+    stage.own_server().interrupt();
     let failed = operator.ended("error");
     // It goes on looking, by what it knew, and finds nobody to write to.
     stage.cluster.lock().expect("no panic").troubles =
@@ -496,8 +498,8 @@ async fn an_api_server_that_is_away_costs_no_pod_and_its_watches_begin_anew() {
         if now > failed + 1 { Ok(()) } else { Err(now) }
     })
     .await;
-    stage.server.resume().expect("it starts again");
-    let back = stage.server.client().await.expect("it answers");
+    stage.own_server().resume().expect("it starts again");
+    let back = stage.own_server().client().await.expect("it answers");
     drop(back);
     stage.cluster.lock().expect("no panic").troubles.clear();
     stage.group_is_ready(3).await;

@@ -32,8 +32,9 @@ async fn make_group(stage: &Stage) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn cert_manager_makes_the_certificate_and_the_operator_leaves_it_alone() {
-    let stage = Stage::new().await;
+    let stage = Stage::isolated().await;
     make_group(&stage).await;
     let _operator = stage.operator(Writes::limited(0));
     let message = until("what is not installed", || async {

@@ -90,7 +90,7 @@ async fn a_service_in_the_way_is_said_of_the_service() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_ready_database_learns_that_its_namespace_is_let_in_no_more() {
-    let mut stage = Stage::new().await;
+    let mut stage = Stage::isolated().await;
     let _operator = stage.operator(Writes::limited(0));
     stage.make_group(1).await;
     let selector = json!({"from": "Selector", "matchLabels": {"team": "a"}});
@@ -98,7 +98,11 @@ async fn a_ready_database_learns_that_its_namespace_is_let_in_no_more() {
         .change_group(json!({"spec": {"allowedNamespaces": selector}}))
         .await;
     let groups = stage.groups();
-    let tenant = stage.server.namespace(&stage.client).await.expect("a namespace");
+    let tenant = stage
+        .own_server()
+        .namespace(&stage.client)
+        .await
+        .expect("a namespace");
     let home = std::mem::replace(&mut stage.namespace, tenant);
     let label = async |team: &str| {
         let change = Patch::Merge(json!({"metadata": {"labels": {"team": team}}}));

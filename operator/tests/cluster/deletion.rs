@@ -66,13 +66,14 @@ async fn a_group_that_keeps_its_data_waits_for_the_object_store() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn a_database_that_was_never_let_in_does_not_keep_the_group() {
-    let stage = Stage::new().await;
+    let stage = Stage::isolated().await;
     let _operator = stage.operator(Writes::limited(0));
     stage.make_group(1).await;
     stage.group_is_ready(1).await;
     let elsewhere = stage
-        .server
+        .own_server()
         .namespace(&stage.client)
         .await
         .expect("a namespace can be made");

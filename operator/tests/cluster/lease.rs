@@ -64,6 +64,7 @@ async fn of_two_replicas_one_acts_and_the_other_takes_over() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn a_lease_is_released_after_a_renewal_without_an_answer() {
     let ground = Ground::without_kinds(orion_apiserver::Controllers::Off).await;
     let (api, name) = (
@@ -93,6 +94,7 @@ async fn a_lease_is_released_after_a_renewal_without_an_answer() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn a_holder_without_the_server_stops_before_another_begins() {
     let ground = Ground::new().await;
     let way = Way::to(&ground.server).await;
@@ -121,6 +123,7 @@ async fn a_holder_without_the_server_stops_before_another_begins() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn an_operator_waits_for_the_kinds_and_says_so() {
     let ground = Ground::without_kinds(orion_apiserver::Controllers::Off).await;
     let program = ground.program("first", ground.server.kubeconfig());

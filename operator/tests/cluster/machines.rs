@@ -36,7 +36,7 @@ async fn make_disks(stage: &Stage) {
 
 /// Three machines with a member each.
 async fn three_machines() -> (Stage, Operator, Api<Node>) {
-    let stage = Stage::new().await;
+    let stage = Stage::isolated().await;
     let nodes: Api<Node> = Api::all(stage.client.clone());
     for name in ["n1", "n2", "n3"] {
         let node = serde_json::from_value(json!({"metadata": {"name": name, "labels": {"topology.kubernetes.io/zone": format!("zone-{name}")}}})).expect("a Node");
@@ -117,6 +117,7 @@ async fn a_node_that_is_deleted_takes_its_member_with_it() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn a_node_that_is_out_of_service_takes_its_member_with_it() {
     let (stage, operator, nodes) = three_machines().await;
     let before = pods_of(&stage.groups().get("main").await.expect("it is there"));

@@ -8,8 +8,9 @@ use orion_operator::effects::Writes;
 use serde_json::json;
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn a_service_monitor_comes_and_goes_with_the_spec() {
-    let stage = Stage::new().await;
+    let stage = Stage::isolated().await;
     let _operator = stage.operator(Writes::limited(0));
     stage.make_group(1).await;
     stage.group_is_ready(1).await;

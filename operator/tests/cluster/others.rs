@@ -122,6 +122,7 @@ async fn an_operator_that_loses_every_other_race_converges() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn a_budget_that_lets_no_pod_go_is_said_and_waited_for() {
     let stage = Stage::new().await;
     let is_spent = Arc::new(AtomicBool::new(true));

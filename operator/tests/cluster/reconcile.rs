@@ -549,6 +549,7 @@ async fn an_operator_that_dies_after_each_write_converges() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn operators_that_die_after_each_write_scale_roll_and_drop() {
     let stage = Stage::new().await;
     stage.make_group(3).await;

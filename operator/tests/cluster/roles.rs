@@ -162,6 +162,7 @@ async fn the_role_of_a_namespace_is_enough_for_it_and_others_are_left_alone() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn a_namespace_that_is_gone_keeps_the_operator_from_no_other() {
     let ground = Ground::new().await;
     let gone = ground
@@ -184,6 +185,7 @@ async fn a_namespace_that_is_gone_keeps_the_operator_from_no_other() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn the_role_of_the_upgrade_makes_our_kinds_and_no_others() {
     let ground = Ground::without_kinds(Controllers::Off).await;
     install_roles(&ground, &[]);

@@ -39,6 +39,7 @@ struct Figures {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn five_groups_and_500_databases_settle_and_then_nothing_is_asked() {
     let scale = Scale {
         groups: 5,

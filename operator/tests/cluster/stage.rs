@@ -22,6 +22,7 @@ use std::fmt::Debug;
 use std::future::Future;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+use tokio::sync::OnceCell;
 use tokio_util::sync::CancellationToken;
 
 /// Far longer than anything takes here: a test that comes so far has failed.
@@ -51,7 +52,7 @@ impl Operator {
     }
 }
 
-/// One test's world, with a server of its own: the operator looks at all namespaces.
+/// One test's namespace, with its fake nodes and its API server.
 pub struct Stage {
     pub client: Client,
     pub namespace: String,
@@ -59,19 +60,45 @@ pub struct Stage {
     urls: Urls,
     /// URLs below which operators read scripts.
     pub source_urls: Vec<url::Url>,
-    pub server: ApiServer,
+    /// `None` if the test uses the shared server.
+    own_server: Option<ApiServer>,
+}
+
+fn shared_server() -> &'static ApiServer {
+    orion_apiserver::shared(Controllers::On)
 }
 
 impl Stage {
+    /// A namespace on the API server that all tests share. The operator watches only this namespace.
+    ///
+    /// The long tier uses [`Stage::isolated`] instead, so the same tests also cover a cluster-wide operator.
     pub async fn new() -> Stage {
+        match crate::tier::is_long() {
+            true => Stage::isolated().await,
+            false => Stage::on(None).await,
+        }
+    }
+
+    /// Starts an API server for this test alone, which takes several seconds. The operator watches all
+    /// namespaces. Use this to stop the server, to change cluster-wide objects, or for a second namespace.
+    pub async fn isolated() -> Stage {
+        let server = ApiServer::start(Controllers::On).expect("the API server starts");
+        Stage::on(Some(server)).await
+    }
+
+    async fn on(own_server: Option<ApiServer>) -> Stage {
+        static SHARED_CRDS: OnceCell<()> = OnceCell::const_new();
         // Shown where a test fails.
         let _ = tracing_subscriber::fmt()
             .with_test_writer()
             .with_max_level(tracing::Level::INFO)
             .try_init();
-        let server = ApiServer::start(Controllers::On).expect("the API server starts");
+        let server = own_server.as_ref().unwrap_or_else(|| shared_server());
         let client = server.client().await.expect("it answers");
-        install(&client).await;
+        match own_server {
+            Some(_) => install(&client).await,
+            None => *SHARED_CRDS.get_or_init(|| install(&client)).await,
+        }
         let namespace = server.namespace(&client).await.expect("a namespace can be made");
         let (cluster, urls) = (Cluster::default(), Urls::default());
         let pods: Api<Pod> = Api::namespaced(client.clone(), &namespace);
@@ -89,8 +116,13 @@ impl Stage {
             cluster,
             urls,
             source_urls: Vec::new(),
-            server,
+            own_server,
         }
+    }
+
+    /// The API server of a stage made by [`Stage::isolated`].
+    pub fn own_server(&self) -> &ApiServer {
+        self.own_server.as_ref().expect("the test uses Stage::isolated")
     }
 
     /// Starts an operator that writes at most so often.
@@ -100,7 +132,8 @@ impl Stage {
 
     /// The same, with other lives of certificates.
     pub fn operator_with(&self, writes: Writes, lives: Lives) -> Operator {
-        let config = self.server.config().expect("its address is a URL");
+        let server = self.own_server.as_ref().unwrap_or_else(|| shared_server());
+        let config = server.config().expect("its address is a URL");
         self.operator_by(api::connect(config).expect("a client"), writes, lives)
     }
 
@@ -113,7 +146,10 @@ impl Stage {
         let metrics = Arc::<Metrics>::default();
         let settings = Settings {
             image: "orion:1".into(),
-            scope: Scope::Cluster,
+            scope: match self.own_server {
+                Some(_) => Scope::Cluster,
+                None => Scope::Namespaces(vec![self.namespace.clone()]),
+            },
             endpoint: Arc::new(endpoint),
             writes: Arc::clone(&writes),
             metrics: Arc::clone(&metrics),

@@ -242,6 +242,7 @@ async fn at_most_open_max_checkpoints_are_open() {
 }
 
 #[tokio::test]
+#[ignore = "long"]
 async fn a_materialization_of_many_tables_ends() {
     let options = Options {
         table_bytes: 1 << 20,

@@ -108,7 +108,7 @@ async fn random_migrations_go_as_on_one_connection_of_plain_sqlite() {
     let setup = Setup::start(dir.path(), |_| {}).await;
     let plain = rusqlite::Connection::open_in_memory().expect("opens");
     let mut random = StdRng::seed_from_u64(1);
-    for step in 0..3000 {
+    for step in 0..crate::tier::pick(1000, 3000) {
         let mut any = |of: &[&'static str]| *of.choose(&mut random).expect("there are some");
         let sql = any(&STATEMENTS)
             .replace('$', any(&["x", "y"]))

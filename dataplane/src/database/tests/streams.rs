@@ -134,6 +134,7 @@ async fn a_transaction_that_is_never_idle_ends_all_the_same() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn transactions_that_keep_too_much_of_old_versions_are_rolled_back() {
     const REWRITE: &str = "REPLACE INTO t VALUES (1, randomblob(300000))";
     for is_materialized in [false, true] {

@@ -145,7 +145,7 @@ impl Run {
 #[tokio::test]
 async fn any_sequence_of_operations_and_restarts_reads_as_the_model_says() {
     let mut random = StdRng::seed_from_u64(crate::seed::seed());
-    let deadline = Instant::now() + Duration::from_secs(8);
+    let deadline = Instant::now() + Duration::from_secs(crate::tier::pick(3, 8));
     while Instant::now() < deadline {
         let dir = tempfile::tempdir().expect("a folder");
         let mut run = Run {

@@ -8,6 +8,7 @@ use crate::lapse::{self, Lapse};
 use crate::peer::Member;
 use crate::peer::wire::Ballot;
 use crate::raft::{LEASE, Vote};
+use crate::tier;
 use openraft::raft::VoteRequest;
 use orion_api::NodeId;
 use parking_lot::Mutex;
@@ -18,7 +19,7 @@ use std::task::{Context, Wake, Waker};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Runs of each test run; by hand there are more.
+/// The number of runs in the long tier. `ORION_ROUNDS` overrides it.
 const ROUNDS: u64 = 40;
 
 /// Runs that found something: in 133 two nodes led for certain; in 135, 259 and 20261131 groups were not well again after
@@ -68,7 +69,10 @@ fn first(seed: u64, rounds: u64, broken: Broken, seen: impl Fn(&Outcome) + Sync)
 
 #[test]
 fn a_group_keeps_its_promises_in_each_run() {
-    let (seed, rounds) = (ordered("ORION_SEED", 20_261_122), ordered("ORION_ROUNDS", ROUNDS));
+    let (seed, rounds) = (
+        ordered("ORION_SEED", 20_261_122),
+        ordered("ORION_ROUNDS", tier::pick(8, ROUNDS)),
+    );
     println!("ORION_SEED={seed} ORION_ROUNDS={rounds}");
     let (events, answered) = (AtomicU64::new(0), AtomicU64::new(0));
     let found = first(seed, rounds, Broken::Nothing, |outcome| {
@@ -96,7 +100,7 @@ fn a_run_that_found_something_does_so_no_more() {
 
 #[test]
 fn the_same_seed_is_the_same_run() {
-    for seed in 0..5 {
+    for seed in 0..tier::pick(1, 5) {
         let (one, other) = (run(seed, Broken::Nothing), run(seed, Broken::Nothing));
         assert_eq!(one.trace, other.trace, "seed {seed}");
         assert_kept(seed, &one);
@@ -113,6 +117,7 @@ const BROKEN: [Broken; 3] = [
 ];
 
 #[test]
+#[ignore = "long"]
 fn each_rule_that_is_broken_is_found_out() {
     // By hand one of them alone.
     let wanted = std::env::var("ORION_BROKEN").unwrap_or_default();
@@ -217,7 +222,7 @@ async fn the_promising_voter_restarts(seed: u64) -> Option<String> {
 
 #[test]
 fn a_voter_that_restarts_inside_the_lease_keeps_its_promise() {
-    for seed in 0..5 {
+    for seed in 0..tier::pick(2, 5) {
         assert_eq!(on_one_thread(seed, the_promising_voter_restarts(seed)), None);
     }
 }
@@ -249,7 +254,7 @@ const SILENCE: Duration = Duration::from_millis(360);
 
 #[test]
 fn a_leader_that_hears_nobody_for_a_moment_loses_no_write() {
-    for seed in 0..20 {
+    for seed in 0..tier::pick(4, 20) {
         on_one_thread(seed, async {
             let (world, leader) = three_voters(seed).await;
             let term = leader.group.metrics().current_term;
@@ -305,7 +310,10 @@ fn a_voter_that_is_half_way_out_counts_for_no_later_quorum() {
 #[test]
 fn a_hand_over_beside_a_change_to_one_voter_leaves_a_group_that_writes() {
     // At each moment of the change.
-    for after in (0..40).map(|steps| Duration::from_micros(250) * steps) {
+    for after in (0..40)
+        .step_by(tier::pick(4, 1))
+        .map(|steps| Duration::from_micros(250) * steps)
+    {
         on_one_thread(0, async {
             let (_world, leader) = three_voters(0).await;
             let others = nemesis::voters(&leader)
@@ -362,7 +370,7 @@ fn a_new_leader_hands_over_to_who_has_not_answered_it_yet() {
 #[test]
 fn members_that_are_far_apart_write_and_read() {
     const ONE_WAY_MS: u64 = 90;
-    for seed in 0..5 {
+    for seed in 0..tier::pick(2, 5) {
         on_one_thread(seed, async {
             let (world, leader) = three_voters(seed).await;
             for (from, to) in (world.lives().iter())
@@ -409,7 +417,7 @@ async fn next_leader(world: &World, within: Duration) -> Option<Life> {
 
 /// Its leader dies, with followers on such disks; the group writes again `within` so long.
 fn assert_fails_over(flushes_ms: &[u64], within: Duration) {
-    for seed in 0..10 {
+    for seed in 0..tier::pick(2, 10) {
         on_one_thread(seed, async {
             let (world, leader) = with_voters(seed, flushes_ms.len() + 1).await;
             slow_followers(&world, &leader, flushes_ms);
@@ -446,7 +454,7 @@ fn a_slow_disk_that_is_not_needed_delays_no_election() {
 
 #[test]
 fn a_hand_over_on_slow_disks_takes_one_term() {
-    for seed in 0..10 {
+    for seed in 0..tier::pick(2, 10) {
         on_one_thread(seed, async {
             let (world, leader) = three_voters(seed).await;
             tokio::time::sleep(LEASE).await;

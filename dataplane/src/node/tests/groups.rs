@@ -167,6 +167,7 @@ async fn overlays_of_all_groups_share_the_nodes_room() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn an_idle_group_keeps_no_log_of_a_busy_one() {
     let dir = tempfile::tempdir().expect("a folder");
     // With other nodes to be: the log is kept for members that lag.
@@ -217,6 +218,7 @@ fn with_quiet_group(mut options: Options, runs_archiver: bool) -> Options {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn a_quiet_group_keeps_little_log_of_a_busy_one() {
     for runs_archiver in [true, false] {
         let dir = tempfile::tempdir().expect("a folder");
@@ -236,6 +238,7 @@ async fn a_quiet_group_keeps_little_log_of_a_busy_one() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn nor_does_a_follower_of_a_quiet_group() {
     let dir = tempfile::tempdir().expect("a folder");
     let addresses = [free_address(), free_address()];

@@ -95,6 +95,7 @@ async fn a_replay_of_objects_that_are_merged_meanwhile_misses_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn a_replay_of_what_is_let_go_meanwhile_begins_again_with_what_is_newer() {
     let mut random = StdRng::seed_from_u64(crate::seed::seed());
     let dir = tempfile::tempdir().expect("a folder");

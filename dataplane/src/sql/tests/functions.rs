@@ -109,7 +109,7 @@ pub(super) fn both_with_values_of(bytes: i32) -> (rusqlite::Connection, Connecti
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(3000))]
+    #![proptest_config(ProptestConfig::with_cases(crate::tier::pick(500, 3000)))]
 
     #[test]
     fn functions_answer_as_sqlite_does(values in prop::collection::vec(value(), 3), wide in any::<bool>()) {
@@ -212,6 +212,7 @@ fn like_and_glob_search_an_index() {
 
 /// Each takes the product of two lengths: with SQLite's own, days.
 #[test]
+#[ignore = "long"]
 fn functions_of_the_largest_values_end_within_their_time() {
     let time = Duration::from_millis(300);
     let (_, mut connection) = writer_with(|limits| limits.statement_time = time);

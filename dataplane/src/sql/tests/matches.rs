@@ -83,7 +83,7 @@ fn found(
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(3000))]
+    #![proptest_config(ProptestConfig::with_cases(crate::tier::pick(200, 3000)))]
 
     #[test]
     fn marks_are_those_of_fts5(
@@ -129,6 +129,7 @@ proptest! {
 
 /// A value with a million matches: with FTS5's own, hours.
 #[test]
+#[ignore = "long"]
 fn marks_of_the_largest_texts_end_within_their_time() {
     let (_, mut connection) = writer_with(|limits| limits.statement_time = Duration::from_secs(30));
     script(&mut connection, "CREATE VIRTUAL TABLE f USING fts5 (x)");

@@ -71,7 +71,7 @@ fn assert_alike(values: &[Any]) -> Result<(), TestCaseError> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(2000))]
+    #![proptest_config(ProptestConfig::with_cases(crate::tier::pick(500, 2000)))]
 
     #[test]
     fn patches_are_those_of_sqlite(target in json(), patch in json(), spaces in prop_oneof![Just(0), Just(70_000)]) {

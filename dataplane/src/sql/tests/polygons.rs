@@ -31,7 +31,7 @@ fn polygon() -> impl Strategy<Value = Any> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(2000))]
+    #![proptest_config(ProptestConfig::with_cases(crate::tier::pick(500, 2000)))]
 
     #[test]
     fn polygons_are_compared_as_sqlite_does(values in prop::collection::vec(polygon(), 3)) {
