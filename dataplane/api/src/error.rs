@@ -142,6 +142,10 @@ codes! {
     FormatPending = "ORION_FORMAT_PENDING", Conflict;
     /// The object cannot be changed so now: it is being deleted, others refer to it, or somebody else changed it meanwhile.
     ObjectConflict = "ORION_OBJECT_CONFLICT", Conflict;
+    /// The move cannot be started, cancelled or repaired as requested; nothing was done.
+    MoveRefused = "ORION_MOVE_REFUSED", Conflict;
+    /// The database has moved to a group of other servers; nothing was done.
+    Moved = "ORION_MOVED", Conflict;
     /// Whether the write was committed is not known.
     CommitUnknown = "ORION_COMMIT_UNKNOWN", CommitUnknown;
     /// The database is being moved or has another owner; nothing was done.

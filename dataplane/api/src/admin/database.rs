@@ -1,6 +1,6 @@
 //! Databases: the object, its limits, and what creating and listing take.
 
-use super::TokenKeys;
+use super::{OperationId, TokenKeys};
 use crate::hrana::ReadPolicy;
 use crate::{DatabaseId, DatabaseName, Epoch, GroupName, NodeId, Version};
 use serde::{Deserialize, Serialize};
@@ -58,6 +58,10 @@ pub struct Database {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(example = "http://127.0.0.1:8091/appdb/")]
     pub endpoint: Option<String>,
+    /// The move of this database that is running, if there is one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<String>, format = "uuid")]
+    pub operation: Option<OperationId>,
 }
 
 /// A database's pages on one node, in one number. Members that are at the same epoch and version have the same one.
@@ -94,9 +98,9 @@ pub enum DatabaseState {
     Creating,
     /// Serves reads and writes.
     Active,
-    /// Serves reads; writes are refused.
+    /// A move is handing it over, and requests wait until the move ends.
     Fenced,
-    /// Owned by another group now.
+    /// It has moved to a group of other servers, which `group` names. SQL requests are forwarded there.
     Released,
     /// Dropped: a tombstone, until a week after its objects are purged.
     Dropped,
@@ -284,7 +288,7 @@ impl CreateDatabase {
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
 pub struct ListDatabases {
-    /// Also those that are dropped, until a week after their objects have gone.
+    /// Also list databases that have moved to other servers, and dropped ones until a week after their purge.
     #[serde(default)]
     pub include_deleted: bool,
     /// Only those after this one: the `next` of the page before, or a name.

@@ -4,7 +4,9 @@
 
 mod database;
 mod metrics;
+mod moves;
 mod object;
+mod placement;
 mod token_keys;
 mod topology;
 
@@ -13,7 +15,15 @@ pub use database::{
     IDEMPOTENCY_KEY_BYTES_MAX, Limits, LimitsChange, ListDatabases, POLICY_FORMAT, Precondition,
 };
 pub use metrics::{BlobMetrics, IdempotencyMetrics, Metrics, PlacementMetrics, RaftMetrics, StorageMetrics};
+pub use moves::{
+    Arrival, ArrivalCheck, CancelOperation, MOVE_FORMAT, MovePhase, MovePlan, Operation, OperationId,
+    OperationList, OperationStatus, PhaseChange, Refusal, RefusalReason, RepairOperation, StartMove,
+};
 pub use object::{AppliedObject, ObjectList, Outcome};
+pub use placement::{
+    CONCURRENT_MOVES_MAX, ChangePlacement, CreateGroup, DrainStatus, GroupPlacement, MemberSettings,
+    PlacementMode, Topology,
+};
 pub use token_keys::{TOKEN_KEYS_FORMAT, TOKEN_KEYS_MAX, TokenKeys};
 pub use topology::{
     ChangeFormatLevel, ChangeLeader, ChangeMembers, END_FORMAT, Group, GroupList, Member, Node, NodeList,

@@ -1,5 +1,6 @@
 //! Groups, their members, and nodes.
 
+use super::{DrainStatus, GroupPlacement, Topology};
 use crate::{GroupName, LogIndex, NodeId};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -58,6 +59,12 @@ pub struct Group {
     /// The group was ended, and nothing of it is left in the object store, as far as this member knows.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub ended: bool,
+    /// Its placement settings. A release without moves does not report them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub placement: Option<GroupPlacement>,
+    /// The progress of its drain, while `placement.drain` is set.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub drain: Option<DrainStatus>,
 }
 
 /// The format level that a group writes before it can end.
@@ -168,6 +175,9 @@ pub struct Node {
     /// Groups that it is a member of.
     #[schema(value_type = Vec<String>)]
     pub groups: Vec<GroupName>,
+    /// Where it runs.
+    #[serde(default, skip_serializing_if = "Topology::is_empty")]
+    pub topology: Topology,
 }
 
 /// Answer of `GET /nodes`.

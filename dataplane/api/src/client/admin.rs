@@ -222,12 +222,12 @@ impl Client {
         }
     }
 
-    async fn get<T: serde::de::DeserializeOwned>(&self, path: &str) -> Result<T, Error> {
+    pub(super) async fn get<T: serde::de::DeserializeOwned>(&self, path: &str) -> Result<T, Error> {
         self.json(Method::GET, self.admin_url(path), HeaderMap::new(), None::<&()>)
             .await
     }
 
-    fn admin_url(&self, path: &str) -> String {
+    pub(super) fn admin_url(&self, path: &str) -> String {
         format!("{}{ROOT}{path}", self.root)
     }
 }

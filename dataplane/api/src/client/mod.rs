@@ -5,6 +5,7 @@
 mod admin;
 mod download;
 mod error;
+mod placement;
 mod sql;
 mod stream;
 mod trust;
@@ -24,6 +25,7 @@ use serde::de::DeserializeOwned;
 
 pub use download::{DownloadError, Downloads};
 pub use error::{Error, cause};
+pub use placement::Started;
 pub use sql::SqlOptions;
 pub use stream::Stream;
 pub use trust::Trust;

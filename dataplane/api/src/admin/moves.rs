@@ -1,0 +1,318 @@
+//! Moves of a database between groups: what starts one, and the record that each group keeps of it.
+//!
+//! A move has a record in its source group and another in its target group, under one [`OperationId`]. The
+//! leaders of the two groups carry it out by themselves, so the caller only starts it and watches.
+
+use crate::{DatabaseId, DatabaseName, Epoch, GroupName, Version};
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+/// The format level that both groups of a move must write.
+pub const MOVE_FORMAT: u32 = 5;
+
+/// Names one move. The caller chooses it, which makes every request about the move safe to repeat.
+pub type OperationId = uuid::Uuid;
+
+/// Body of `POST /databases/{name}/plan` and `PUT /databases/{name}/operations/{operation}`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[serde(expecting = "an object with a target_group")]
+pub struct StartMove {
+    /// The group that is to own the database.
+    #[schema(value_type = String, example = "eu")]
+    pub target_group: GroupName,
+    /// Moves only the database with this id, and not another one that has taken its name.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<String>, format = "uuid")]
+    pub database_id: Option<DatabaseId>,
+    /// The client URL of the target group, to which the source forwards requests after the move. Required
+    /// unless the source's nodes are members of the target group.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub target_url: Option<String>,
+    /// Additional CA certificates (PEM) that the source trusts for `target_url`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub target_ca: Option<String>,
+    /// How long an open transaction may delay the move before it is rolled back. Default: 5,000.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub drain_timeout_ms: Option<u64>,
+    /// How long the move may take before it fails. Default: one hour.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub timeout_ms: Option<u64>,
+}
+
+impl StartMove {
+    /// A move to this group, with all defaults.
+    pub fn to(target_group: GroupName) -> StartMove {
+        StartMove {
+            target_group,
+            database_id: None,
+            target_url: None,
+            target_ca: None,
+            drain_timeout_ms: None,
+            timeout_ms: None,
+        }
+    }
+}
+
+/// What a move would do, or why it cannot work.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct MovePlan {
+    /// The database and its present group, as the target needs to know them.
+    pub arrival: Arrival,
+    /// The group that is to own the database.
+    #[schema(value_type = String, example = "eu")]
+    pub target_group: GroupName,
+    /// The size of the database. A move within one object-store root copies none of it.
+    pub size_bytes: u64,
+    /// Bytes of recent changes that the source writes to the object store first.
+    pub flush_bytes: u64,
+    /// Why the move cannot start. Empty if it can.
+    #[serde(default)]
+    pub refusals: Vec<Refusal>,
+    /// What the owner of the application should know before the move.
+    #[serde(default)]
+    pub notes: Vec<String>,
+}
+
+/// Announces a database to its target group. Body of `POST /groups/{name}/arrivals/check` and
+/// `PUT /groups/{name}/arrivals/{operation}`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct Arrival {
+    /// The id of the database.
+    #[schema(value_type = String, format = "uuid")]
+    pub database_id: DatabaseId,
+    /// Its name.
+    #[schema(value_type = String, example = "appdb")]
+    pub database: DatabaseName,
+    /// The group that owns it now.
+    #[schema(value_type = String, example = "default")]
+    pub source_group: GroupName,
+    /// Its epoch in that group.
+    #[schema(value_type = u64)]
+    pub source_epoch: Epoch,
+    /// Whether the source requires tokens.
+    pub requires_tokens: bool,
+    /// Whether the source serves clients over TLS.
+    pub uses_tls: bool,
+    /// How long the target waits for the database.
+    pub timeout_ms: u64,
+}
+
+/// Answer of `POST /groups/{name}/arrivals/check`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct ArrivalCheck {
+    /// Why the group cannot take the database. Empty if it can.
+    #[serde(default)]
+    pub refusals: Vec<Refusal>,
+}
+
+/// One reason why a move cannot start.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct Refusal {
+    /// The reason, for programs.
+    pub reason: RefusalReason,
+    /// The reason, for people.
+    pub message: String,
+}
+
+impl Refusal {
+    /// A refusal with this reason and message.
+    pub fn new(reason: RefusalReason, message: impl Into<String>) -> Refusal {
+        Refusal {
+            reason,
+            message: message.into(),
+        }
+    }
+
+    /// The messages of several refusals as one sentence.
+    pub fn join(refusals: &[Refusal]) -> String {
+        let messages: Vec<&str> = refusals.iter().map(|refusal| refusal.message.as_str()).collect();
+        messages.join("; ")
+    }
+}
+
+/// Why a move cannot start.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum RefusalReason {
+    /// The target group does not exist, or has ended.
+    NoSuchGroup,
+    /// The database is in the target group already.
+    AlreadyThere,
+    /// The target has as many databases as it may.
+    NoRoom,
+    /// The target is being drained, or accepts no moves.
+    NotSchedulable,
+    /// The groups do not share one object-store root.
+    OtherRoot,
+    /// Only one of the groups requires tokens, or only one serves TLS.
+    OtherAuth,
+    /// One of the groups writes a format level below [`MOVE_FORMAT`].
+    FormatPending,
+    /// Another move of the database is running.
+    MoveRunning,
+    /// The database's objects in the object store are damaged.
+    Corrupt,
+    /// A reason that only a newer release knows.
+    #[serde(other)]
+    Other,
+}
+
+/// One move, as one of its two groups has recorded it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct Operation {
+    /// Its id.
+    #[schema(value_type = String, format = "uuid")]
+    pub id: OperationId,
+    /// The name of the database.
+    #[schema(value_type = String, example = "appdb")]
+    pub database: DatabaseName,
+    /// The id of the database.
+    #[schema(value_type = String, format = "uuid")]
+    pub database_id: DatabaseId,
+    /// The group that the database leaves.
+    #[schema(value_type = String, example = "default")]
+    pub source_group: GroupName,
+    /// The group that is to own it.
+    #[schema(value_type = String, example = "eu")]
+    pub target_group: GroupName,
+    /// The group whose record this is. Only the source's record has every phase and the pause.
+    #[schema(value_type = String, example = "default")]
+    pub recorded_by: GroupName,
+    /// The epoch of the database before the move.
+    #[schema(value_type = u64)]
+    pub source_epoch: Epoch,
+    /// Whether the move is running, and otherwise how it ended.
+    pub status: OperationStatus,
+    /// How far it is. A cancelled move has the phase `failed`.
+    pub phase: MovePhase,
+    /// The last version that the source committed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<u64>)]
+    pub fenced_version: Option<Version>,
+    /// Milliseconds from the fence to the end of the move, during which writes waited.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pause_ms: Option<u64>,
+    /// One, plus the number of errors after which a step was tried again.
+    pub attempts: u32,
+    /// Why the move failed or was cancelled, or the last error of a running move.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reason: Option<String>,
+    /// When it started, as Unix time in milliseconds.
+    pub created_at_ms: u64,
+    /// When the record last changed.
+    pub updated_at_ms: u64,
+    /// The phases so far, oldest first.
+    #[serde(default)]
+    pub history: Vec<PhaseChange>,
+}
+
+/// Whether a move is running, and otherwise how it ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum OperationStatus {
+    /// The move has not ended.
+    Running,
+    /// The target owns the database.
+    Completed,
+    /// The move was cancelled, and the source still owns the database.
+    Cancelled,
+    /// The move was given up, and the source still owns the database.
+    Failed,
+}
+
+impl OperationStatus {
+    /// The name on the wire.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            OperationStatus::Running => "running",
+            OperationStatus::Completed => "completed",
+            OperationStatus::Cancelled => "cancelled",
+            OperationStatus::Failed => "failed",
+        }
+    }
+}
+
+/// How far a move is. A move within one object-store root skips `cloning` and `catching_up`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum MovePhase {
+    /// The move is recorded. The source serves as usual while both groups prepare.
+    Planned,
+    /// Writes wait while the source flushes its last changes.
+    Fenced,
+    /// Pages are copied to another root.
+    Cloning,
+    /// The target applies the commits made during the copy.
+    CatchingUp,
+    /// The source has released the database, and the target claims it.
+    Switching,
+    /// The target owns the database.
+    Completed,
+    /// The move has ended, and the source still owns the database.
+    Failed,
+}
+
+impl MovePhase {
+    /// All phases, in their order.
+    pub const ALL: [MovePhase; 7] = [
+        MovePhase::Planned,
+        MovePhase::Fenced,
+        MovePhase::Cloning,
+        MovePhase::CatchingUp,
+        MovePhase::Switching,
+        MovePhase::Completed,
+        MovePhase::Failed,
+    ];
+
+    /// The name on the wire.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            MovePhase::Planned => "planned",
+            MovePhase::Fenced => "fenced",
+            MovePhase::Cloning => "cloning",
+            MovePhase::CatchingUp => "catching_up",
+            MovePhase::Switching => "switching",
+            MovePhase::Completed => "completed",
+            MovePhase::Failed => "failed",
+        }
+    }
+}
+
+/// The start of one phase.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct PhaseChange {
+    /// The phase.
+    pub phase: MovePhase,
+    /// When it started, as Unix time in milliseconds.
+    pub at_ms: u64,
+}
+
+/// Answer of `GET /databases/{name}/operations` and `POST /reconcile`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct OperationList {
+    /// The moves, oldest first.
+    pub operations: Vec<Operation>,
+}
+
+/// Body of `POST /databases/{name}/operations/{operation}/cancel`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct CancelOperation {
+    /// Why, for the record of the move.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reason: Option<String>,
+}
+
+/// Body of `POST /databases/{name}/operations/{operation}/repair`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct RepairOperation {
+    /// The request is refused unless the move is in this phase.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub phase: Option<MovePhase>,
+    /// Why, for the server's log.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reason: Option<String>,
+}

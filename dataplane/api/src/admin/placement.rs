@@ -1,0 +1,173 @@
+//! Placement settings of a group, groups that are created at run time, and the location of nodes.
+
+use super::Role;
+use crate::{GroupName, NodeId};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use utoipa::ToSchema;
+
+/// The largest value of [`GroupPlacement::concurrent_moves`].
+pub const CONCURRENT_MOVES_MAX: u32 = 64;
+
+/// How databases come to a group and leave it, and which member should lead.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(default)]
+pub struct GroupPlacement {
+    /// The layout that the group was created for.
+    pub mode: PlacementMode,
+    /// Whether databases may move into the group.
+    pub accepts_moves: bool,
+    /// Whether the group is being emptied. It then takes no new databases.
+    pub drain: bool,
+    /// The groups that a drain moves databases to, in order of preference. The group's leader moves databases
+    /// only to groups that its own node is a member of.
+    #[schema(value_type = Vec<String>)]
+    pub standby_targets: Vec<GroupName>,
+    /// How many databases leave the group at a time. Further moves wait in the phase `planned`.
+    pub concurrent_moves: u32,
+    /// Priorities by node id. The caught-up voter with the lowest priority leads.
+    #[schema(value_type = std::collections::BTreeMap<String, u32>)]
+    pub priorities: BTreeMap<NodeId, u32>,
+}
+
+impl Default for GroupPlacement {
+    fn default() -> GroupPlacement {
+        GroupPlacement {
+            mode: PlacementMode::Manual,
+            accepts_moves: true,
+            drain: false,
+            standby_targets: Vec::new(),
+            concurrent_moves: 32,
+            priorities: BTreeMap::new(),
+        }
+    }
+}
+
+/// Body of `PATCH /groups/{name}/placement`. A field that is absent keeps its value.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct ChangePlacement {
+    /// Whether databases may move into the group.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub accepts_moves: Option<bool>,
+    /// Starts or stops a drain.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub drain: Option<bool>,
+    /// The groups that a drain moves databases to, in order of preference.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<Vec<String>>)]
+    pub standby_targets: Option<Vec<GroupName>>,
+    /// How many databases leave the group at a time: 1 to 64.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub concurrent_moves: Option<u32>,
+}
+
+/// The progress of a drain.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct DrainStatus {
+    /// Databases that have not left the group yet. The drain is complete at zero.
+    pub remaining: u64,
+    /// How many of them are moving now.
+    pub moving: u64,
+    /// Why the drain makes no progress, if it does not.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub waiting: Option<String>,
+}
+
+/// The layout that a group is meant to have.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum PlacementMode {
+    /// All voters are in one region.
+    SingleRegion,
+    /// The voters are in the home region, and read replicas are elsewhere.
+    RegionalPrimary,
+    /// No cloud holds half of the voters.
+    DualCloudQuorum,
+    /// Databases are moved toward the region that writes to them.
+    FollowTheTenant,
+    /// The voters are in the home region, and every region has a read replica.
+    ReadGlobalWriteHome,
+    /// The members are whatever their roles say.
+    #[default]
+    Manual,
+}
+
+impl PlacementMode {
+    /// All modes.
+    pub const ALL: [PlacementMode; 6] = [
+        PlacementMode::SingleRegion,
+        PlacementMode::RegionalPrimary,
+        PlacementMode::DualCloudQuorum,
+        PlacementMode::FollowTheTenant,
+        PlacementMode::ReadGlobalWriteHome,
+        PlacementMode::Manual,
+    ];
+
+    /// The name on the wire.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            PlacementMode::SingleRegion => "single_region",
+            PlacementMode::RegionalPrimary => "regional_primary",
+            PlacementMode::DualCloudQuorum => "dual_cloud_quorum",
+            PlacementMode::FollowTheTenant => "follow_the_tenant",
+            PlacementMode::ReadGlobalWriteHome => "read_global_write_home",
+            PlacementMode::Manual => "manual",
+        }
+    }
+}
+
+/// Body of `POST /groups`: a group on the nodes of the home group.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[serde(expecting = "an object with a name")]
+pub struct CreateGroup {
+    /// Its name, which must be unique in the object-store root.
+    #[schema(value_type = String, example = "eu")]
+    pub name: GroupName,
+    /// The layout that it is meant to have.
+    #[serde(default)]
+    pub mode: PlacementMode,
+    /// Roles by node id; the other nodes become read replicas. If it is empty, each node has the role that
+    /// its configuration gives it.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[schema(value_type = std::collections::BTreeMap<String, MemberSettings>)]
+    pub members: BTreeMap<NodeId, MemberSettings>,
+    /// The groups that a drain moves databases to, in order of preference.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schema(value_type = Vec<String>)]
+    pub standby_targets: Vec<GroupName>,
+}
+
+/// The role and priority of one member. Also the body of `PUT /groups/{name}/members/{node}`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct MemberSettings {
+    /// Its role.
+    #[serde(default)]
+    pub role: Role,
+    /// The caught-up voter with the lowest priority leads. Voters without one come last.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub priority: Option<u32>,
+}
+
+/// Where a node runs, as its configuration says.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct Topology {
+    /// The cloud, such as `aws`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cloud: Option<String>,
+    /// The region, such as `eu-west-1`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub region: Option<String>,
+    /// The zone, such as `eu-west-1a`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub zone: Option<String>,
+}
+
+impl Topology {
+    /// Whether the configuration says nothing.
+    pub fn is_empty(&self) -> bool {
+        *self == Topology::default()
+    }
+}
