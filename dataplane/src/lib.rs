@@ -43,6 +43,7 @@ pub mod owner;
 pub mod page;
 pub(crate) mod pause;
 pub(crate) mod peer;
+pub(crate) mod placement;
 mod port;
 pub(crate) mod raft;
 pub mod room;

@@ -32,6 +32,7 @@
 
 mod bundle;
 mod chain;
+mod moves;
 mod object;
 mod recover;
 mod replayed;

@@ -12,6 +12,8 @@
 //! 5. The state with these databases becomes the first snapshot in the archive of n + 1: its seed, in two copies.
 //! 6. `groups/<group>/recovered/<n+1>`: from now on a node without data begins n + 1 with the seed.
 //!
+//! Moves that were running are settled by the owner chain: see [`moves`].
+//!
 //! INVARIANT: a recovery changes and deletes nothing of incarnation n; its archive goes when the next one has been there for the
 //! retention ([`upkeep`](super::upkeep)). A member of it that still runs writes below other epochs' paths.
 //! INVARIANT: whatever two attempts do, at once or one long after the other, both write the same: the plan fixes the entries and the
@@ -24,7 +26,7 @@
 use super::chain::Chain;
 use super::object::Life;
 use super::replayed::{self, End, Replayed};
-use super::{Error, Lost, snapshots};
+use super::{Error, Lost, moves, snapshots};
 use crate::base::{Bases, Checkpoint};
 use crate::causes;
 use crate::clock::now_ms;
@@ -40,6 +42,7 @@ use std::collections::{BTreeSet, HashMap};
 use std::fs::File;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 use tokio::sync::Semaphore;
 use uuid::Uuid;
@@ -108,7 +111,9 @@ impl Recovery {
     async fn replay(&self, incarnation: Incarnation, upto: u64) -> Result<Replayed, Error> {
         // What it cached would hide from `read_what_is_needed` that a base has lost a page, until it is pushed out.
         let pages = Arc::new(self.pages.without_cache());
-        replayed::replay(&self.chain(incarnation), pages, &self.dir, upto).await
+        let replayed = replayed::replay(&self.chain(incarnation), pages, &self.dir, upto).await?;
+        moves::attach_claimed(&self.chains, (&self.group, incarnation), &replayed).await?;
+        Ok(replayed)
     }
 
     /// Whether somebody writes into the archive of an incarnation, as a leader does while it is written to.
@@ -188,7 +193,7 @@ impl Recovery {
         fail::fail_point!("recover::after_recovered");
         let is_given_up = |(before, after): &(Arc<Database>, &Arc<Database>)| {
             let was_lost = plan.dropped.contains(&before.id) || self.may_drop.contains(&before.name);
-            was_lost && before.is_active() && !after.is_active()
+            was_lost && before.is_owned() && after.is_dropped()
         };
         let pairs = replayed.state.databases().into_iter().zip(&databases);
         Ok(Outcome {
@@ -263,7 +268,7 @@ impl Recovery {
     /// The checkpoints that the databases' next epochs begin from, and the databases that are to be given up.
     async fn choose_all(&self, replayed: &Replayed) -> Result<(Vec<Checkpoint>, Vec<Lost>), Error> {
         let mut active = replayed.state.databases();
-        active.retain(|database| database.is_active());
+        active.retain(|database| database.is_owned());
         let choose = |database: Arc<Database>| async move { self.choose(&database).await };
         let choices = for_each("looking at their pages", active, choose).await?;
         let (mut checkpoints, mut lost) = (Vec::new(), Vec::new());
@@ -291,8 +296,8 @@ impl Recovery {
     /// The checkpoint that a database's next epoch begins from.
     async fn choose(&self, database: &Database) -> Result<Choice, Error> {
         match self.chains.current(database.id).await? {
-            // Dropped since: it has no next epoch.
-            Some(owner) if owner.is_dropped() => return Ok(Choice::Nothing),
+            // It was dropped or moved away since, and has no next epoch here.
+            Some(owner) if owner.is_dropped() || owner.group != self.group => return Ok(Choice::Nothing),
             None if self.is_purged(database).await? => return Ok(Choice::Nothing),
             // Somebody else deleted its chain of owners.
             None => {
@@ -315,7 +320,7 @@ impl Recovery {
         let snapshot = database.published.load_full();
         let named = snapshot.checkpoint.as_deref().copied();
         let lost = |version| Ok(Choice::Lost(lost(database, version)));
-        let there = self.bases().checkpoints(database.id, database.epoch).await;
+        let there = self.bases().checkpoints(database.id, database.base_epoch).await;
         let there = match there.map_err(Error::from) {
             Ok(there) => there,
             Err(error) if error.is_loss() => return lost(snapshot.version),
@@ -359,13 +364,24 @@ impl Recovery {
             .map(|checkpoint| (checkpoint.database, *checkpoint))
             .collect();
         let carry = |database: Arc<Database>| {
+            // A database that was attached after the plan was made starts from its offer.
+            let offered = || database.published.load().checkpoint.as_deref().copied();
+            let is_attached_late = database.stored_below.load(Ordering::Relaxed) >= replayed.next;
             let from = chosen.get(&database.id).copied();
+            let from = from.or_else(|| offered().filter(|_| is_attached_late));
             let is_lost = plan.dropped.contains(&database.id);
             async move {
-                match database.is_active() {
+                let carried = match database.is_owned() {
                     true if is_lost => self.give_up(&database, new, plan.operation).await,
                     true => self.carry_or_give_up(&database, from, new, plan.operation).await,
-                    false => Ok(database),
+                    false => return Ok(database),
+                };
+                match carried {
+                    Err(Error::Elsewhere(owner)) if owner.group != self.group => {
+                        replayed.state.note_moved(&database, &owner.group)?;
+                        Ok(database)
+                    }
+                    carried => carried.inspect(|_| replayed.state.fail_departure(database.id)),
                 }
             }
         };
@@ -436,6 +452,7 @@ impl Recovery {
     ) -> Result<Arc<Database>, Error> {
         let epoch = database.epoch.next();
         match self.chains.current(database.id).await? {
+            Some(owner) if owner.group != self.group => return Err(Error::Elsewhere(Box::new(owner))),
             Some(owner) if owner.is_dropped() => return Ok(database.as_dropped(now_ms())),
             // Nothing of it is there any more.
             None if self.is_purged(database).await? => return Ok(database.as_dropped(0)),

@@ -240,6 +240,11 @@ impl Bases {
         self.0.merging.ended_for(database, wait).await
     }
 
+    /// Ends the running merge of a database, if there is one, and waits for that.
+    pub(crate) async fn end_merge(&self, database: DatabaseId) {
+        drop(self.without_merges(database, self.0.merging.turn(database)).await);
+    }
+
     /// Waits until a merge of the database would be ended.
     #[cfg(test)]
     pub(crate) async fn merge_is_unwanted(&self, database: DatabaseId) {

@@ -57,7 +57,7 @@ pub(super) struct Options {
     /// Data directory; instead of the file's.
     #[arg(long)]
     data_dir: Option<PathBuf>,
-    /// Another group of the configuration than its `group`.
+    /// The group to recover, if it is not the `group` of the configuration.
     #[arg(long)]
     group: Option<GroupName>,
     /// Recover: every disk of the group is lost, or is never used again. Without this nothing is changed.
@@ -132,8 +132,7 @@ pub(super) fn run(options: Options, out: &mut impl Write) -> anyhow::Result<()> 
     };
     let mut config = Config::load(options.config.as_deref(), overrides)?;
     if let Some(group) = &options.group {
-        let is_configured = config.group == *group || config.more_groups.contains(group);
-        anyhow::ensure!(is_configured, "the configuration has no group {group}");
+        // No configuration names a group that was created at run time. The object store refuses a wrong name.
         config.group = group.clone();
     }
     super::server::init_log(&config.log)?;
@@ -311,7 +310,7 @@ async fn report(
     options: &Options,
 ) -> anyhow::Result<Report> {
     let mut recovered = Vec::new();
-    for database in databases.iter().filter(|database| database.is_active()) {
+    for database in databases.iter().filter(|database| database.holds_name()) {
         let snapshot = database.published.load_full();
         let checksum = match options.checksums {
             true => Some(overlay::sum(&recovery.pages, &snapshot).await?),

@@ -51,6 +51,8 @@ pub struct Config {
     pub group: GroupName,
     /// Other groups that it is a member of.
     pub more_groups: Vec<GroupName>,
+    /// Where the node runs.
+    pub topology: orion_api::admin::Topology,
     /// Scripts that databases begin with may lie below these.
     pub source_urls: Vec<Url>,
     /// The data's lasting home.
@@ -217,6 +219,7 @@ impl Config {
         let (data_dir, store) = (self.data_dir.clone(), self.object_store.clone());
         let mut options = crate::node::Options::new(data_dir, self.group.clone(), store);
         options.more_groups = self.more_groups.clone();
+        options.topology = self.topology.clone();
         options.page_cache_bytes = self.page_cache_bytes;
         if self.object_store.is_remote() {
             options.disk_cache_bytes = self.disk_cache_bytes;

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use orion_api::GroupName;
+use orion_api::admin::Topology;
 use serde::{Deserialize, Deserializer};
 use url::Url;
 
@@ -12,8 +13,7 @@ use super::http::NodeWide;
 use super::{Error, Limits, Log, LogFormat, Materialize, Transactions, defaults};
 use crate::store;
 
-/// Each has heartbeats, a task that archives, one that materializes: more than this is a matter for more nodes.
-const GROUPS_MAX: usize = 64;
+const GROUPS_MAX: usize = crate::node::Options::GROUPS_MAX;
 
 /// A key without a value, as where the last line below it was deleted, is empty and not none.
 pub(super) fn written<'de, D, T>(value: D) -> Result<Option<T>, D::Error>
@@ -33,6 +33,7 @@ pub(super) struct Config {
     default_database: Option<String>,
     group: Option<String>,
     more_groups: Vec<String>,
+    topology: RawTopology,
     source_urls: Vec<String>,
     object_store: ObjectStore,
     page_cache_bytes: Option<u64>,
@@ -63,6 +64,34 @@ struct ObjectStore {
     attempts: Option<usize>,
     attempt_timeout_ms: Option<u64>,
     total_timeout_ms: Option<u64>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+struct RawTopology {
+    cloud: Option<String>,
+    region: Option<String>,
+    zone: Option<String>,
+}
+
+impl RawTopology {
+    /// The limit of a Kubernetes label value. The names are part of every membership entry in the log.
+    const NAME_BYTES_MAX: usize = 63;
+
+    fn check(self) -> Result<Topology, Error> {
+        let check = |key, name: Option<String>| match name.filter(|name| !name.is_empty()) {
+            Some(name) if name.len() > Self::NAME_BYTES_MAX => Err(Error::value(
+                key,
+                format!("is longer than {} bytes", Self::NAME_BYTES_MAX),
+            )),
+            name => Ok(name),
+        };
+        Ok(Topology {
+            cloud: check("topology.cloud", self.cloud)?,
+            region: check("topology.region", self.region)?,
+            zone: check("topology.zone", self.zone)?,
+        })
+    }
 }
 
 #[derive(Debug, Default, Deserialize)]
@@ -185,6 +214,7 @@ impl Config {
             default_database,
             group,
             more_groups,
+            topology: self.topology.check()?,
             source_urls,
             object_store,
             page_cache_bytes: at_least(

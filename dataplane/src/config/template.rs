@@ -32,6 +32,9 @@ group: {group}
 # Others, each with a log and a leader of its own: `orion db create <name> --group <group>` makes databases there.
 more_groups: []
 
+# Where this node runs. The views placement_nodes and database_placement show it.
+# topology: {{cloud: aws, region: eu-central-1, zone: eu-central-1a}}
+
 # Scripts that databases begin with (source.sqlDump.url of a Database that `orion apply` takes) are read below these URLs only:
 # whoever may apply a manifest could have this server ask whatever it reaches.
 source_urls: []

@@ -8,12 +8,12 @@ use super::counters::Counters;
 use super::handle::Database;
 use super::hints::Hints;
 use super::threads::SqlThreads;
-use super::{Error, Options};
+use super::{Elsewhere, Error, Options, Redirect};
 use crate::durable;
 use crate::group::{self, Group, Groups};
 use crate::vfs::Table;
 use futures::future::try_join_all;
-use orion_api::{Code, DatabaseId};
+use orion_api::{Code, DatabaseId, Epoch};
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -31,7 +31,7 @@ pub struct Databases {
     options: Arc<Options>,
     tasks: TaskTracker,
     counters: Arc<Counters>,
-    open: Mutex<HashMap<DatabaseId, Arc<Database>>>,
+    open: Mutex<HashMap<(DatabaseId, Epoch), Arc<Database>>>,
     views: OnceLock<Arc<Database>>,
 }
 
@@ -64,28 +64,63 @@ impl Databases {
 
     /// The database with this name.
     pub fn find(&self, name: &str) -> Result<Arc<Database>, Error> {
-        let not_found = || {
-            if let Err(error) = self.check_joined() {
-                return error;
-            }
-            let message = format!("there is no database {name:?}; create it with `orion db create {name}`");
-            Error::new(Code::DatabaseNotFound, message)
-        };
         if let Some(views) = self.views.get().filter(|views| views.name() == name) {
             return Ok(Arc::clone(views));
         }
-        let (group, entry) = self.groups.find(name).ok_or_else(not_found)?;
+        if let Some((group, entry)) = self.groups.find(name) {
+            return Ok(self.open(group, &entry));
+        }
+        if self.groups.is_claiming(name) {
+            return Err(Error::moving());
+        }
+        // A group may have attached it between the two lookups above.
+        match self.groups.find(name) {
+            Some((group, entry)) => Ok(self.open(group, &entry)),
+            None => Err(self.missing(name)),
+        }
+    }
+
+    /// The handle of a catalog entry. Each epoch has its own, because a move changes the group.
+    pub(crate) fn open(&self, group: Arc<Group>, entry: &Arc<group::Database>) -> Arc<Database> {
         let mut open = self.open.lock();
         let database = open
-            .entry(entry.id)
-            .or_insert_with(|| self.database(group, &entry));
-        Ok(Arc::clone(database))
+            .entry((entry.id, entry.epoch))
+            .or_insert_with(|| self.database(group, entry));
+        Arc::clone(database)
+    }
+
+    /// Why no group of this node serves the name.
+    fn missing(&self, name: &str) -> Error {
+        if let Some(destination) = self.groups.destination(name)
+            && let Some(endpoint) = &destination.endpoint
+        {
+            let redirect = Redirect {
+                name: name.to_owned(),
+                group: destination.group.clone(),
+                url: endpoint.url.clone(),
+                ca: endpoint.ca.clone(),
+            };
+            return Error {
+                elsewhere: Some(Elsewhere::Moved(Arc::new(redirect))),
+                ..Error::moving()
+            };
+        }
+        if let Err(error) = self.check_joined() {
+            return error;
+        }
+        let message = format!("there is no database {name:?}; create it with `orion db create {name}`");
+        Error::new(Code::DatabaseNotFound, message)
+    }
+
+    /// Waits for the next step of any move that this node takes part in.
+    pub(crate) fn placement_changed(&self) -> impl Future<Output = ()> + Send + use<> {
+        self.groups.placement_changed()
     }
 
     /// Who is not in all of its groups yet knows neither all databases nor all of their keys.
     pub fn check_joined(&self) -> Result<(), Error> {
         let groups = self.groups.all();
-        if groups.iter().all(|group| group.catalog.secret().is_known()) {
+        if groups.iter().all(|group| group.catalog.secret().is_known()) && !self.groups.lacks_created() {
             return Ok(());
         }
         let message = "this node is not in its group yet; try another one";

@@ -2,7 +2,7 @@
 //! statements are not here: they are results of the unit.
 
 use crate::group::Group;
-pub use crate::peer::Elsewhere;
+pub use crate::peer::{Elsewhere, Redirect};
 use crate::vfs::ReadError;
 use orion_api::{Code, Kind};
 
@@ -33,6 +33,15 @@ impl Error {
         Error {
             elsewhere: Some(Elsewhere::Leader(group.name.clone())),
             ..Error::new(Code::NotLeader, message)
+        }
+    }
+
+    /// A move is handing the database over. The HTTP layer holds the request and tries it again.
+    pub(crate) fn moving() -> Error {
+        let message = "the database is being moved to another group; nothing was done, try again";
+        Error {
+            elsewhere: Some(Elsewhere::Moving),
+            ..Error::new(Code::Fenced, message)
         }
     }
 

@@ -38,7 +38,7 @@ mod work;
 pub use crate::sql::Access;
 pub use counters::{CodeLabel, Counters};
 pub use databases::Databases;
-pub use error::{Elsewhere, Error};
+pub use error::{Elsewhere, Error, Redirect};
 pub use handle::Database;
 pub use options::{Admission, IdempotencyKey, Purpose, Recheck, RequestOptions};
 pub use settings::Options;

@@ -211,6 +211,11 @@ impl Stream {
     /// `a_hand_over_fails_no_write_that_opens_its_stream`.
     fn bound(&self, error: Error) -> Error {
         let is_first = self.slot.lock().units == 1;
+        if !is_first && error.code == Code::Fenced {
+            let message =
+                "the database is moving or has moved, which ends this stream; begin again without a baton";
+            return Error::new(Code::StreamExpired, message);
+        }
         Error {
             elsewhere: error.elsewhere.filter(|_| is_first),
             ..error
@@ -303,6 +308,7 @@ impl Stream {
         self.database.wait_for_room().await?;
         let granted = self.database.queue.turn();
         match deadline::within(self.database.options.commit_deadline, granted).await {
+            Some(_) if self.database.entry.is_leaving() => Err(self.bound(Error::moving())),
             Some(turn) => {
                 // Those before it may have taken the room.
                 self.database.wait_for_room().await?;
@@ -447,6 +453,7 @@ impl Watched {
         let is_over = database.group.wait_until_term_is_over(self.term.unwrap_or(0));
         tokio::select! {
             () = is_over, if self.term.is_some() => Loss::LeadsNoMore,
+            () = database.queue.evicted(), if self.term.is_some() => Loss::Moved,
             () = self.revoked.cancelled() => Loss::TimedOut,
             () = tokio::time::sleep_until(deadline.into()) => Loss::TimedOut,
         }

@@ -1,6 +1,6 @@
 //! The kinds of commands, except the commit, which has a file of its own.
 
-use super::{Commit, Limits, PageChange, Policy, TokenKeys};
+use super::{Commit, Limits, Move, PageChange, Policy, TokenKeys};
 use bytes::Bytes;
 
 /// One command. `kind` is absent only where a newer release wrote a kind that this one does not know.
@@ -9,7 +9,7 @@ pub struct Command {
     /// What to do.
     #[prost(
         oneof = "Kind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17"
     )]
     pub kind: Option<Kind>,
 }
@@ -65,6 +65,9 @@ pub enum Kind {
     /// Tombstones leave the catalog. Since level 4.
     #[prost(message, tag = "16")]
     Forget(Forget),
+    /// A step of a move between groups. Since level 5.
+    #[prost(message, tag = "17")]
+    Move(Move),
 }
 
 impl Kind {
@@ -87,6 +90,7 @@ impl Kind {
             Kind::SetPolicy(_) => "set_policy",
             Kind::End(_) => "end",
             Kind::Forget(_) => "forget",
+            Kind::Move(_) => "move",
         }
     }
 }
@@ -173,7 +177,7 @@ pub struct Materialized {
     /// Database id, 16 bytes.
     #[prost(bytes = "bytes", tag = "1")]
     pub database: Bytes,
-    /// The epoch whose SlateDB holds the checkpoint.
+    /// The epoch in which the group owns the database. The checkpoint is in the database's base.
     #[prost(uint64, tag = "2")]
     pub epoch: u64,
     /// Version of the pages.

@@ -10,6 +10,7 @@
 mod command;
 mod commit;
 mod limits;
+mod moves;
 mod policy;
 mod token_keys;
 
@@ -24,14 +25,17 @@ pub use command::{
 };
 pub use commit::{Commit, CommitBody, PageChange, PageContent, Record};
 pub use limits::Limits;
+pub use moves::{Abort, Endpoint, Fence, Move, MoveStep, MoveTerms, Offer};
 pub use policy::Policy;
 pub use token_keys::TokenKeys;
 
 use crate::page::{Image, PageNo};
 
-/// The newest format that this release proposes; it reads those before it too. Since level 2 databases can have keys of their own:
-/// a member that does not know these would go on believing tokens that were revoked. Since level 3 they can have policies of their own, and groups can end.
-pub const FORMAT_LEVEL: u32 = FORGET_FORMAT;
+/// The newest format level that this release proposes. It reads all earlier ones too.
+///
+/// Level 2 added token keys of databases, level 3 their policies and the end of groups, level 4 the removal
+/// of old tombstones, and level 5 moves between groups.
+pub const FORMAT_LEVEL: u32 = orion_api::admin::MOVE_FORMAT;
 
 /// The level since which tombstones leave the catalog.
 pub const FORGET_FORMAT: u32 = 4;

@@ -50,6 +50,11 @@ impl Assent {
         }
     }
 
+    /// Makes the archiver look at the log now instead of at its next interval.
+    pub(crate) fn wake_archiver(&self) {
+        self.wanted.notify_one();
+    }
+
     /// Ends when somebody waits.
     pub(crate) async fn wanted(&self) {
         self.wanted.notified().await;

@@ -1,6 +1,7 @@
 //! What the group's log says of its databases. Only the state machine changes it; everybody reads it.
 
 use super::database::{Database, State};
+use super::moves::{Destination, Moves};
 use super::objects::Objects;
 use super::parts::Parts;
 use crate::overlay::Snapshot;
@@ -53,6 +54,9 @@ pub(crate) struct Catalog {
     secret: Secret,
     /// What manifests say of the group and of its databases.
     pub(crate) objects: Objects,
+    /// The moves into and out of the group.
+    pub(crate) moves: Moves,
+    placement_changes: watch::Sender<()>,
 }
 
 impl Catalog {
@@ -114,7 +118,7 @@ impl Catalog {
     pub(crate) fn after(&self, place: &str, with_dropped: bool, most: usize) -> Vec<Arc<Database>> {
         let listed = self.listed.read();
         let after = listed.range::<str, _>((Bound::Excluded(place), Bound::Unbounded));
-        let shown = after.filter(|(_, database)| with_dropped || database.is_active());
+        let shown = after.filter(|(_, database)| with_dropped || database.holds_name());
         shown
             .take(most)
             .map(|(_, database)| Arc::clone(database))
@@ -169,8 +173,11 @@ impl Catalog {
     /// Makes `next` what everybody reads. Only the state machine calls it, one entry after the other.
     pub(super) fn publish(&self, database: &Database, next: Snapshot) {
         self.count(&next);
-        let before = database.published.swap(Arc::new(next));
-        for (sum, part) in self.sums(&before) {
+        self.uncount(&database.published.swap(Arc::new(next)));
+    }
+
+    fn uncount(&self, snapshot: &Snapshot) {
+        for (sum, part) in self.sums(snapshot) {
             sum.fetch_sub(part, Ordering::Relaxed);
         }
     }
@@ -249,6 +256,45 @@ impl Catalog {
         }
     }
 
+    /// Tells of each step of a move and each change of the placement settings from now on.
+    pub(crate) fn placement_changes(&self) -> watch::Receiver<()> {
+        self.placement_changes.subscribe()
+    }
+
+    pub(super) fn note_placement_change(&self) {
+        self.placement_changes.send_replace(());
+    }
+
+    /// Adds a database in an epoch that a move began. It replaces what the group had of an earlier epoch.
+    pub(super) fn attach_database(&self, database: Arc<Database>) {
+        let mut listed = self.listed.write();
+        let (mut databases, mut names) = (self.databases.write(), self.names.write());
+        self.count(&database.published.load());
+        self.mark(database.id, false);
+        names.insert(database.name.clone(), database.id);
+        listed.insert(place(&database.name, database.id), Arc::clone(&database));
+        if let Some(earlier) = databases.insert(database.id, database) {
+            // Requests that hold it look the name up again.
+            *earlier.state.write() = State::Moved { at_ms: 0 };
+            self.uncount(&earlier.published.load());
+        }
+    }
+
+    /// Another group owns the database from now on. Its last version stays readable for open transactions.
+    pub(super) fn mark_moved(&self, database: &Database, destination: Destination, at_ms: u64) {
+        database.destination.store(Some(Arc::new(destination)));
+        *database.state.write() = State::Moved { at_ms };
+        self.release_name(database);
+        self.mark(database.id, false);
+        let last = database.published.load_full();
+        let kept = match last.changed_since {
+            None => last.without_notes(),
+            // A recovery's overlay, which the new owner has made obsolete.
+            Some(_) => Snapshot::empty(database.id, database.epoch),
+        };
+        self.publish(database, kept);
+    }
+
     /// Lets go of those of these databases that are purged.
     pub(super) fn forget(&self, ids: &[DatabaseId]) {
         let (mut listed, mut databases) = (self.listed.write(), self.databases.write());
@@ -275,6 +321,11 @@ impl Catalog {
         }
         for arrived in arrived {
             let database = match known.remove(&arrived.id) {
+                // It has moved away and back, or its move was cancelled.
+                Some(earlier) if earlier.epoch != arrived.epoch => {
+                    *earlier.state.write() = State::Moved { at_ms: 0 };
+                    arrived
+                }
                 Some(database) => {
                     if !Arc::ptr_eq(&database, &arrived) {
                         database.take_over(&arrived);
@@ -285,7 +336,7 @@ impl Catalog {
             };
             let snapshot = database.published.load();
             self.count(&snapshot);
-            if database.is_active() && snapshot.changed_since.is_some() {
+            if database.is_owned() && snapshot.changed_since.is_some() {
                 self.mark(database.id, true);
             }
             insert(&mut databases, &mut names, &mut listed, database);
@@ -309,11 +360,11 @@ fn insert(
     listed: &mut BTreeMap<String, Arc<Database>>,
     database: Arc<Database>,
 ) -> bool {
-    let is_active = database.is_active();
-    if databases.contains_key(&database.id) || (is_active && names.contains_key(&database.name)) {
+    let holds_name = database.holds_name();
+    if databases.contains_key(&database.id) || (holds_name && names.contains_key(&database.name)) {
         return false;
     }
-    if is_active {
+    if holds_name {
         names.insert(database.name.clone(), database.id);
     }
     listed.insert(place(&database.name, database.id), Arc::clone(&database));

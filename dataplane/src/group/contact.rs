@@ -73,6 +73,12 @@ impl Group {
         recent.chain([self.node]).collect()
     }
 
+    /// Whether a node is a member, with or without a vote.
+    pub(crate) fn is_member(&self, node: NodeId) -> bool {
+        let metrics = self.metrics();
+        metrics.membership_config.membership().get_node(&node.0).is_some()
+    }
+
     /// A leader that a quorum answered recently, or a member that was [called](Calls).
     pub(crate) fn is_in_touch(&self) -> bool {
         let metrics = self.metrics();

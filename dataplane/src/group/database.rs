@@ -1,9 +1,11 @@
 //! One database in the catalog: what the log says of it, and its newest version. Its connections and its commit queue are `crate::database`.
 
+use super::moves::Destination;
 use super::parts::Parts;
 use crate::entry::{self, Limits, Policy, TokenKeys};
 use crate::overlay::Snapshot;
 use crate::owner::{Cause, Incarnation, Owner};
+use crate::secret::Secret;
 use arc_swap::{ArcSwap, ArcSwapOption};
 use orion_api::{DatabaseId, DatabaseName, Epoch, GroupName, Version};
 use parking_lot::{Mutex, RwLock};
@@ -16,6 +18,15 @@ use uuid::Uuid;
 pub(crate) enum State {
     /// Served.
     Active,
+    /// A move has stopped its writes. The group still owns it, and serves reads.
+    Fenced,
+    /// A move has offered it to another group. The owner chain decides which of the two serves it next.
+    Released,
+    /// Another group owns it; [`Database::destination`] says which.
+    Moved {
+        /// Wall clock of the leader, milliseconds since 1970.
+        at_ms: u64,
+    },
     /// A tombstone; its objects stay until retention is over.
     Dropped {
         /// Wall clock of the leader, milliseconds since 1970.
@@ -37,7 +48,14 @@ pub(crate) struct Database {
     pub(crate) name: DatabaseName,
     /// Position in the name chain, needed to release the name.
     pub(crate) name_position: u64,
+    /// The epoch in which this group owns it.
     pub(crate) epoch: Epoch,
+    /// The epoch in the path of its base. A move keeps the base, and a recovery clones it to a new path.
+    pub(crate) base_epoch: Epoch,
+    /// The secret of the group that created it, if it has ever been offered. Else this group's applies.
+    pub(crate) secret: Option<Secret>,
+    /// Where it went, once it has [moved](State::Moved).
+    pub(crate) destination: ArcSwapOption<Destination>,
     pub(crate) created_at_ms: u64,
     pub(crate) state: RwLock<State>,
     pub(crate) limits: ArcSwap<Limits>,
@@ -87,6 +105,9 @@ impl Database {
             name,
             name_position: create.name_position,
             epoch,
+            base_epoch: epoch,
+            secret: None,
+            destination: ArcSwapOption::empty(),
             created_at_ms: create.created_at_ms,
             state: RwLock::new(State::Active),
             limits: ArcSwap::from_pointee(create.limits.unwrap_or_default()),
@@ -135,6 +156,7 @@ impl Database {
     /// INVARIANT: one that has not changed keeps its version, by whose notes its cached pages are found. Tested by
     /// `a_database_that_a_snapshot_does_not_change_keeps_its_cached_pages`.
     pub(super) fn take_over(&self, other: &Database) {
+        self.destination.store(other.destination.load_full());
         *self.state.write() = *other.state.read();
         self.limits.store(other.limits.load_full());
         self.token_keys.store(other.token_keys.load_full());
@@ -195,19 +217,57 @@ impl Database {
     /// INVARIANT: nobody is answered from that one: it would say that the database had no tables. The state changes before it is
     /// published. Tested by `what_a_drop_overtakes_does_not_see_an_empty_database`.
     pub(crate) fn has_been(&self, snapshot: &Snapshot) -> bool {
-        snapshot.version > Version(0) || self.is_active()
+        snapshot.version > Version(0) || !self.is_dropped()
     }
 
-    /// True while it is served.
+    /// Orders the catalog entries of one name: by database, and then by epoch.
+    pub(crate) fn recency(&self) -> (u64, Epoch) {
+        (self.created_at_ms, self.epoch)
+    }
+
+    /// Its state.
+    pub(crate) fn state(&self) -> State {
+        *self.state.read()
+    }
+
+    /// Whether it takes writes.
     pub(crate) fn is_active(&self) -> bool {
-        *self.state.read() == State::Active
+        self.state() == State::Active
+    }
+
+    /// Whether this group owns it, and so may write to its base.
+    pub(crate) fn is_owned(&self) -> bool {
+        matches!(self.state(), State::Active | State::Fenced)
+    }
+
+    /// Whether its name leads to this group: until it is dropped, or its move has completed.
+    pub(crate) fn holds_name(&self) -> bool {
+        matches!(self.state(), State::Active | State::Fenced | State::Released)
+    }
+
+    /// Whether a move has fenced it or has gone further.
+    pub(crate) fn is_leaving(&self) -> bool {
+        matches!(
+            self.state(),
+            State::Fenced | State::Released | State::Moved { .. }
+        )
+    }
+
+    /// Whether a move has released it, so that another group may have newer versions.
+    pub(crate) fn has_left(&self) -> bool {
+        matches!(self.state(), State::Released | State::Moved { .. })
+    }
+
+    /// Whether it is a tombstone. A database that has moved away is not.
+    pub(crate) fn is_dropped(&self) -> bool {
+        matches!(self.state(), State::Dropped { .. } | State::Purged { .. })
     }
 
     /// When its objects went, if they have.
     pub(crate) fn purged_at_ms(&self) -> Option<u64> {
         match *self.state.read() {
             State::Purged { at_ms, .. } => Some(at_ms),
-            State::Active | State::Dropped { .. } => None,
+            _ => None,
         }
     }
 }

@@ -3,9 +3,11 @@
 //! INVARIANT: a name means one database. Names are given out by the object store, for all groups that share it
 //! ([`crate::owner`]), so at most one group has a database of a name that is served.
 
+use super::moves::Destination;
 use super::{Database, Group};
 use arc_swap::ArcSwap;
-use futures::future;
+use futures::stream::FuturesUnordered;
+use futures::{StreamExt, future};
 use orion_api::{DatabaseId, GroupName};
 use parking_lot::Mutex;
 use std::sync::Arc;
@@ -31,21 +33,67 @@ impl Groups {
         self.all.load_full()
     }
 
-    /// A served database by name, and its group.
+    /// A served database by name, and its group. Near the end of a move two groups have it, and the later
+    /// epoch counts.
     pub(crate) fn find(&self, name: &str) -> Option<(Arc<Group>, Arc<Database>)> {
         let all = self.all.load();
-        all.iter().find_map(|group| {
-            let database = group.catalog.find(name)?;
-            Some((Arc::clone(group), database))
-        })
+        let found = all
+            .iter()
+            .filter_map(|group| Some((group, group.catalog.find(name)?)));
+        let (group, database) = found.max_by_key(|(_, database)| database.recency())?;
+        Some((Arc::clone(group), database))
     }
 
-    /// Whether one of them has the tombstone of this database.
-    pub(crate) fn has_dropped(&self, id: DatabaseId) -> bool {
+    /// Whether one of the groups is about to attach a database of this name.
+    pub(crate) fn is_claiming(&self, name: &str) -> bool {
         let all = self.all.load();
-        all.iter()
-            .filter_map(|group| group.catalog.get(id))
-            .any(|database| !database.is_active())
+        all.iter().any(|group| group.catalog.moves.is_claiming(name))
+    }
+
+    /// Where the last database of this name went, if it has moved to a group that this node is not in.
+    pub(crate) fn destination(&self, name: &str) -> Option<Arc<Destination>> {
+        let all = self.all.load();
+        let named = all.iter().flat_map(|group| group.catalog.named(name));
+        let destination = named
+            .max_by_key(|database| database.recency())?
+            .destination
+            .load_full()?;
+        self.get(&destination.group).is_none().then_some(destination)
+    }
+
+    /// Whether this database was dropped, or has moved to a group that this node is not in.
+    pub(crate) fn has_lost(&self, id: DatabaseId) -> bool {
+        let all = self.all.load();
+        let known = all.iter().filter_map(|group| group.catalog.get(id));
+        known
+            .max_by_key(|database| database.epoch)
+            .is_some_and(|database| {
+                let destination = database.destination.load();
+                database.is_dropped()
+                    || (destination.as_ref()).is_some_and(|to| self.get(&to.group).is_none())
+            })
+    }
+
+    /// Whether the home group lists a group that this node has not started yet.
+    pub(crate) fn lacks_created(&self) -> bool {
+        let created = self.all.load().first().map(|home| home.catalog.created_groups());
+        created
+            .iter()
+            .flatten()
+            .any(|group| self.get(&group.name).is_none())
+    }
+
+    /// Waits for the next step of a move, or change of placement settings, in any of the groups.
+    pub(crate) fn placement_changed(&self) -> impl Future<Output = ()> + Send + use<> {
+        let all = self.all.load();
+        let mut changes: Vec<_> = all
+            .iter()
+            .map(|group| group.catalog.placement_changes())
+            .collect();
+        async move {
+            let changes = changes.iter_mut().map(|changes| changes.changed());
+            changes.collect::<FuturesUnordered<_>>().next().await;
+        }
     }
 
     /// See [`Group::is_current`].

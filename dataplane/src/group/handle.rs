@@ -7,7 +7,7 @@ use super::read_index::ReadIndexes;
 use super::{Catalog, Change, ChangeLock, Error, Machine, Options, snapshot_file};
 use crate::alone;
 use crate::clock::Clock;
-use crate::entry::{Kind, Proposal};
+use crate::entry::{Kind, MoveStep, Proposal};
 use crate::log::{GroupLog, LocalLog};
 use crate::overlay::Pages;
 use crate::owner::Incarnation;
@@ -292,6 +292,7 @@ impl Group {
             address,
             role: Role::Voter,
             format_level: self.reads_format,
+            ..Place::default()
         };
         let members = BTreeMap::from([(self.node.0, place)]);
         let made = self.raft.initialize(members).await;
@@ -595,6 +596,8 @@ fn makes_room(proposal: &Proposal) -> bool {
         Some(
             Kind::Materialized(_) | Kind::Unpin(_) | Kind::Drop(_) | Kind::Purged(_) | Kind::Archived(_),
         ) => true,
+        // A move that has begun must be able to end, or its database would stay fenced.
+        Some(Kind::Move(step)) => !matches!(step.step, Some(MoveStep::Expect(_) | MoveStep::Retry(_))),
         // Drops the parts of a transaction that failed.
         Some(Kind::Pages(part)) => part.pages.is_empty(),
         _ => false,

@@ -2,12 +2,12 @@
 //!
 //! Every rule here is a function of the entry and of the state, so that all members decide the same.
 
-use super::Error;
 use super::catalog::Catalog;
 use super::database::{Database, State};
 use super::parts::Parts;
 use super::rules::{self, Position};
 use super::snapshot_file::{Captured, Loaded};
+use super::{Error, ObjectKey, settings};
 use crate::alone;
 use crate::base::Checkpoint;
 use crate::durable;
@@ -94,6 +94,7 @@ impl Machine {
         *self.catalog.departed.write() = loaded.departed;
         self.catalog.replace(loaded.databases);
         self.catalog.objects.replace(loaded.objects);
+        self.catalog.moves.replace(loaded.moves);
         if let Some(key) = loaded.signing_key {
             self.catalog.secret().set(key);
         }
@@ -111,6 +112,7 @@ impl Machine {
             .store(meta.last_log_id.map_or(0, |id| id.index), Ordering::Release);
         self.last = meta.last_log_id;
         self.membership = meta.last_membership.clone();
+        self.catalog.note_placement_change();
     }
 
     /// The members, by the newest entry that says so.
@@ -187,7 +189,8 @@ impl Machine {
             Kind::Purged(purged) => self.purged(purged).map(|()| None),
             Kind::Forget(forget) => self.forget(forget).map(|()| None),
             Kind::Materialized(materialized) => self.materialized(materialized).map(|()| None),
-            Kind::Unpin(unpin) => self.active(&unpin.database).map(|_| None),
+            Kind::Unpin(unpin) => self.owned(&unpin.database).map(|_| None),
+            Kind::Move(step) => self.catalog.apply_move(step, self.index()).map(|()| None),
             Kind::SetLimits(limits) => {
                 self.active(&limits.database)?
                     .limits
@@ -202,7 +205,7 @@ impl Machine {
                 self.active(&set.database)?.set_policy(set.policy);
                 Ok(None)
             }
-            Kind::End(_) if self.catalog.served() > 0 => Err(Refused::Holds),
+            Kind::End(_) if self.catalog.served() + self.catalog.moves.arrivals() > 0 => Err(Refused::Holds),
             Kind::End(_) => {
                 self.catalog.has_ended.store(true, Ordering::Relaxed);
                 Ok(None)
@@ -219,17 +222,35 @@ impl Machine {
                     .fetch_max(archived.below, Ordering::Relaxed);
                 Ok(None)
             }
-            Kind::SetObject(set) => {
-                let index = self.last.map_or(0, |id| id.index);
-                let is_set = self.catalog.objects.set(set, index);
-                is_set.then_some(None).ok_or(Refused::Object)
-            }
+            Kind::SetObject(set) => self.set_object(set).map(|()| None),
             Kind::SetSigningKey(set) => {
                 let key = set.key.as_ref().try_into().map_err(|_| Refused::Malformed)?;
                 let is_first = self.catalog.secret().set(key);
                 is_first.then_some(None).ok_or(Refused::Taken)
             }
         }
+    }
+
+    fn set_object(&self, set: &entry::SetObject) -> Result<(), Refused> {
+        let key = ObjectKey {
+            kind: set.kind.clone(),
+            name: set.name.clone(),
+        };
+        if self.catalog.moves.freezes(&key) {
+            return Err(Refused::Fenced);
+        }
+        if !self.catalog.objects.set(set, self.index()) {
+            return Err(Refused::Object);
+        }
+        if settings::is_setting(&set.kind) {
+            self.catalog.note_placement_change();
+        }
+        Ok(())
+    }
+
+    /// The index of the entry that is being applied.
+    fn index(&self) -> u64 {
+        self.last.map_or(0, |id| id.index)
     }
 
     /// By the `rules`, and as the next link of its database's chain.
@@ -303,6 +324,8 @@ impl Machine {
             at_ms: drop.dropped_at_ms,
         };
         self.catalog.release_name(&database);
+        self.catalog
+            .fail_departure(database.id, "the database was dropped", drop.dropped_at_ms);
         self.catalog.mark(database.id, false);
         // Nothing of it is applied any more that would take them.
         *database.parts.lock() = Parts::default();
@@ -341,7 +364,7 @@ impl Machine {
     /// INVARIANT: refused unless it is of the database's epoch and newer than what is materialized.
     fn materialized(&self, materialized: &entry::Materialized) -> Result<(), Refused> {
         fail::fail_point!("machine::materialized");
-        let database = self.active(&materialized.database)?;
+        let database = self.owned(&materialized.database)?;
         let before = database.published.load_full();
         let (epoch, version) = (Epoch(materialized.epoch), Version(materialized.version));
         rules::materialized(&Position::of(&before), epoch, version)?;
@@ -352,7 +375,7 @@ impl Machine {
             .map_err(|_| Refused::Malformed)?;
         let checkpoint = Checkpoint {
             database: database.id,
-            epoch,
+            epoch: database.base_epoch,
             id: uuid::Uuid::from_bytes(id),
             version,
         };
@@ -384,12 +407,21 @@ impl Machine {
         database.stored_below.store(below, Ordering::Relaxed);
     }
 
+    /// A database whose pages and settings may change.
+    ///
+    /// INVARIANT: nothing is committed after a fence. Tested by `a_fenced_database_takes_no_change`.
     fn active(&self, id: &[u8]) -> Result<Arc<Database>, Refused> {
+        let database = self.owned(id)?;
+        database.is_active().then_some(database).ok_or(Refused::Fenced)
+    }
+
+    /// A database whose base this group maintains.
+    fn owned(&self, id: &[u8]) -> Result<Arc<Database>, Refused> {
         let database = self.catalog.get(database_id(id)?).ok_or(Refused::NoDatabase)?;
-        if database.is_active() {
-            Ok(database)
-        } else {
-            Err(Refused::NoDatabase)
+        match database.state() {
+            State::Active | State::Fenced => Ok(database),
+            State::Released | State::Moved { .. } => Err(Refused::Fenced),
+            State::Dropped { .. } | State::Purged { .. } => Err(Refused::NoDatabase),
         }
     }
 }
@@ -444,6 +476,7 @@ impl RaftStateMachine<Types> for Machine {
             archived_below: self.catalog.archived_below.load(Ordering::Relaxed),
             has_ended: self.catalog.has_ended(),
             objects: self.catalog.objects.all(),
+            moves: self.catalog.moves.all(),
             databases: aside_if(self.catalog.is_large(), || {
                 self.catalog.all().iter().map(Captured::database).collect()
             }),

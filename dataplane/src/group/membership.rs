@@ -124,14 +124,15 @@ impl Group {
             self.add_learner(join, &metrics).await?;
             return Ok(not_yet("it learns"));
         };
-        if known.address != join.address || known.format_level != join.format_level {
-            let place = Place {
-                address: join.address,
-                role: known.role,
-                format_level: join.format_level,
-            };
+        let place = Place {
+            address: join.address.clone(),
+            role: known.role,
+            format_level: join.format_level,
+            topology: join.topology(),
+        };
+        if place != *known {
             self.set_place(NodeId(join.node), place).await?;
-            return Ok(not_yet("its address or release has changed"));
+            return Ok(not_yet("its address, release or topology has changed"));
         }
         let voters = voters(&metrics);
         let begins_to_vote = known.role == Role::Voter && !voters.contains(&join.node);
@@ -217,12 +218,9 @@ impl Group {
             members.filter(|(id, node)| !join.votes && node.address == join.address && !voters.contains(id));
         let replaced = ChangeMembers::RemoveNodes(replaced.map(|(id, _)| *id).collect());
         let place = Place {
+            role: join.role(),
+            topology: join.topology(),
             address: join.address,
-            role: if join.votes {
-                Role::Voter
-            } else {
-                Role::ReadReplica
-            },
             format_level: join.format_level,
         };
         let added = ChangeMembers::AddNodes(BTreeMap::from([(join.node, place)]));

@@ -21,14 +21,17 @@ mod leadership;
 mod machine;
 mod member;
 mod membership;
+pub(crate) mod moves;
 mod newcomers;
 mod objects;
 mod parts;
+mod priorities;
 mod read_index;
 #[cfg(test)]
 mod read_model;
 mod replay;
 pub(crate) mod rules;
+mod settings;
 mod snapshot_file;
 mod snapshots;
 #[cfg(test)]

@@ -88,7 +88,7 @@ impl Group {
                 let stored = database.published.load().checkpoint.as_ref().map(|at| at.version);
                 // The checkpoint shows before its entry counts as applied, and the snapshot before that entry would pass for new enough.
                 let is_applied = self.applied_index().0 + 1 >= database.stored_below.load(Ordering::Relaxed);
-                (stored >= Some(version) && is_applied) || !database.is_active()
+                (stored >= Some(version) && is_applied) || !database.is_owned()
             };
             self.wait_applied(is_stored).await;
         }

@@ -49,6 +49,17 @@ impl Objects {
         self.all.read().values().cloned().collect()
     }
 
+    /// The objects of one kind, by name.
+    pub(crate) fn of_kind(&self, kind: &str) -> Vec<Arc<Object>> {
+        let first = ObjectKey {
+            kind: kind.to_owned(),
+            name: String::new(),
+        };
+        let all = self.all.read();
+        let of_kind = all.range(first..).take_while(|(key, _)| key.kind == kind);
+        of_kind.map(|(_, object)| Arc::clone(object)).collect()
+    }
+
     /// Bytes of all of them.
     pub(crate) fn bytes(&self) -> u64 {
         self.bytes.load(Ordering::Relaxed)

@@ -6,14 +6,16 @@
 use super::catalog::Catalog;
 use super::database::{Database, Origin, State};
 use super::machine::Machine;
+use super::moves::{Destination, MoveRecord};
 use super::snapshot_file::{Captured, Loaded};
 use super::{Error, snapshot_file};
-use crate::entry::FORMAT_LEVEL;
+use crate::clock::now_ms;
+use crate::entry::{FORMAT_LEVEL, Offer};
 use crate::log::log_id;
 use crate::overlay::{Pages, Snapshot};
 use crate::raft::{Applied, Entry, LogId, Place, SnapshotFile, StoredMembership};
 use openraft::Membership;
-use orion_api::{Epoch, NodeId};
+use orion_api::{DatabaseId, Epoch, GroupName, NodeId};
 use parking_lot::RwLock;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::ErrorKind;
@@ -61,6 +63,35 @@ impl Replay {
         all
     }
 
+    /// The moves that were running at the end of the archive.
+    pub(crate) fn running_moves(&self) -> Vec<Arc<MoveRecord>> {
+        self.catalog.moves.running()
+    }
+
+    /// Attaches a database that the owner chain gives to this group, as the lost entry `index` did.
+    pub(crate) fn attach(&self, record: &MoveRecord, offer: &Offer, index: u64) -> Result<(), Error> {
+        Ok(self.catalog.recover_attach(record, offer, (index, now_ms()))?)
+    }
+
+    /// Notes that another group owns a database now. Its running move, if it has one, has completed.
+    pub(crate) fn note_moved(&self, database: &Database, owner: &GroupName) -> Result<(), Error> {
+        match self.catalog.moves.departure_of(database.id) {
+            Some(record) => self.catalog.recover_complete(&record, now_ms())?,
+            None => {
+                let (group, endpoint) = (owner.clone(), None);
+                self.catalog
+                    .mark_moved(database, Destination { group, endpoint }, now_ms());
+            }
+        }
+        Ok(())
+    }
+
+    /// Fails the running move of a database that the recovery has taken into its next epoch.
+    pub(crate) fn fail_departure(&self, database: DatabaseId) {
+        let reason = "the source group was recovered from its log archive";
+        self.catalog.fail_departure(database, reason, now_ms());
+    }
+
     /// Where the members were, where they said so.
     pub(crate) fn addresses(&self) -> Vec<String> {
         let nodes = self.machine.membership().membership().nodes();
@@ -89,6 +120,7 @@ impl Replay {
             has_ended: self.catalog.has_ended(),
             databases: databases.iter().map(Captured::database).collect(),
             objects: self.catalog.objects.all(),
+            moves: self.catalog.moves.all(),
             path: file.to_owned(),
         };
         seed.write().map(drop)
@@ -108,6 +140,9 @@ impl Database {
             name: self.name.clone(),
             name_position: self.name_position,
             epoch,
+            base_epoch: epoch,
+            secret: self.secret.clone(),
+            destination: arc_swap::ArcSwapOption::empty(),
             created_at_ms: self.created_at_ms,
             state: RwLock::new(State::Active),
             limits: arc_swap::ArcSwap::from(self.limits.load_full()),
@@ -153,6 +188,7 @@ pub(crate) fn found(from: &Path, dir: &Path, node: NodeId, place: Place) -> Resu
         has_ended,
         databases,
         objects,
+        moves,
     } = seed.load()?;
     crate::durable::make_folder(dir).map_err(|source| Error::Io {
         what: "create",
@@ -181,6 +217,7 @@ pub(crate) fn found(from: &Path, dir: &Path, node: NodeId, place: Place) -> Resu
         has_ended,
         databases: databases.iter().map(Captured::database).collect(),
         objects,
+        moves,
         path,
     };
     captured.write().map(drop)

@@ -54,3 +54,11 @@ pub(crate) fn materialized(at: &Position, epoch: Epoch, version: Version) -> Res
     }
     Ok(())
 }
+
+/// INVARIANT: the base has every commit of a released database, because the next owner has nothing else.
+/// Tested by `a_release_waits_for_the_last_materialization`.
+pub(crate) fn release(at: &Position) -> Result<(), Refused> {
+    (at.materialized == at.version)
+        .then_some(())
+        .ok_or(Refused::Version)
+}

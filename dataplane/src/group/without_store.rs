@@ -95,7 +95,7 @@ impl Group {
             .collect()
     }
 
-    async fn those_that_can_store(&self, nodes: Vec<NodeId>, within: Duration) -> CachedBytes {
+    pub(super) async fn those_that_can_store(&self, nodes: Vec<NodeId>, within: Duration) -> CachedBytes {
         let asked = nodes.into_iter().map(|node| self.if_it_can_store(node, within));
         join_all(asked).await.into_iter().flatten().collect()
     }

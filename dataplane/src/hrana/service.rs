@@ -473,7 +473,7 @@ fn was_done_before() -> Error {
 /// What another node could have answered, but for its stream, which only this one had.
 fn ended_here(error: Error) -> Error {
     let code = match error.code {
-        Code::NotLeader => Code::StreamExpired,
+        Code::NotLeader | Code::Fenced => Code::StreamExpired,
         code => code,
     };
     let advice = "the stream has ended: begin again without a baton";

@@ -3,6 +3,7 @@
 use crate::database::{self, Access, Elsewhere, Error, RequestOptions, Work, WorkResult};
 use crate::entry::TokenKeys;
 use crate::secret::Secret;
+use futures::future::BoxFuture;
 use orion_api::hrana::ReadPolicy;
 use orion_api::{Code, DatabaseId};
 use std::future::Future;
@@ -69,6 +70,10 @@ pub trait Databases: Send + Sync + 'static {
     /// Waits until that holds of those that were acknowledged before the call.
     fn catch_up(&self) -> impl Future<Output = Result<(), Error>> + Send {
         std::future::ready(Ok(()))
+    }
+    /// Ends when a move has taken a step, so that a held request may succeed now.
+    fn placement_changed(&self) -> BoxFuture<'static, ()> {
+        Box::pin(std::future::pending())
     }
 }
 
@@ -143,5 +148,9 @@ impl Databases for Arc<database::Databases> {
 
     fn catch_up(&self) -> impl Future<Output = Result<(), Error>> + Send {
         database::Databases::catch_up(self)
+    }
+
+    fn placement_changed(&self) -> BoxFuture<'static, ()> {
+        Box::pin(database::Databases::placement_changed(self))
     }
 }

@@ -13,6 +13,7 @@
 
 use super::admin::deletes_by_name;
 use super::headers::IDEMPOTENCY_KEY;
+use super::moved::{self, Follower, Relays};
 use super::replay::Replay;
 use super::status::{CODE, HttpError};
 use crate::peer::{Elsewhere, Link, NotDone, PassError, pass_on};
@@ -21,10 +22,12 @@ use async_trait::async_trait;
 use axum::Router;
 use axum::body::Body;
 use axum::response::{IntoResponse, Response};
+use futures::future::BoxFuture;
 use http::request::Parts;
 use http::{Request, StatusCode};
 use orion_api::{Code, GroupName, NodeId};
 use std::convert::Infallible;
+use std::ops::ControlFlow;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -79,11 +82,15 @@ pub(super) struct Here {
     pub(super) bodies: Arc<Room>,
     /// [`STRANGERS_MAX`] permits.
     pub(super) strangers: Semaphore,
+    /// Connections to the groups that databases have moved to.
+    pub(super) relays: Relays,
+    /// Ends when a move has taken a step.
+    pub(super) placement_changed: Box<dyn Fn() -> BoxFuture<'static, ()> + Send + Sync>,
 }
 
 /// What became of a request that was passed on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Fate {
+pub(super) enum Fate {
     /// Nothing of it was done.
     NotDone,
     /// It may have been done, and may be done again.
@@ -119,7 +126,11 @@ impl Patience {
 }
 
 /// Answers a request, here or there.
-pub(super) async fn answer(here: &Here, leaders: &Arc<dyn Leaders>, request: Request<Body>) -> Response {
+pub(super) async fn answer(
+    here: &Here,
+    leaders: Option<&Arc<dyn Leaders>>,
+    request: Request<Body>,
+) -> Response {
     let (parts, body) = request.into_parts();
     let replay = Replay::new(&here.bodies, body);
     match run(&here.routes, &parts, &replay).await {
@@ -130,7 +141,7 @@ pub(super) async fn answer(here: &Here, leaders: &Arc<dyn Leaders>, request: Req
 }
 
 /// None: its body was not kept.
-async fn run(routes: &Router, parts: &Parts, replay: &Replay) -> Option<Response> {
+pub(super) async fn run(routes: &Router, parts: &Parts, replay: &Replay) -> Option<Response> {
     let mut request = again(parts, replay.body()?);
     request.extensions_mut().insert(replay.clone());
     let Ok::<_, Infallible>(response) = routes.clone().oneshot(request).await;
@@ -155,7 +166,7 @@ impl Here {
     ///
     /// INVARIANT: one that may be repeated is not looked at first: that may take pages from the object store. Tested by
     /// `a_write_under_a_key_is_run_again_without_a_look`.
-    async fn after_loss(&self, parts: &Parts, replay: &Replay) -> Fate {
+    pub(super) async fn after_loss(&self, parts: &Parts, replay: &Replay) -> Fate {
         match !parts.method.is_safe() && may_be_repeated(parts) {
             true => Fate::Repeatable,
             false => self.look(parts, replay).await,
@@ -175,8 +186,8 @@ impl Here {
 }
 
 /// Whether a request that was tried here, and came to this, is another node's.
-pub(super) fn is_wanted(response: &Response, leaders: &Arc<dyn Leaders>) -> bool {
-    wants(response, &**leaders, &[]).is_some()
+pub(super) fn is_wanted(response: &Response, leaders: Option<&Arc<dyn Leaders>>) -> bool {
+    moved::is_relocated(response) || leaders.is_some_and(|leaders| wants(response, &**leaders, &[]).is_some())
 }
 
 /// The answer to a request that was tried here, and came to this.
@@ -185,15 +196,29 @@ pub(super) fn is_wanted(response: &Response, leaders: &Arc<dyn Leaders>) -> bool
 /// second was refused before anybody looked for the key. Tested by `a_refusal_after_a_lost_reply_says_that_nothing_is_known`.
 pub(super) async fn go_on(
     here: &Here,
-    leaders: &Arc<dyn Leaders>,
+    leaders: Option<&Arc<dyn Leaders>>,
     parts: &Parts,
     replay: &Replay,
-    response: Response,
+    mut response: Response,
 ) -> Response {
-    let mut fate = Fate::NotDone;
-    let response = find(here, leaders, parts, replay, response, &mut fate).await;
+    let (mut fate, since) = (Fate::NotDone, Instant::now());
+    let follower = Follower {
+        here,
+        parts,
+        replay,
+        since,
+    };
+    let response = loop {
+        if let Some(leaders) = leaders {
+            response = find(here, leaders, parts, replay, response, &mut fate).await;
+        }
+        match follower.step(response, &mut fate).await {
+            ControlFlow::Continue(next) => response = next,
+            ControlFlow::Break(last) => break last,
+        }
+    };
     let status = response.status();
-    if status.is_server_error() {
+    if let Some(leaders) = leaders.filter(|_| status.is_server_error()) {
         leaders.count_failure();
     }
     let is_refused = status.is_server_error()
@@ -229,6 +254,8 @@ async fn find(
             },
             // `wants` has chosen a group for it.
             Elsewhere::AnyLeader => None,
+            // `wants` leaves these to `moved`.
+            Elsewhere::Moving | Elsewhere::Moved(_) => None,
         };
         if let Some(link) = link {
             let is_strangers = is_unknown(&response) || response.status() == StatusCode::UNAUTHORIZED;
@@ -261,6 +288,7 @@ async fn find(
                     response = reply;
                     continue;
                 }
+                Ok(reply) if moved::is_relocated(&reply) => return reply,
                 Ok(reply) => {
                     // It knows more, and leads another group: who leads the database's is asked next.
                     if is_unknown(&response) {
@@ -350,7 +378,7 @@ fn unknown() -> Response {
 }
 
 /// What was read of a request could not be kept until somebody else takes it.
-fn no_room() -> Response {
+pub(super) fn no_room() -> Response {
     let message =
         "this node has no room to keep the request until the node that leads takes it; nothing was done";
     HttpError::new(Code::Overloaded, message).into_response()
@@ -366,7 +394,7 @@ fn stream_lost() -> Response {
     HttpError::new(Code::StreamExpired, message).into_response()
 }
 
-fn again(parts: &Parts, body: Body) -> Request<Body> {
+pub(super) fn again(parts: &Parts, body: Body) -> Request<Body> {
     let mut request = Request::new(body);
     *request.method_mut() = parts.method.clone();
     *request.uri_mut() = parts.uri.clone();

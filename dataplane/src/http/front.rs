@@ -34,7 +34,10 @@ impl<D: Databases> Front<D> {
         router: Router,
         leaders: Option<Arc<dyn Leaders>>,
     ) -> Arc<Front<D>> {
+        let shared = Arc::clone(&http);
         let here = Here {
+            relays: Default::default(),
+            placement_changed: Box::new(move || shared.databases.placement_changed()),
             routes: router,
             looks: looks(Arc::clone(&http)),
             bodies: Arc::clone(&http.bodies),
@@ -54,16 +57,13 @@ impl<D: Databases> Front<D> {
         // The name lies in what `into_parts` moves.
         let name = name.map(str::to_owned);
         let (parts, body) = request.into_parts();
-        let mut body = match &self.leaders {
-            Some(_) => Arrival::anywhere(body),
-            None => Arrival::of(&parts, body),
-        };
+        let mut body = Arrival::anywhere(body);
         let answer = pipeline::answer(&self.http, name.as_deref(), &parts, &mut body).await;
         let response = answer.unwrap_or_else(IntoResponse::into_response);
-        let is_wanted = |leaders: &&Arc<dyn Leaders>| elsewhere::is_wanted(&response, leaders);
-        let Some(leaders) = self.leaders.as_ref().filter(is_wanted) else {
+        let leaders = self.leaders.as_ref();
+        if !elsewhere::is_wanted(&response, leaders) {
             return Ok(response);
-        };
+        }
         Ok(match body.whole(&self.here.bodies) {
             // Rare, and large: every connection has room for what is not boxed here.
             Some(replay) => Box::pin(elsewhere::go_on(&self.here, leaders, &parts, &replay, response)).await,
@@ -73,10 +73,7 @@ impl<D: Databases> Front<D> {
 
     /// By the router, here or on another node.
     async fn route(&self, request: Request<Body>) -> Response {
-        match &self.leaders {
-            Some(leaders) => Box::pin(elsewhere::answer(&self.here, leaders, request)).await,
-            None => self.here.routes.answer(request).await,
-        }
+        Box::pin(elsewhere::answer(&self.here, self.leaders.as_ref(), request)).await
     }
 
     /// What is no plain pipeline.

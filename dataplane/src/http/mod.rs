@@ -22,6 +22,7 @@ mod headers;
 mod health;
 mod https;
 mod legacy;
+mod moved;
 mod pace;
 mod path;
 mod pipeline;

@@ -18,8 +18,8 @@ use http::{HeaderMap, HeaderName, Uri, header};
 use orion_api::Code;
 use std::net::IpAddr;
 
-const NAMESPACE_BIN: HeaderName = HeaderName::from_static("x-namespace-bin");
-const NAMESPACE: HeaderName = HeaderName::from_static("x-namespace");
+pub(super) const NAMESPACE_BIN: HeaderName = HeaderName::from_static("x-namespace-bin");
+pub(super) const NAMESPACE: HeaderName = HeaderName::from_static("x-namespace");
 const BASE64: GeneralPurpose = GeneralPurpose::new(
     &alphabet::STANDARD,
     GeneralPurposeConfig::new().with_decode_padding_mode(DecodePaddingMode::Indifferent),
@@ -68,6 +68,13 @@ pub fn meant(headers: &HeaderMap, uri: &Uri, path: Option<&str>) -> Result<Meant
         .or(uri.host())
         .and_then(names_of)
         .map_or(Meant::Unsaid, Meant::Host))
+}
+
+/// Whether the `Host` of a request stands for this database.
+pub(super) fn host_names(headers: &HeaderMap, database: &str) -> bool {
+    let host = headers.get(header::HOST).and_then(|host| host.to_str().ok());
+    host.and_then(names_of)
+        .is_some_and(|names| names.iter().any(|name| name == database))
 }
 
 /// Databases that a host may stand for; an address stands for none, nor does `localhost`.

@@ -153,6 +153,12 @@ impl<D: Databases> Http<D> {
             Ok(meant) => self.find(meant, &parts.headers).await,
             Err(error) => Err(error.clone()),
         };
+        // Only the next owner knows the keys that the token must be checked with.
+        if let Err(error) = &found
+            && matches!(error.elsewhere, Some(Elsewhere::Moving | Elsewhere::Moved(_)))
+        {
+            return Err(error.clone());
+        }
         let known = found.as_ref().ok();
         let keys = known.and_then(|(_, database)| database.token_keys());
         let token = bearer(&parts.headers);

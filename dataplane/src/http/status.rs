@@ -2,11 +2,13 @@
 //!
 //! Errors of statements are not here: they are inside a 200.
 
+use crate::causes;
 use crate::database::{self, CodeLabel, Elsewhere};
+use crate::node::LifecycleError;
 use axum::response::{IntoResponse, Response};
 use http::{HeaderName, HeaderValue, StatusCode, header};
 use orion_api::error::ErrorBody;
-use orion_api::{Code, Kind};
+use orion_api::{Code, GroupName, Kind};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 
@@ -51,6 +53,22 @@ impl HttpError {
             code,
             message: message.into(),
             elsewhere: None,
+        }
+    }
+
+    /// A move is handing the database over. The request is held and tried again.
+    pub(crate) fn moving() -> HttpError {
+        database::Error::moving().into()
+    }
+
+    /// An error of a request to one group, with where else the request can succeed.
+    pub(crate) fn in_group(group: &GroupName, error: LifecycleError) -> HttpError {
+        if error.is_moving() {
+            return HttpError::moving();
+        }
+        HttpError {
+            elsewhere: (error.code() == Code::NotLeader).then(|| Elsewhere::Leader(group.clone())),
+            ..HttpError::new(error.code(), causes::text(&error))
         }
     }
 

@@ -202,6 +202,12 @@ struct NodeMessage {
     role: u32,
     #[prost(uint32, tag = "4")]
     format_level: u32,
+    #[prost(string, optional, tag = "5")]
+    cloud: Option<String>,
+    #[prost(string, optional, tag = "6")]
+    region: Option<String>,
+    #[prost(string, optional, tag = "7")]
+    zone: Option<String>,
 }
 
 fn place(node: NodeMessage) -> Place {
@@ -214,6 +220,11 @@ fn place(node: NodeMessage) -> Place {
             _ => Role::Learner,
         },
         format_level: node.format_level,
+        topology: orion_api::admin::Topology {
+            cloud: node.cloud,
+            region: node.region,
+            zone: node.zone,
+        },
     }
 }
 
@@ -237,6 +248,9 @@ pub(crate) fn membership_to_bytes(membership: &Membership<u64, Place>) -> Bytes 
                     Role::ReadReplica => 2,
                 },
                 format_level: node.format_level,
+                cloud: node.topology.cloud.clone(),
+                region: node.topology.region.clone(),
+                zone: node.topology.zone.clone(),
             })
             .collect(),
     };

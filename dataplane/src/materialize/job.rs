@@ -88,7 +88,7 @@ async fn attempt(
         Some(base) => base,
         // INVARIANT: the base of a dropped database is not opened, here or to tidy it: after its purge that would make a new one, which
         // nobody deletes. Tested by `upkeep_that_comes_after_a_purge_leaves_no_object`.
-        None if !database.is_active() => return Ok(Version(0)),
+        None if !database.is_owned() => return Ok(Version(0)),
         None => open.insert(OpenBase::new(writer(group, database).await?)),
     };
     fail::fail_point!("materialize::after_open");
@@ -101,7 +101,7 @@ async fn attempt(
         .checkpoint
         .as_ref()
         .map_or(Version(0), |checkpoint| checkpoint.version);
-    if snapshot.version <= done || !database.is_active() {
+    if snapshot.version <= done || !database.is_owned() {
         return Ok(done);
     }
     must_have_checkpoint(&snapshot, &base.writer)?;
@@ -166,7 +166,7 @@ async fn writer(group: &Group, database: &group::Database) -> Result<Writer, Err
     if let Some(named) = named.filter(|named| !there.contains(named)) {
         return Err(lost(&named).into());
     }
-    Ok(bases.writer(database.id, database.epoch).await?)
+    Ok(bases.writer(database.id, database.base_epoch).await?)
 }
 
 /// INVARIANT: changes are written only on top of the checkpoint that the log names. Into a base that lost it (an
@@ -305,7 +305,7 @@ pub(crate) enum Left {
 /// Gives up the outdated checkpoints of a database that nobody writes to any more, and deletes what only they held.
 pub(crate) async fn tidy(group: &Arc<Group>, database: &Arc<group::Database>) -> Result<Left, Error> {
     let _one = database.writing_base.lock().await;
-    if !database.is_active() {
+    if !database.is_owned() {
         return Ok(Left::Little);
     }
     let left = tidy_base(group, database).await;
@@ -319,7 +319,7 @@ async fn tidy_base(group: &Arc<Group>, database: &Arc<group::Database>) -> Resul
     let outdated = writer.outdated();
     let is_held = outdated.iter().any(|at| group.pages.walked.has(at));
     let current = database.published.load().checkpoint.clone();
-    if let Some(current) = current.filter(|_| database.is_active()) {
+    if let Some(current) = current.filter(|_| database.is_owned()) {
         give_up_outdated(group, database, &mut writer, &current).await?;
         writer.collect_garbage().await?;
     }

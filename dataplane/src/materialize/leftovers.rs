@@ -21,7 +21,7 @@ const UPLOADS: Duration = Duration::from_secs(180);
 /// This node has ended some work on the base of `database`.
 pub(super) fn note(group: &Group, database: &Database, has_failed: bool) {
     // Then a purge is still to come, and finds all.
-    let is_in_time = !has_failed && group.is_certain() && database.is_active();
+    let is_in_time = !has_failed && group.is_certain() && !database.is_dropped();
     if !is_in_time {
         group.written_late.lock().insert(database.id, Instant::now());
     }
@@ -41,7 +41,9 @@ pub(crate) async fn keep_sweeping(group: Arc<Group>, chains: Chains) {
 pub(crate) async fn sweep(group: &Group, chains: &Chains) {
     let mut purged = Vec::new();
     group.written_late.lock().retain(|id, ended| {
-        let Some(database) = group.catalog.get(*id) else {
+        // The last owner purges a database that has moved away.
+        let is_here = |database: &Arc<Database>| !matches!(database.state(), State::Moved { .. });
+        let Some(database) = group.catalog.get(*id).filter(is_here) else {
             return false;
         };
         let is_purged = matches!(*database.state.read(), State::Purged { .. });

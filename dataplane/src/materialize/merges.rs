@@ -128,7 +128,7 @@ impl Merges {
             let Merge {
                 database: id, tables, ..
             } = next;
-            let Some(database) = self.group.catalog.get(id).filter(|it| it.is_active()) else {
+            let Some(database) = self.group.catalog.get(id).filter(|it| it.is_owned()) else {
                 self.line.ended(id);
                 continue;
             };
@@ -151,7 +151,11 @@ impl Merges {
 /// INVARIANT: damage is said by the first merge that meets it. Materializations go on for dozens of tables, in a quiet database for weeks,
 /// and by then the bucket may have no sound version any more. Tested by `a_damaged_table_is_said_by_the_first_merge_that_fails`.
 pub(crate) async fn merge(group: &Group, database: &Database, tables: Tables) -> Result<(), base::Error> {
-    let merged = group.pages.bases.merge(database.id, database.epoch, tables).await;
+    let merged = group
+        .pages
+        .bases
+        .merge(database.id, database.base_epoch, tables)
+        .await;
     leftovers::note(group, database, merged.is_err());
     let mut unmergeable = group.catalog.unmergeable.lock();
     match merged.as_ref().map_err(base::Error::kind) {

@@ -11,7 +11,7 @@ use super::outage::Outage;
 use super::places::Places;
 use crate::group::{self, Group, Groups};
 use crate::{causes, store};
-use orion_api::DatabaseId;
+use orion_api::{DatabaseId, Epoch};
 use std::cmp::Reverse;
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::sync::Arc;
@@ -68,7 +68,9 @@ pub(crate) struct Scheduler {
     /// All of the node: together they have room for `node_bytes`.
     groups: Arc<Groups>,
     options: Options,
-    open: HashMap<DatabaseId, OpenBase>,
+    /// Open bases, with the epoch in which each was opened. Another group may write to the base between two
+    /// epochs, so a writer is never used in a later one.
+    open: HashMap<DatabaseId, (Epoch, OpenBase)>,
     retry_after: HashMap<DatabaseId, Instant>,
     /// Bases that were closed with outdated checkpoints, and when those can go, if nobody writes before.
     ///
@@ -91,7 +93,7 @@ pub(crate) struct Scheduler {
 /// What came of a task.
 enum Ended {
     /// With the base, if it is open.
-    Materialization(Option<Box<OpenBase>>, Result<(), Error>),
+    Materialization(Option<Box<(Epoch, OpenBase)>>, Result<(), Error>),
     Tidying(Left),
 }
 
@@ -190,10 +192,17 @@ impl Scheduler {
             self.urgent.remove(&database.id);
             self.untidy.remove(&database.id);
             let (id, group) = (database.id, Arc::clone(&self.group));
-            let mut open = self.open.remove(&id);
+            let open = self
+                .open
+                .remove(&id)
+                .filter(|(epoch, _)| *epoch == database.epoch);
+            let mut open = open.map(|(_, base)| base);
             let task = self.tasks.spawn(async move {
                 let result = materialize(&group, &database, &mut open).await;
-                Ended::Materialization(open.map(Box::new), result.map(drop))
+                Ended::Materialization(
+                    open.map(|base| Box::new((database.epoch, base))),
+                    result.map(drop),
+                )
             });
             self.busy.insert(task.id(), id);
             self.places.take(task.id(), is_small, Instant::now());
@@ -264,8 +273,8 @@ impl Scheduler {
             }
             Ok((_, Ended::Materialization(open, result))) => {
                 if let Some(mut open) = open {
-                    if let Some(tables) = open.take_merge() {
-                        self.merges.want(&open.writer, tables);
+                    if let Some(tables) = open.1.take_merge() {
+                        self.merges.want(&open.1.writer, tables);
                     }
                     self.open.insert(id, *open);
                 }
@@ -317,13 +326,13 @@ impl Scheduler {
                 .checkpoint
                 .as_ref()
                 .is_some_and(|at| at.version == snapshot.version);
-            let is_stuck = leads && database.is_active() && !is_materialized;
+            let is_stuck = leads && database.is_owned() && !is_materialized;
             database.is_stuck.store(is_stuck, Ordering::Relaxed);
             bytes += if is_stuck { snapshot.overlay_bytes } else { 0 };
             is_stuck
         });
         catalog.stuck_bytes.store(bytes, Ordering::Relaxed);
-        let is_led = |id: &DatabaseId| leads && catalog.get(*id).is_some_and(|it| it.is_active());
+        let is_led = |id: &DatabaseId| leads && catalog.get(*id).is_some_and(|it| it.is_owned());
         catalog.unmergeable.lock().retain(is_led);
     }
 
@@ -377,8 +386,12 @@ impl Scheduler {
     }
 
     async fn close_idle(&mut self) {
+        // A writer of a database that has left is dropped, like one that another leader has fenced.
+        let catalog = &self.group.catalog;
+        let has_left = |id| catalog.get(id).is_some_and(|it| it.has_left());
+        self.open.retain(|id, _| !has_left(*id));
         let mut by_age: Vec<(Instant, DatabaseId)> =
-            self.open.iter().map(|(id, base)| (base.used, *id)).collect();
+            self.open.iter().map(|(id, (_, base))| (base.used, *id)).collect();
         by_age.sort();
         let too_many = self.open.len().saturating_sub(self.options.open_max);
         let mut closing = Vec::new();
@@ -386,7 +399,7 @@ impl Scheduler {
             if i >= too_many && used.elapsed() < self.options.idle {
                 break;
             }
-            let Some(base) = self.open.remove(&id) else {
+            let Some((_, base)) = self.open.remove(&id) else {
                 continue;
             };
             if base.writer.checkpoints().len() > 1 {

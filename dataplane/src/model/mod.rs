@@ -15,6 +15,8 @@
 //!
 //! What is one step here has a closer model beside its code: `raft/lease_model.rs`, `group/read_model.rs`, `owner/model.rs`.
 //!
+//! A move between groups has a model of its own: [`moves`].
+//!
 //! A new protocol adds a file with its steps, a bound to [`Scope`], and a [`Mistake`] for each of its rules.
 
 mod group;
@@ -22,6 +24,7 @@ mod laws;
 mod lease;
 mod machine;
 mod materializer;
+mod moves;
 mod store;
 mod takeover;
 mod tests;

@@ -14,7 +14,7 @@ use crate::peer::{self, Member, Peers};
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use orion_api::NodeId;
-use orion_api::admin::{Role, Trouble, TroubleKind};
+use orion_api::admin::{MOVE_FORMAT, Role, Topology, Trouble, TroubleKind};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
@@ -40,6 +40,9 @@ pub(super) struct Companion {
     pub(super) peers: Arc<Peers>,
     pub(super) chains: Chains,
     pub(super) cluster: Cluster,
+    /// The role that this node asks for when it first joins.
+    pub(super) role: Role,
+    pub(super) topology: Topology,
     /// The group is one of `more_groups`.
     pub(super) is_further: bool,
     /// Where it is told why this node is not settled.
@@ -188,7 +191,7 @@ impl Companion {
                 None if self.is_left_over(&known) => return Err(Error::LeftOver),
                 // INVARIANT: who is only to join begins nothing. On a wrong store it would be a second group behind the same address. Tested by
                 // `a_replica_begins_no_group`.
-                None if !self.cluster.votes => return Err(Error::NotBegun),
+                None if self.role != Role::Voter => return Err(Error::NotBegun),
                 _ => {}
             }
             match self.chains.begin(&founding).await? {
@@ -225,6 +228,8 @@ impl Companion {
         let is_complete = votes || place.role != Role::Voter;
         place.address == self.cluster.advertise
             && place.format_level == self.group.reads_format
+            // A leader of an older release does not record it.
+            && (place.topology == self.topology || self.group.catalog.format_level() < MOVE_FORMAT)
             && is_complete
             && metrics.current_leader.is_some()
             // Both may be of before a restart: who is not called may be known under another address, or not at all.
@@ -318,7 +323,11 @@ impl Companion {
         Join {
             node: self.group.node.0,
             address: self.cluster.advertise.clone(),
-            votes: self.cluster.votes,
+            votes: self.role == Role::Voter,
+            is_learner: self.role == Role::Learner,
+            cloud: self.topology.cloud.clone(),
+            region: self.topology.region.clone(),
+            zone: self.topology.zone.clone(),
             founder: (founder != self.group.node).then_some(founder.0),
             format_level: self.group.reads_format,
         }

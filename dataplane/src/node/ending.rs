@@ -52,7 +52,7 @@ impl Hosted {
             return Err(LifecycleError::Over(self.group.name.clone()));
         }
         if !self.group.catalog.has_ended() {
-            let refuse = || match self.group.catalog.served() {
+            let refuse = || match self.group.catalog.served() + self.group.catalog.moves.arrivals() {
                 0 => Ok(()),
                 served => Err(LifecycleError::Holds(served)),
             };

@@ -69,7 +69,7 @@ impl Hosted {
     /// Whether the group had a database of this id, and dropped it. The catalog first: what it has let go the object store had before.
     pub(super) async fn has_dropped(&self, id: DatabaseId) -> Result<bool, LifecycleError> {
         match self.group.catalog.get(id) {
-            Some(database) => Ok(!database.is_active()),
+            Some(database) => Ok(database.is_dropped()),
             None => Ok(self.chains.is_forgotten(&self.group.name, id).await?),
         }
     }

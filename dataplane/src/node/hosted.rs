@@ -5,18 +5,21 @@ use super::cluster::Companion;
 use super::ending::Archivers;
 use super::troubles::Unsettled;
 use super::witness::Witness;
-use super::{Error, Options, first_entries, incarnation, twin};
+use super::{Cluster, Error, Options, created, first_entries, incarnation, twin};
 use crate::archive::{self, Archiver};
 use crate::clock::Clock;
 use crate::group::{self, ChangeLock, Group, Groups};
-use crate::log::Disk;
+use crate::log::{Disk, GroupLog};
 use crate::materialize::{self, Scheduler};
 use crate::overlay::Pages;
 use crate::owner::{Chains, Founded, Founding, Incarnation};
-use crate::peer::Peers;
+use crate::peer::{Member, Peers};
 use crate::store::Store;
 use futures::FutureExt;
+use orion_api::admin::{CreateGroup, GroupPlacement, Role};
 use orion_api::{DatabaseName, GroupName, NodeId};
+use parking_lot::Mutex;
+use std::collections::HashMap;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize};
@@ -31,7 +34,11 @@ pub(crate) struct Hosted {
     pub(crate) group: Arc<Group>,
     /// What was archived of its log.
     pub(crate) archived: Arc<archive::Counters>,
-    pub(super) chains: Chains,
+    pub(crate) chains: Chains,
+    /// Its placement settings until they are first changed.
+    pub(super) initial_placement: GroupPlacement,
+    /// Whether an archiver runs for it.
+    pub(crate) is_archived: bool,
     /// Why this node is not settled in it.
     pub(super) unsettled: Arc<Unsettled>,
     /// How long a dropped database's objects stay.
@@ -45,7 +52,7 @@ pub(crate) struct Hosted {
     pub(crate) changing_objects: ChangeLock,
     pub(super) store: Store,
     /// Set when the store has shown that it is this group's.
-    pub(super) trusted: Arc<SetOnce<()>>,
+    pub(crate) trusted: Arc<SetOnce<()>>,
     pub(super) archivers: Archivers,
     /// The group has ended, and this node has deleted the last of it.
     pub(super) is_empty: AtomicBool,
@@ -58,6 +65,9 @@ pub(super) struct Shared {
     /// The data directory was never started on before.
     pub(super) is_new: bool,
     pub(super) disk: Disk,
+    /// The log of each group whose start was attempted, until its Raft has taken it. The disk hands a log out
+    /// only once, and a group that was created at run time may need several attempts.
+    pub(super) logs: Mutex<HashMap<GroupName, Option<GroupLog>>>,
     pub(super) store: Store,
     pub(super) chains: Chains,
     pub(super) pages: Arc<Pages>,
@@ -73,7 +83,12 @@ pub(super) struct Shared {
 
 impl Shared {
     /// Starts the node's member of a group. Where nobody else can be, it leads when this returns.
-    pub(super) async fn host(&self, name: &GroupName) -> Result<Arc<Hosted>, Error> {
+    /// `created` is the record of a group that was created at run time.
+    pub(super) async fn host(
+        &self,
+        name: &GroupName,
+        created: Option<&CreateGroup>,
+    ) -> Result<Arc<Hosted>, Error> {
         let options = &self.options;
         let (group, mut witness) = self.start_group(name).await?;
         let (stop, tasks) = (&self.stop, &self.tasks);
@@ -90,7 +105,9 @@ impl Shared {
                     group: Arc::clone(&group),
                     peers: Arc::clone(peers),
                     chains: self.chains.clone(),
-                    cluster: cluster.clone(),
+                    cluster: self.cluster_with_home_members(cluster),
+                    role: self.role_in(cluster, created),
+                    topology: options.topology.clone(),
                     is_further: group.name != options.group,
                     unsettled: Arc::clone(&unsettled),
                 };
@@ -149,6 +166,8 @@ impl Shared {
             group,
             archived,
             chains: self.chains.clone(),
+            initial_placement: created.map(created::initial_placement).unwrap_or_default(),
+            is_archived: options.archive.is_some() && options.runs_archiver,
             unsettled,
             drop_retention: options.drop_retention,
             default_database: options.default_database.clone(),
@@ -165,11 +184,40 @@ impl Shared {
             stop,
             Arc::clone(&hosted).purge_dropped(stop.clone()),
         ));
+        if self.peers.is_some() {
+            let follows = Arc::clone(&hosted).follow_priorities();
+            tasks.spawn(stop.clone().run_until_cancelled_owned(follows));
+        }
         Ok(hosted)
     }
 
+    /// The role that this node asks for when it first joins a group.
+    fn role_in(&self, cluster: &Cluster, created: Option<&CreateGroup>) -> Role {
+        match created.filter(|created| !created.members.is_empty()) {
+            Some(created) => (created.members.get(&self.node)).map_or(Role::ReadReplica, |it| it.role),
+            None if cluster.votes => Role::Voter,
+            None => Role::ReadReplica,
+        }
+    }
+
+    /// The configuration need not name every node, so a further group also looks among the home's members.
+    fn cluster_with_home_members(&self, cluster: &Cluster) -> Cluster {
+        let home = self.groups.get(&self.options.group);
+        let members = home.map(|home| home.known().members).unwrap_or_default();
+        match self.groups.all().len() {
+            0 | 1 => cluster.clone(),
+            _ => Cluster {
+                seeds: cluster.peers_of(&members).into_iter().collect(),
+                ..cluster.clone()
+            },
+        }
+    }
+
     async fn start_group(&self, name: &GroupName) -> Result<(Arc<Group>, Witness), Error> {
-        let log = self.disk.group(name.as_str());
+        let open = || Some(self.disk.group(name.as_str()));
+        let log = self.logs.lock().entry(name.clone()).or_insert_with(open).clone();
+        let log =
+            log.ok_or_else(|| group::Error::Stopped("its first start failed; restart the node".into()))?;
         let start = incarnation::Start {
             options: &self.options,
             group: name,
@@ -187,6 +235,7 @@ impl Shared {
                 return Err(Error::OtherFounder { group, founder });
             }
         }
+        self.logs.lock().insert(name.clone(), None);
         let start = group::Start {
             name: name.clone(),
             incarnation,

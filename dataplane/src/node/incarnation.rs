@@ -128,6 +128,7 @@ impl Start<'_> {
             address: cluster.map_or_else(String::new, |cluster| cluster.advertise.clone()),
             role: Role::Voter,
             format_level: self.options.format_level,
+            topology: self.options.topology.clone(),
         };
         group::found(&seed, dir, self.node, place)?;
         // Not missed if it stays.

@@ -5,6 +5,7 @@
 //! the log) → lead → tasks. Stop: the other way round, with what is in flight answered first.
 
 mod cluster;
+mod created;
 mod ending;
 mod error;
 mod first_entries;
@@ -14,6 +15,7 @@ mod identity;
 mod incarnation;
 mod lifecycle;
 mod options;
+mod placement;
 #[cfg(test)]
 mod simulation;
 #[cfg(test)]
@@ -31,7 +33,8 @@ use crate::overlay::{DiskCache, PageCache, Pages};
 use crate::owner::Chains;
 use crate::peer::{self, Peers};
 use crate::store::Store;
-use futures::future;
+use futures::stream::BoxStream;
+use futures::{StreamExt, future, stream};
 use hosted::Shared;
 use orion_api::{GroupName, NodeId};
 use parking_lot::Mutex;
@@ -41,6 +44,7 @@ use std::time::Duration;
 use threads::Threads;
 use tokio::net::TcpListener;
 use tokio::runtime::Handle;
+use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -55,7 +59,7 @@ pub struct Node {
     pub(crate) home: Arc<Hosted>,
     /// All groups that it is a member of, its home first.
     pub(crate) groups: Arc<Groups>,
-    hosted: Vec<Arc<Hosted>>,
+    hosted: watch::Sender<Vec<Arc<Hosted>>>,
     shared: Shared,
     /// The databases that it serves.
     pub databases: Arc<Databases>,
@@ -157,6 +161,7 @@ impl Node {
             node: id,
             is_new,
             disk,
+            logs: Mutex::default(),
             chains: Chains::new(store.clone()),
             store,
             pages,
@@ -169,28 +174,33 @@ impl Node {
         };
         // What was begun ends if not all of it begins.
         let starting = shared.stop.clone().drop_guard();
-        let home = shared.host(&shared.options.group).await?;
+        let home = shared.host(&shared.options.group, None).await?;
         let mut hosted = vec![Arc::clone(&home)];
         for name in &shared.options.more_groups {
-            hosted.push(shared.host(name).await?);
+            hosted.push(shared.host(name, None).await?);
         }
         shared
             .tasks
             .spawn(Arc::clone(&databases).close_idle(shared.stop.clone()));
         let watches = shared.stop.clone().run_until_cancelled_owned(shared.disk.watch());
         shared.tasks.spawn(watches);
-        starting.disarm();
-        Ok(Arc::new(Node {
+        let node = Arc::new(Node {
             home,
             groups,
-            hosted,
+            hosted: watch::Sender::new(hosted),
             shared,
             databases,
             threads,
             stop_peers,
             answers_peers,
             own_threads: Mutex::new(own_threads),
-        }))
+        });
+        node.start_created_groups().await;
+        warn_of_unclaimed(node.disk());
+        let Shared { tasks, stop, .. } = &node.shared;
+        tasks.spawn(created::follow(Arc::downgrade(&node), stop.clone()));
+        starting.disarm();
+        Ok(node)
     }
 
     /// Its id.
@@ -222,34 +232,51 @@ impl Node {
     }
 
     /// All groups that it is a member of, its home first.
-    pub(crate) fn hosted(&self) -> &[Arc<Hosted>] {
-        &self.hosted
+    pub(crate) fn hosted(&self) -> Vec<Arc<Hosted>> {
+        self.hosted.borrow().clone()
+    }
+
+    /// Each of its groups once: those that run now, and then each one that is created later.
+    pub(crate) fn each_hosted(&self) -> BoxStream<'static, Arc<Hosted>> {
+        async fn next(mut all: watch::Receiver<Vec<Arc<Hosted>>>, seen: usize) -> Option<Arc<Hosted>> {
+            while all.borrow_and_update().len() <= seen {
+                all.changed().await.ok()?;
+            }
+            all.borrow().get(seen).cloned()
+        }
+        let (all, indexes) = (self.hosted.subscribe(), stream::iter(0..));
+        let each = indexes.then(move |seen| next(all.clone(), seen));
+        each.scan((), |(), hosted| future::ready(hosted)).boxed()
     }
 
     /// Each of its groups takes so many databases from now on.
     pub(crate) fn set_databases_max(&self, most: usize) {
-        for hosted in &self.hosted {
+        for hosted in self.hosted() {
             hosted.databases_max.store(most, Ordering::Relaxed);
         }
     }
 
     /// A group by name.
     pub(crate) fn hosted_named(&self, name: &GroupName) -> Option<Arc<Hosted>> {
-        self.hosted
-            .iter()
-            .find(|hosted| hosted.group.name == *name)
-            .cloned()
+        let all = self.hosted.borrow();
+        all.iter().find(|hosted| hosted.group.name == *name).cloned()
     }
 
     /// Waits until a group cannot go on in this process, and says why: the process can only end.
     pub async fn failed(&self) -> Error {
-        let waits = self.hosted.iter().map(|hosted| Box::pin(hosted.group.failed()));
-        Error::Group(future::select_all(waits).await.0)
+        let failures = self
+            .each_hosted()
+            .map(|hosted| async move { hosted.group.failed().await });
+        let mut failures = std::pin::pin!(failures.buffer_unordered(usize::MAX));
+        match failures.next().await {
+            Some(error) => Error::Group(error),
+            None => future::pending().await,
+        }
     }
 
     /// True while strong reads and writes of all groups are served, here or by passing them on, and this node does its part in each.
     pub fn is_ready(&self) -> bool {
-        self.groups.all().iter().all(|group| self.is_ready_for(group))
+        self.groups.all().iter().all(|group| self.is_ready_for(group)) && !self.groups.lacks_created()
     }
 
     /// The same of one group.
@@ -276,7 +303,7 @@ impl Node {
     /// lead any more.
     pub async fn hand_over(&self) {
         if self.peers().is_some() {
-            future::join_all(self.hosted.iter().map(|hosted| hosted.hand_over())).await;
+            future::join_all(self.hosted().iter().map(|hosted| hosted.hand_over())).await;
         }
     }
 
@@ -291,7 +318,7 @@ impl Node {
         {
             tracing::warn!("some tasks did not stop in time");
         }
-        for hosted in &self.hosted {
+        for hosted in self.hosted() {
             hosted.tell_what_is_not_archived();
             // Where there are others, they wait for this leader to go.
             if self.peers().is_none() {
@@ -301,6 +328,12 @@ impl Node {
                 self.disk().stop_waiting();
             }
             hosted.group.stop().await;
+        }
+        for group in self.groups.all().iter() {
+            // Its start was cut short.
+            if self.hosted_named(&group.name).is_none() {
+                group.stop().await;
+            }
         }
         self.stop_peers.cancel();
         // Threads end by themselves, later: who starts a node next would find the port taken.
@@ -324,18 +357,21 @@ fn check_groups(disk: &Disk, options: &Options) -> Result<(), Error> {
     let is_new = !left.iter().any(|found| found == options.group.as_str());
     left.retain(|found| configured().all(|name| name.as_str() != found));
     match left.join(", ") {
-        found if found.is_empty() => Ok(()),
-        found if is_new => Err(Error::OtherGroup {
+        found if is_new && !found.is_empty() => Err(Error::OtherGroup {
             group: options.group.clone(),
             found,
         }),
-        found => {
-            tracing::warn!(
-                groups = found,
-                "the log cannot get shorter: it has groups that are not in `more_groups`"
-            );
-            Ok(())
-        }
+        _ => Ok(()),
+    }
+}
+
+fn warn_of_unclaimed(disk: &Disk) {
+    let groups = disk.unclaimed().join(", ");
+    if !groups.is_empty() {
+        tracing::warn!(
+            groups,
+            "the log cannot get shorter until these groups start; add those that were not created at run time to `more_groups`"
+        );
     }
 }
 

@@ -17,6 +17,8 @@ pub struct Options {
     pub group: GroupName,
     /// Other groups that it is a member of.
     pub more_groups: Vec<GroupName>,
+    /// Where it runs.
+    pub topology: orion_api::admin::Topology,
     /// The object store.
     pub store: store::Config,
     /// The log.
@@ -107,6 +109,9 @@ impl Cluster {
 }
 
 impl Options {
+    /// LIMIT: groups on one node. Each has heartbeats, an archiver and a materializer.
+    pub(crate) const GROUPS_MAX: usize = 64;
+
     /// Defaults for a data directory, a group and an object store.
     pub fn new(data_dir: PathBuf, group: GroupName, store: store::Config) -> Options {
         let materialize = materialize::Options::new(&store);
@@ -115,6 +120,7 @@ impl Options {
             data_dir,
             group,
             more_groups: Vec::new(),
+            topology: Default::default(),
             store,
             log: log::Options::default(),
             base: base::Options::default(),

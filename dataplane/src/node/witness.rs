@@ -214,7 +214,7 @@ impl Witness {
     /// `a_node_does_not_start_on_a_copy_of_its_store_that_lacks_pages` and `an_older_store_that_answers_late_is_not_written_to`.
     async fn must_have_all(&mut self, group: &Group, chains: &Chains) -> Result<(), Error> {
         let look = |id| async move {
-            let served = group.catalog.get(id).filter(|database| database.is_active());
+            let served = group.catalog.get(id).filter(|database| database.is_owned());
             let Some(database) = served else {
                 return (id, Ok(None));
             };
@@ -249,7 +249,11 @@ async fn lacks(group: &Group, chains: &Chains, database: &Database) -> Result<bo
     let Some(named) = named.filter(|_| !owner.is_dropped()) else {
         return Ok(false);
     };
-    let there = group.pages.bases.checkpoints(database.id, database.epoch).await;
+    let there = group
+        .pages
+        .bases
+        .checkpoints(database.id, database.base_epoch)
+        .await;
     match there.map_err(|error| error.kind()) {
         Ok(there) => Ok(there.iter().all(|checkpoint| checkpoint.version < named.version)),
         Err(base::Kind::Unavailable | base::Kind::Denied) => Err(Kind::Unavailable),

@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! db/<database id>/owner/<epoch>    the owner since that epoch; the highest is the owner
+//! db/<database id>/moves/…          what the two groups of a move tell each other; see `moves`
 //! names/<name>/<n>                  the database that the name means, or nobody; the highest counts
 //! groups/<group>/begun/<n>          the node that began the n-th incarnation of a group; see [`Founding`] for the others there
 //! groups/<group>/forgotten/<id>     a database that the group had, and whose tombstone has left its catalog
@@ -29,6 +30,7 @@ mod forgotten;
 mod groups;
 #[cfg(test)]
 mod model;
+mod moves;
 mod names;
 mod owners;
 mod record;
@@ -40,6 +42,7 @@ use orion_api::{DatabaseId, Epoch};
 
 pub use chains::{Chains, Created};
 pub use groups::{Founded, Founding, Life, Plan, Recovered, Taking, Wish};
+pub(crate) use moves::{Answer, Mailbox};
 pub use names::{NameClaim, NameRelease};
 pub use owners::{Cause, Claim, Incarnation, Owner};
 #[cfg(test)]

@@ -106,6 +106,11 @@ impl Chains {
         Ok(highest.map(|(_, owner)| owner))
     }
 
+    /// The owner of one epoch, if it was claimed. One request.
+    pub async fn owner_in(&self, database: DatabaseId, epoch: Epoch) -> Result<Option<Owner>, Error> {
+        self.owners(database).get(epoch.0).await
+    }
+
     /// The newest owner after `known`, or `None` if `known` is still the newest: one request then.
     pub async fn newer(&self, database: DatabaseId, known: Epoch) -> Result<Option<Owner>, Error> {
         self.owners(database).above(known.0).await

@@ -11,6 +11,7 @@ use http::{HeaderMap, HeaderName, HeaderValue, Request, Response, StatusCode, he
 use orion_api::client::cause;
 use orion_api::{GroupName, NodeId};
 use std::convert::Infallible;
+use std::sync::Arc;
 use tonic::{Code, Status, Streaming};
 use tower::ServiceExt;
 
@@ -27,6 +28,23 @@ pub enum Elsewhere {
     AnyLeader,
     /// The one that has the request's stream.
     Node(NodeId),
+    /// The next owner of the database, once its move has ended.
+    Moving,
+    /// The group of other servers that the database has moved to.
+    Moved(Arc<Redirect>),
+}
+
+/// Where requests for a database go after it has moved to other servers.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Redirect {
+    /// The name of the database.
+    pub name: String,
+    /// The group that it has moved to.
+    pub group: GroupName,
+    /// The client URL of that group.
+    pub url: String,
+    /// Additional CA certificates to trust (PEM).
+    pub ca: Option<String>,
 }
 
 /// In the extensions of a reply that came back: nothing was done there either.
@@ -48,7 +66,7 @@ pub(crate) enum PassError {
 ///
 /// INVARIANT: a reply keeps its length. Proxies that speak HTTP/1.0 would take one that breaks off for whole. Tested by
 /// `a_reply_that_is_passed_on_says_its_length`.
-const OF_CONNECTION: &[HeaderName] = &[
+pub(crate) const OF_CONNECTION: &[HeaderName] = &[
     header::CONNECTION,
     header::TRANSFER_ENCODING,
     header::UPGRADE,

@@ -34,8 +34,8 @@ pub(crate) mod wire;
 
 pub(crate) use connect::Caller;
 pub(crate) use counters::Counters;
-pub use forward::Elsewhere;
-pub(crate) use forward::{Forwarded, NotDone, PassError, pass_on};
+pub use forward::{Elsewhere, Redirect};
+pub(crate) use forward::{Forwarded, NotDone, OF_CONNECTION, PassError, pass_on};
 pub(crate) use links::{Link, Links};
 pub(crate) use member::{Gone, Member};
 pub(crate) use network::{Network, Retired};

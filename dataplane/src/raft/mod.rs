@@ -67,6 +67,8 @@ pub struct Place {
     pub role: Role,
     /// The newest format level that its release reads, as it said last.
     pub format_level: u32,
+    /// Where it runs, as it said last.
+    pub topology: orion_api::admin::Topology,
 }
 
 /// A local snapshot of a group, as a file. What is in it is `group`'s affair.
@@ -126,6 +128,12 @@ pub enum Refused {
     /// The object is not at the version that the change was made from.
     #[error("somebody else changed the object meanwhile")]
     Object,
+    /// A move has fenced the database, or has taken it away.
+    #[error("the database is being moved to another group")]
+    Fenced,
+    /// The step does not follow from the stage that its move is in.
+    #[error("the move is in another phase")]
+    MoveStage,
     /// The command is malformed, or its parts are incomplete.
     #[error("the command is malformed")]
     Malformed,

@@ -1,5 +1,7 @@
 //! The admin API on a node.
 
+mod placement;
+
 use super::limits;
 use super::manifests::Manifests;
 use crate::auth::{PublicKey, SharedAuth};
@@ -8,9 +10,9 @@ use crate::clock::now_ms;
 use crate::database::Databases;
 use crate::entry::Policy;
 use crate::group::{NameLocks, place, to_its_end};
-use crate::http::admin::{Admin, Copy, Created, Error};
+use crate::http::admin::{Admin, Copy, Created, Error, PlacementAdmin};
 use crate::node::{DatabaseInfo, Hosted, LifecycleError, Meant, Node};
-use crate::peer::Elsewhere;
+use crate::placement::{Placement, drain_status};
 use crate::store::{Area, Operation};
 use crate::{entry, group};
 use async_trait::async_trait;
@@ -38,6 +40,9 @@ const PAGE: u32 = 1000;
 /// LIMIT: exports at a time. Each keeps the overlay of its moment for as long as its client takes. Tested by `exports_beyond_a_few_wait_for_their_turn`.
 const COPIES_AT_ONCE: usize = 8;
 
+/// How long the object store has to name the owner of a database that has moved away.
+const OWNER_LOOKUP: Duration = Duration::from_secs(2);
+
 pub(super) struct NodeAdmin {
     node: Arc<Node>,
     /// Base URL for clients.
@@ -51,6 +56,7 @@ pub(super) struct NodeAdmin {
     copies: Arc<Semaphore>,
     manifests: Arc<Manifests>,
     auth: SharedAuth,
+    placement: Arc<Placement>,
 }
 
 impl NodeAdmin {
@@ -59,6 +65,7 @@ impl NodeAdmin {
         url: String,
         manifests: Arc<Manifests>,
         auth: SharedAuth,
+        placement: Arc<Placement>,
     ) -> NodeAdmin {
         NodeAdmin {
             node,
@@ -68,13 +75,16 @@ impl NodeAdmin {
             copies: Arc::new(Semaphore::new(COPIES_AT_ONCE)),
             manifests,
             auth,
+            placement,
         }
     }
 
     fn database(&self, info: DatabaseInfo) -> Database {
         let state = info.state();
+        let url = info.moved_to_url.as_ref().unwrap_or(&self.url);
         Database {
-            endpoint: (state != DatabaseState::Dropped).then(|| format!("{}/{}/", self.url, info.name)),
+            endpoint: (state != DatabaseState::Dropped).then(|| format!("{url}/{}/", info.name)),
+            operation: info.operation,
             id: info.id,
             name: info.name,
             state,
@@ -102,7 +112,26 @@ impl NodeAdmin {
         if self.node.get(name.as_str()).is_err() {
             self.node.databases.catch_up().await?;
         }
-        Ok(())
+        let groups = &self.node.groups;
+        match (groups.is_claiming(name.as_str()), groups.find(name.as_str())) {
+            (_, Some(_)) => Ok(()),
+            (true, None) => Err(Error::moving()),
+            (false, None) => match groups.destination(name.as_str()) {
+                Some(to) => Err(self.error(name, LifecycleError::Moved(name.clone(), to.group.clone()))),
+                None => Ok(()),
+            },
+        }
+    }
+
+    /// Names the present owner of a database that has moved away, if it has moved on since.
+    async fn follow_owner_chain(&self, info: &mut DatabaseInfo) {
+        let owner = tokio::time::timeout(OWNER_LOOKUP, self.node.home.chains.current(info.id)).await;
+        if let Ok(Ok(Some(owner))) = owner {
+            if owner.group != info.group {
+                (info.group, info.moved_to_url) = (owner.group, None);
+            }
+            info.epoch = owner.epoch;
+        }
     }
 
     /// What was tried with this database, and failed.
@@ -114,7 +143,7 @@ impl NodeAdmin {
     fn find(&self, name: &DatabaseName, meant: impl Fn(&DatabaseInfo) -> bool) -> Option<DatabaseInfo> {
         let all = self.node.named(name.as_str()).into_iter();
         all.filter(meant)
-            .max_by_key(|info| info.dropped_at_ms.unwrap_or(u64::MAX))
+            .max_by_key(|info| info.left_at_ms().unwrap_or(u64::MAX))
     }
 
     /// The tombstone for a drop that is asked for again. Its name is freed, if that was interrupted.
@@ -186,6 +215,8 @@ impl NodeAdmin {
             troubles: self.node.troubles(hosted),
             token_keys: self.auth.public_keys(),
             ended: hosted.is_empty(),
+            placement: Some(hosted.placement()),
+            drain: drain_status(&self.node, hosted),
         }
     }
 }
@@ -215,7 +246,7 @@ impl Admin for NodeAdmin {
 
     async fn create_database(&self, wish: CreateDatabase) -> Result<Created, Error> {
         let hosted = match &wish.group {
-            None => Arc::clone(&self.node.home),
+            None => self.node.default_group(),
             Some(group) => self.hosted(group)?,
         };
         let group = &hosted.group.name;
@@ -267,7 +298,13 @@ impl Admin for NodeAdmin {
             let _ = Databases::catch_up_with(&self.node.of(name.as_str()).group).await;
         }
         let caught_up = self.look_in_all_groups(&name).await;
-        if let Some(info) = self.find(&name, |_| true) {
+        if caught_up.as_ref().is_err_and(|error| error.code == Code::Fenced) {
+            return Err(Error::moving());
+        }
+        if let Some(mut info) = self.find(&name, |_| true) {
+            if info.moved_at_ms.is_some() {
+                self.follow_owner_chain(&mut info).await;
+            }
             return Ok(self.database(info));
         }
         caught_up?;
@@ -494,6 +531,7 @@ impl Admin for NodeAdmin {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             url: self.url.clone(),
             started_at_ms: self.started_at_ms,
+            topology: self.node.options().topology.clone(),
             groups: self
                 .node
                 .groups
@@ -547,18 +585,32 @@ impl Admin for NodeAdmin {
             raft,
             storage,
             blob: blob(node),
-            // There are no moves yet.
-            placement: PlacementMetrics::default(),
+            placement: moves_by_phase(node),
             idempotency: idempotency(node),
         })
     }
+
+    fn placement(&self) -> Option<&dyn PlacementAdmin> {
+        Some(self)
+    }
+}
+
+fn moves_by_phase(node: &Node) -> PlacementMetrics {
+    let mut metrics = PlacementMetrics::default();
+    for operation in node.operations() {
+        *metrics
+            .operations
+            .entry(operation.phase.as_str().to_owned())
+            .or_default() += 1;
+    }
+    metrics
 }
 
 fn idempotency(node: &Node) -> IdempotencyMetrics {
     let (now, counters) = (now_ms(), node.databases.counters());
     let groups = node.groups.all();
     let databases = groups.iter().flat_map(|group| group.catalog.all());
-    let served = databases.filter(|database| database.is_active());
+    let served = databases.filter(|database| database.is_owned());
     IdempotencyMetrics {
         records: served
             .map(|database| database.published.load_full().expiries.live(now))
@@ -628,11 +680,7 @@ fn membership(group: &GroupName, why: group::Error) -> Error {
 
 /// What was tried in this group, and failed.
 pub(super) fn error(group: &GroupName, error: LifecycleError) -> Error {
-    let elsewhere = (error.code() == Code::NotLeader).then(|| Elsewhere::Leader(group.clone()));
-    Error {
-        elsewhere,
-        ..Error::new(error.code(), causes::text(&error))
-    }
+    Error::in_group(group, error)
 }
 
 #[cfg(test)]

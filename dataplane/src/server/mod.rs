@@ -18,11 +18,13 @@ use crate::http::admin::Admin;
 use crate::http::connections::{self, Connections, Loops};
 use crate::http::{Encrypted, Front, Http, HttpSettings};
 use crate::node::{self, LifecycleError, Node};
+use crate::placement::{ClientTransport, Placement};
 use crate::room::{GRAIN, Room};
 use crate::signals::Signals;
 use crate::store::{ConfigError, Kind};
 use crate::{causes, http, metrics, views};
 use admin::NodeAdmin;
+use futures::StreamExt;
 use futures::future::{self, OptionFuture};
 use leaders::NodeLeaders;
 pub(crate) use manifests::check_is_for_here;
@@ -198,11 +200,18 @@ impl Server {
         let connections = Connections::new(config.http.connection_limits(most));
         let auth = SharedAuth::new(config.auth.clone());
         let manifests = Arc::new(Manifests::new(Arc::clone(&node)));
+        let clients = match config.certificate {
+            Some(_) => ClientTransport::Tls,
+            None => ClientTransport::Plain,
+        };
+        let placement = Placement::new(Arc::clone(&node), auth.clone(), clients);
+        tokio::spawn(Arc::clone(&placement).run(stop.clone()));
         let admin = NodeAdmin::new(
             Arc::clone(&node),
             url.clone(),
             Arc::clone(&manifests),
             auth.clone(),
+            Arc::clone(&placement),
         );
         let admin: Arc<dyn Admin> = Arc::new(admin);
         let reconciler = Arc::new(Reconciler {
@@ -220,9 +229,12 @@ impl Server {
                 stop.clone(),
             ),
         });
-        for hosted in node.hosted() {
-            tokio::spawn(Arc::clone(&reconciler).run(Arc::clone(hosted), stop.clone()));
-        }
+        let until = stop.clone();
+        let reconcile = node.each_hosted().for_each(move |hosted| {
+            tokio::spawn(Arc::clone(&reconciler).run(hosted, until.clone()));
+            future::ready(())
+        });
+        tokio::spawn(stop.clone().run_until_cancelled_owned(reconcile));
         let front = front(&node, &config, (admin, auth.clone()), (&connections, most), &stop);
         let (home, until) = (Arc::clone(&loops), stop.clone());
         let serving = match config.certificate.clone() {
@@ -280,8 +292,8 @@ impl Server {
                 self.config.group, cluster.advertise
             ),
         }
-        for group in &self.config.more_groups {
-            println!("                {group}");
+        for hosted in &self.node.hosted()[1..] {
+            println!("                {}", hosted.group.name);
         }
         if let Some(name) = &self.config.default_database {
             println!("  database      {name}: {url}/{name}/");
@@ -386,9 +398,7 @@ fn front(
     tokio::spawn(async move {
         let mut ticks = tokio::time::interval(Duration::from_secs(5));
         while stopped.run_until_cancelled(ticks.tick()).await.is_some() {
-            expiring
-                .service
-                .expire(Instant::now(), |id| groups.has_dropped(id));
+            expiring.service.expire(Instant::now(), |id| groups.has_lost(id));
         }
     });
     let admin = http::admin::router(admin);
@@ -419,6 +429,9 @@ async fn begin_with_default(
     name: String,
     stop: &CancellationToken,
 ) -> Result<(), LifecycleError> {
+    if is_default_settled(node, &name) {
+        return Ok(());
+    }
     let (is_alone, catalog) = (node.peers().is_none(), &node.home.group.catalog);
     if is_alone && catalog.served() == 0 && !catalog.has_ended() && !node.databases.exists(&name) {
         let made = node.create(None, &name, crate::entry::Limits::default(), None);
@@ -435,13 +448,18 @@ async fn begin_with_default(
     Ok(())
 }
 
+/// Whether the default database must not be created: it has moved to another group, or the home is drained.
+fn is_default_settled(node: &Node, name: &str) -> bool {
+    node.home.placement().drain || node.named(name).iter().any(|info| info.moved_at_ms.is_some())
+}
+
 /// Makes the default database when this node first leads, if it is not there.
 async fn make_default(node: Arc<Node>, name: String) {
     let home = Arc::clone(&node.home);
     let mut changes = home.group.leadership_changes();
     loop {
         if home.group.serves() {
-            if node.databases.exists(&name) {
+            if node.databases.exists(&name) || is_default_settled(&node, &name) {
                 return;
             }
             match node

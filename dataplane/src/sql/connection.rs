@@ -409,6 +409,7 @@ impl Connection {
         self.lost_transaction.replace(Some(match why {
             Loss::TimedOut => Error::transaction_timed_out(),
             Loss::LeadsNoMore => Error::overtaken(),
+            Loss::Moved => Error::moved(),
         }));
     }
 

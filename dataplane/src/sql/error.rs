@@ -103,6 +103,8 @@ pub enum Loss {
     TimedOut,
     /// It had the writer's turn of a leader that is none any more.
     LeadsNoMore,
+    /// It kept a move of the database waiting for too long.
+    Moved,
 }
 
 impl Error {
@@ -125,6 +127,14 @@ impl Error {
                 Kind::Conflict,
                 "an earlier error rolled the transaction back, and this did not run; begin it again",
             )
+        }
+    }
+
+    /// A move of the database could not wait for the transaction any longer.
+    pub(super) fn moved() -> Error {
+        Error {
+            message: "the transaction was rolled back because the database is moving; begin it again".into(),
+            ..Error::transaction_lost()
         }
     }
 

@@ -32,7 +32,7 @@ pub enum Area {
     Wal,
     /// SlateDB's sorted tables: the pages.
     Compacted,
-    /// Owner chains.
+    /// Owner chains, and the objects of moves.
     Owner,
     /// Name chains.
     Names,
@@ -86,7 +86,7 @@ impl Area {
             Some("names") => Area::Names,
             Some("archive") => Area::Archive,
             Some("db") => match (parts.nth(1), parts.next()) {
-                (Some("owner"), _) => Area::Owner,
+                (Some("owner" | "moves"), _) => Area::Owner,
                 (_, Some("manifest" | "compactions" | "gc")) => Area::Manifest,
                 (_, Some("wal")) => Area::Wal,
                 (_, Some("compacted")) => Area::Compacted,

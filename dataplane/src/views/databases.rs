@@ -1,6 +1,6 @@
 //! `database_catalog` and `database_placement`: the node's databases and who serves them.
 
-use super::{integer, maybe, text};
+use super::{integer, location, maybe, text};
 use crate::group::Database;
 use crate::node::{Hosted, Node};
 use orion_api::NodeId;
@@ -18,7 +18,7 @@ pub(super) const PLACEMENT: &str = "database_id TEXT, database_name TEXT, group_
 pub(super) fn catalog(node: &Node) -> Vec<Vec<Value>> {
     let rows = node.list(true).into_iter().map(|info| {
         let state = info.purged_at_ms.map_or(info.state().as_str(), |_| "purged");
-        let updated = info.purged_at_ms.or(info.dropped_at_ms);
+        let updated = info.purged_at_ms.or(info.left_at_ms());
         let unmergeable = info.is_unmergeable.then_some(Database::UNMERGEABLE);
         let error = info.is_stuck.then_some(Database::STUCK).or(unmergeable);
         vec![
@@ -54,8 +54,9 @@ fn of_group(node: &Node, hosted: &Hosted) -> Vec<Vec<Value>> {
     } else {
         "unavailable"
     };
+    let (mode, topologies) = (hosted.placement().mode, node.topologies());
     let rows = hosted.list(false).into_iter().flat_map(|info| {
-        let voters = &voters;
+        let (voters, topologies) = (&voters, &topologies);
         members.nodes().map(move |(id, member)| {
             let role = match member.role {
                 _ if voters.contains(id) => "voter",
@@ -67,11 +68,12 @@ fn of_group(node: &Node, hosted: &Hosted) -> Vec<Vec<Value>> {
                 text(&info.name),
                 text(&group.name),
                 text(state),
-                text("manual"),
+                text(mode.as_str()),
                 text(NodeId(*id)),
                 text(role),
             ];
-            // Cloud, region, zone and failover are nobody's setting on one node.
+            row.extend(location(topologies.get(&NodeId(*id))));
+            // A node has no failover settings.
             row.resize(12, Value::Null);
             row
         })

@@ -4,9 +4,10 @@
 //! database is always there and cannot be created or dropped: its name is none that a database can have.
 //! Only in `_orion`, because it shows every database's name: a token for one database must not see them.
 //!
-//! Columns: surface, section 5. What one node does not know (cloud, region, zone, failover) is NULL.
+//! A column that this node has no value for is NULL.
 
 mod databases;
+mod placement;
 mod raft;
 mod statements;
 mod storage;
@@ -23,7 +24,7 @@ use std::sync::Arc;
 type Rows = fn(&Node, &str) -> Vec<Vec<Value>>;
 
 /// Name, columns and rows of each.
-const VIEWS: [(&str, &str, Rows); 7] = [
+const VIEWS: [(&str, &str, Rows); 8] = [
     ("database_catalog", databases::CATALOG, |node, _| {
         databases::catalog(node)
     }),
@@ -32,6 +33,9 @@ const VIEWS: [(&str, &str, Rows); 7] = [
     }),
     ("idempotency_metrics", statements::KEYS, |node, _| {
         statements::keys(node)
+    }),
+    ("placement_metrics", placement::COLUMNS, |node, _| {
+        placement::rows(node)
     }),
     ("placement_nodes", raft::NODES, raft::nodes),
     ("query_stats", statements::QUERIES, |node, _| {
@@ -72,4 +76,10 @@ fn maybe(value: Option<u64>) -> Value {
 
 fn text(value: impl ToString) -> Value {
     Value::Text(value.to_string())
+}
+
+/// The columns `cloud`, `region` and `zone`.
+fn location(topology: Option<&orion_api::admin::Topology>) -> [Value; 3] {
+    let topology = topology.cloned().unwrap_or_default();
+    [topology.cloud, topology.region, topology.zone].map(|name| name.map_or(Value::Null, Value::Text))
 }

@@ -1,6 +1,6 @@
 //! `raft_metrics` and `placement_nodes`: the groups as this node sees them.
 
-use super::{integer, maybe, now_ms, text};
+use super::{integer, location, maybe, now_ms, text};
 use crate::group::Group;
 use crate::node::Node;
 use openraft::ServerState;
@@ -67,13 +67,15 @@ pub(super) fn nodes(node: &Node, url: &str) -> Vec<Vec<Value>> {
         let of_group = metrics.membership_config.membership().nodes();
         members.extend(of_group.map(|(id, member)| (*id, member.clone())));
     }
+    let topologies = node.topologies();
     let rows = members.into_iter().map(|(id, member)| {
+        let [cloud, region, zone] = location(topologies.get(&NodeId(id)));
         let is_this = NodeId(id) == node.id();
         vec![
             text(NodeId(id)),
-            Value::Null,
-            Value::Null,
-            Value::Null,
+            cloud,
+            region,
+            zone,
             if member.address.is_empty() {
                 Value::Null
             } else {

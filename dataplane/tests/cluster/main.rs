@@ -27,6 +27,7 @@ mod links;
 mod lists;
 mod manifests;
 mod members;
+mod moves;
 mod names;
 mod nemesis;
 mod nodes;

@@ -25,6 +25,7 @@ mod formats;
 mod fuzz;
 mod idle;
 mod manifests;
+mod moves;
 mod observed;
 mod outage;
 #[path = "../../src/port.rs"]

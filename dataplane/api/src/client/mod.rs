@@ -6,6 +6,7 @@ mod admin;
 mod download;
 mod error;
 mod placement;
+mod relay;
 mod sql;
 mod stream;
 mod trust;
@@ -26,6 +27,7 @@ use serde::de::DeserializeOwned;
 pub use download::{DownloadError, Downloads};
 pub use error::{Error, cause};
 pub use placement::Started;
+pub use relay::Relay;
 pub use sql::SqlOptions;
 pub use stream::Stream;
 pub use trust::Trust;
@@ -75,19 +77,7 @@ impl Client {
             url: url.to_owned(),
             reason,
         };
-        let parsed = url::Url::parse(url).map_err(|error| invalid(error.to_string()))?;
-        let is_secure = match parsed.scheme() {
-            "http" => false,
-            "https" => true,
-            other => {
-                return Err(invalid(format!(
-                    "only http:// and https:// are spoken here, not {other}://"
-                )));
-            }
-        };
-        if !parsed.has_host() {
-            return Err(invalid("it names no host".into()));
-        }
+        let parsed = parse_url(url)?;
         let authorization = match token {
             None => None,
             Some(token) => {
@@ -97,24 +87,7 @@ impl Client {
                 Some(value)
             }
         };
-        let mut connector = HttpConnector::new();
-        connector.set_nodelay(true);
-        connector.set_connect_timeout(Some(CONNECT_TIMEOUT));
-        connector.set_keepalive(Some(SILENCE));
-        connector.set_keepalive_interval(Some(PROBE));
-        connector.set_keepalive_retries(Some(PROBES));
-        #[cfg(target_os = "linux")]
-        connector.set_tcp_user_timeout(Some(GONE));
-        connector.enforce_http(false);
-        let tls = trust
-            .config(is_secure)
-            .map_err(|error| invalid(error.to_string()))?;
-        let secure = HttpsConnectorBuilder::new().with_tls_config(tls).https_or_http();
-        let secure = match trust.name() {
-            Some(name) => secure.with_server_name_resolver(FixedServerNameResolver::new(name)),
-            None => secure,
-        };
-        let connector = secure.enable_http1().wrap_connector(connector);
+        let connector = connector(&parsed, trust)?;
         let path = parsed.path().trim_end_matches('/');
         let (prefix, database) = path.split_at(path.rfind('/').unwrap_or(0));
         Ok(Client {
@@ -280,6 +253,45 @@ impl Client {
             )),
         }
     }
+}
+
+fn parse_url(url: &str) -> Result<url::Url, Error> {
+    let invalid = |reason: String| Error::Url {
+        url: url.to_owned(),
+        reason,
+    };
+    let parsed = url::Url::parse(url).map_err(|error| invalid(error.to_string()))?;
+    match parsed.scheme() {
+        "http" | "https" if parsed.has_host() => Ok(parsed),
+        "http" | "https" => Err(invalid("it names no host".into())),
+        other => Err(invalid(format!(
+            "only http:// and https:// are spoken here, not {other}://"
+        ))),
+    }
+}
+
+fn connector(url: &url::Url, trust: &Trust) -> Result<HttpsConnector<HttpConnector>, Error> {
+    let mut connector = HttpConnector::new();
+    connector.set_nodelay(true);
+    connector.set_connect_timeout(Some(CONNECT_TIMEOUT));
+    connector.set_keepalive(Some(SILENCE));
+    connector.set_keepalive_interval(Some(PROBE));
+    connector.set_keepalive_retries(Some(PROBES));
+    #[cfg(target_os = "linux")]
+    connector.set_tcp_user_timeout(Some(GONE));
+    connector.enforce_http(false);
+    let tls = trust
+        .config(url.scheme() == "https")
+        .map_err(|error| Error::Url {
+            url: url.to_string(),
+            reason: error.to_string(),
+        })?;
+    let secure = HttpsConnectorBuilder::new().with_tls_config(tls).https_or_http();
+    let secure = match trust.name() {
+        Some(name) => secure.with_server_name_resolver(FixedServerNameResolver::new(name)),
+        None => secure,
+    };
+    Ok(secure.enable_http1().wrap_connector(connector))
 }
 
 fn parsed<T: DeserializeOwned>(reply: &[u8]) -> Result<T, Error> {

@@ -1,7 +1,9 @@
 //! `orion db`: the admin API from the command line.
 
+mod drain;
 mod groups;
 mod limits;
+mod moves;
 pub(super) mod tables;
 #[cfg(test)]
 mod tests;
@@ -12,7 +14,7 @@ use super::transfer;
 use crate::auth::PublicKey;
 use anyhow::Context;
 use limits::{LimitName, LimitOptions};
-use orion_api::admin::{ChangeDatabase, CreateDatabase, Database, TokenKeys};
+use orion_api::admin::{ChangeDatabase, CreateDatabase, Database, DatabaseState, TokenKeys};
 use orion_api::client::Client;
 use orion_api::hrana::ReadPolicy;
 use orion_api::{DatabaseName, GroupName};
@@ -26,7 +28,7 @@ pub(super) struct Options {
     #[command(subcommand)]
     command: Command,
     /// The server [env: ORION_URL, LIBSQL_URL] [default: http://127.0.0.1:8091].
-    #[arg(long, global = true)]
+    #[arg(long, alias = "orion-url", global = true)]
     url: Option<String>,
     #[command(flatten)]
     remote: Remote,
@@ -39,7 +41,7 @@ pub(super) struct Options {
 enum Command {
     /// List databases.
     List {
-        /// Also those that are dropped, until a week after their purge.
+        /// Also list databases that have moved to other servers, and dropped ones until a week after their purge.
         #[arg(long)]
         include_deleted: bool,
     },
@@ -134,7 +136,9 @@ enum Command {
         /// Its name.
         name: DatabaseName,
     },
-    /// Show replication groups.
+    #[command(flatten)]
+    Moves(moves::Command),
+    /// Show, create and drain replication groups.
     #[command(subcommand)]
     Groups(groups::Command),
     /// Show the node that is asked; `groups members` shows the others.
@@ -194,6 +198,11 @@ async fn ask(client: &Client, command: &Command, format: Format, out: &mut impl 
         Command::Get { name } => format.print(&client.get_database(name).await?, fields, out),
         Command::Placement { name } => {
             let database = client.get_database(name).await?;
+            anyhow::ensure!(
+                database.state != DatabaseState::Released,
+                "database \"{name}\" has moved to group \"{}\"; ask a server of that group",
+                database.group
+            );
             let group = client.get_group(&database.group).await?;
             format.print(&Placement { database, group }, placement, out)
         }
@@ -252,6 +261,7 @@ async fn ask(client: &Client, command: &Command, format: Format, out: &mut impl 
             format.print(&client.change_database(name, &change).await?, fields, out)
         }
         Command::Drop { name } => format.print(&drop_database(client, name).await?, fields, out),
+        Command::Moves(command) => moves::ask(client, command, format, out).await,
         Command::Groups(command) => groups::ask(client, command, format, out).await,
         Command::Nodes => format.print(&client.list_nodes().await?, nodes, out),
         Command::Metrics => format.print(&client.metrics().await?, metrics, out),

@@ -15,6 +15,9 @@ impl Database {
     ) -> Result<Duration, Error> {
         self.wait_for_confirmation(options.read_policy, options).await?;
         self.wait_for_position(options).await?;
+        if self.entry.has_left() {
+            return Err(Error::moving());
+        }
         self.check_admission(options)?;
         Ok(match options.read_policy.is_linearizable() {
             true => Duration::ZERO,
@@ -105,6 +108,16 @@ impl Database {
                     .min_applied
                     .is_some_and(|wanted| wanted > position.version)
         };
+        if options
+            .session
+            .is_some_and(|session| session.epoch > self.entry.epoch)
+        {
+            // The database has probably moved, and this copy does not know that yet.
+            self.wait_for_confirmation(ReadPolicy::Strong, options).await?;
+            if self.entry.has_left() {
+                return Err(Error::moving());
+            }
+        }
         if let Some(session) = options.session
             && (session.database != self.entry.id || session.epoch > self.entry.epoch)
         {
@@ -124,7 +137,9 @@ impl Database {
         if !behind() {
             return Ok(());
         }
-        let wait = self.group.wait_applied_for_client(|| !behind());
+        let wait = self
+            .group
+            .wait_applied_for_client(|| !behind() || self.entry.has_left());
         tokio::time::timeout(options.read_timeout, wait)
             .await
             .map_err(|_| Error {

@@ -1,6 +1,7 @@
 //! One database of this node, as the transports use it. A unit of work waits for the `freshness` that it asks for, is tried as a
 //! `read`, and becomes a `write` if SQLite asks for the turn.
 
+mod fence;
 mod freshness;
 mod read;
 mod readers;
@@ -15,7 +16,7 @@ use super::stream::Stream;
 use super::threads::SqlThreads;
 use super::{Access, Elsewhere, Error, Finished, Options, Position, RequestOptions, Work, WorkResult};
 use crate::entry::TokenKeys;
-use crate::group::{self, Group, Groups};
+use crate::group::{self, Group, Groups, State};
 use crate::secret::Secret;
 use crate::vfs::Table;
 use orion_api::hrana::ReadPolicy;
@@ -116,7 +117,7 @@ impl Database {
 
     /// What signs its batons and session tokens.
     pub fn secret(&self) -> &Secret {
-        self.group.catalog.secret()
+        self.entry.secret.as_ref().unwrap_or(self.group.catalog.secret())
     }
 
     /// Keys of its own that sign its tokens; None: its group's do.
@@ -211,11 +212,16 @@ impl Database {
         Stream::open(self, access)
     }
 
+    /// INVARIANT: nothing new is read after the release, because the target may have committed since. Tested
+    /// by `a_released_database_answers_no_read`.
     fn check_served(&self) -> Result<(), Error> {
-        if !self.entry.is_active() {
-            return Err(Error::new(Code::DatabaseNotFound, "the database was dropped"));
+        match self.entry.state() {
+            State::Active | State::Fenced => Ok(()),
+            State::Released | State::Moved { .. } => Err(Error::moving()),
+            State::Dropped { .. } | State::Purged { .. } => {
+                Err(Error::new(Code::DatabaseNotFound, "the database was dropped"))
+            }
         }
-        Ok(())
     }
 
     /// Charges for a body or for results of so many bytes, and waits if the database is greedy and others need the cores.
@@ -240,6 +246,9 @@ impl Database {
 
     /// Writes, and streams that may come to write, are the leader's.
     fn check_leads(&self) -> Result<(), Error> {
+        if self.entry.is_leaving() {
+            return Err(Error::moving());
+        }
         if self.is_led_here() {
             return Ok(());
         }

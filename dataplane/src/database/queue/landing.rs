@@ -102,6 +102,7 @@ pub(in crate::database) fn landing(group: &Group, outcome: Outcome) -> Result<()
             Code::DatabaseNotFound,
             "the database was dropped; nothing was applied",
         )),
+        Outcome::Applied(Applied::Refused(Refused::Fenced)) => Err(Error::moving()),
         Outcome::Applied(Applied::Refused(refused)) => Err(Error::not_leader(
             group,
             format!("{refused}; nothing was applied"),

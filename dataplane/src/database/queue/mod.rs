@@ -44,7 +44,7 @@ use parking_lot::Mutex;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
-use tokio::sync::oneshot;
+use tokio::sync::{oneshot, watch};
 use writer::Writer;
 
 pub(super) use landing::{disk_full, landing, not_proposed};
@@ -71,6 +71,17 @@ pub(super) struct Queue {
     pub(super) parts_arrived: AtomicU64,
     /// Small commits.
     small: AtomicU64,
+    /// How many moves want the transaction that holds the write lock to be rolled back.
+    evictions: watch::Sender<usize>,
+}
+
+/// While it exists, a transaction that holds the write lock between two requests is rolled back.
+pub(super) struct Eviction<'a>(&'a Queue);
+
+impl Drop for Eviction<'_> {
+    fn drop(&mut self) {
+        self.0.evictions.send_modify(|count| *count -= 1);
+    }
 }
 
 struct State {
@@ -197,6 +208,7 @@ impl Queue {
             transactions: AtomicU64::new(rand::random::<u32>().into()),
             parts_arrived: AtomicU64::new(0),
             small: AtomicU64::new(0),
+            evictions: watch::Sender::new(0),
         })
     }
 
@@ -225,6 +237,17 @@ impl Queue {
         let _waits = Waits { queue: self, place };
         self.wake();
         receiver.await.map_err(|_| stopped())
+    }
+
+    /// Rolls back the transactions that hold the write lock, until the result is dropped.
+    pub(super) fn evict_transactions(&self) -> Eviction<'_> {
+        self.evictions.send_modify(|count| *count += 1);
+        Eviction(self)
+    }
+
+    /// Waits until the holder of the write lock is to be rolled back.
+    pub(super) async fn evicted(&self) {
+        drop(self.evictions.subscribe().wait_for(|count| *count > 0).await);
     }
 
     /// Nobody waits any more for what has this place, if it is still there.

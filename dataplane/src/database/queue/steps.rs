@@ -51,7 +51,7 @@ impl Queue {
     pub(in crate::database) fn catch_up(&self) {
         let mut state = self.state.lock();
         let before = (Arc::clone(&state.head.base), state.head.shared_flights());
-        match self.database.is_active() || !state.is_idle() {
+        match !self.database.is_dropped() || !state.is_idle() {
             true => self.rebase(&mut state.head),
             false => state.head.discard(self.database.published.load_full()),
         }

@@ -64,7 +64,7 @@ impl Queue {
         generation: u64,
         pace: Pace,
     ) -> Option<Begun> {
-        if self.is_overlay_full() {
+        if self.is_overlay_full() || self.database.is_leaving() {
             request.hand_back();
             return None;
         }

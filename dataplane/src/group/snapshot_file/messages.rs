@@ -29,6 +29,9 @@ pub(super) struct Head {
     /// Since level 3.
     #[prost(bool, tag = "10")]
     pub(in crate::group) has_ended: bool,
+    /// Since level 5.
+    #[prost(message, repeated, tag = "11")]
+    pub(super) moves: Vec<super::moves::MoveMessage>,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -81,6 +84,29 @@ pub(super) struct DatabaseMessage {
     /// Since level 3.
     #[prost(message, optional, tag = "17")]
     pub(in crate::group) policy: Option<Policy>,
+    /// Absent where it is the owning epoch. Since level 5, as are the fields below.
+    #[prost(uint64, optional, tag = "18")]
+    pub(in crate::group) base_epoch: Option<u64>,
+    /// Empty where the group's secret applies.
+    #[prost(bytes = "bytes", tag = "19")]
+    pub(in crate::group) secret: Bytes,
+    #[prost(bool, tag = "20")]
+    pub(in crate::group) is_fenced: bool,
+    #[prost(bool, tag = "21")]
+    pub(in crate::group) is_released: bool,
+    #[prost(message, optional, tag = "22")]
+    pub(in crate::group) moved: Option<MovedMessage>,
+}
+
+/// Where a database went, and when.
+#[derive(Clone, PartialEq, prost::Message)]
+pub(in crate::group) struct MovedMessage {
+    #[prost(uint64, tag = "1")]
+    pub(in crate::group) at_ms: u64,
+    #[prost(string, tag = "2")]
+    pub(in crate::group) group: String,
+    #[prost(message, optional, tag = "3")]
+    pub(in crate::group) endpoint: Option<entry::Endpoint>,
 }
 
 /// With which version an epoch began.

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! "ORIONSNP" · format u32 · then frames: length u32 · XXH3-64 of the message · protobuf message
-//! first frame  Head: last log id, membership, format level, numbers of databases and of objects
+//! first frame  Head: last log id, membership, format level, move records, numbers of databases and of objects
 //! then         one Database per database and tombstone
 //! then         one Object per object of a manifest
 //! ```
@@ -11,10 +11,12 @@
 //! CRASH: the old file or the new one is there, never a half; the log is purged only after the new one is.
 
 mod messages;
+mod moves;
 mod read;
 mod write;
 
 use super::database::{Database, State};
+use super::moves::{Destination, MoveRecord};
 use super::objects::Object;
 use crate::entry::{self, Limits, Policy, TokenKeys};
 use crate::overlay::Snapshot;
@@ -44,6 +46,7 @@ pub(super) struct Loaded {
     pub(super) has_ended: bool,
     pub(super) databases: Vec<Arc<Database>>,
     pub(super) objects: Vec<Arc<Object>>,
+    pub(super) moves: Vec<Arc<MoveRecord>>,
 }
 
 /// A file that is open.
@@ -64,6 +67,7 @@ pub(crate) struct Captured {
     pub(super) has_ended: bool,
     pub(super) databases: Vec<CapturedDatabase>,
     pub(super) objects: Vec<Arc<Object>>,
+    pub(super) moves: Vec<Arc<MoveRecord>>,
     pub(super) path: PathBuf,
 }
 
@@ -71,6 +75,7 @@ pub(crate) struct Captured {
 pub(super) struct CapturedDatabase {
     database: Arc<Database>,
     state: State,
+    destination: Option<Arc<Destination>>,
     limits: Limits,
     token_keys: Option<Arc<TokenKeys>>,
     policy: Policy,

@@ -6,12 +6,14 @@ use crate::base::Checkpoint;
 use crate::durable;
 use crate::group::Error;
 use crate::group::database::{Database, Origin, State};
+use crate::group::moves::Destination;
 use crate::group::objects::{Object, ObjectKey};
 use crate::group::parts::Parts;
 use crate::log::membership_from_bytes;
 use crate::overlay::{Prior, Slot, Snapshot, StoredRecord};
 use crate::page::{Chain, Extent, PageNo, PageSize};
 use crate::raft::{LogId, SnapshotFile, StoredMembership, Types};
+use crate::secret::Secret;
 use arc_swap::ArcSwap;
 use bytes::{Buf, Bytes};
 use openraft::Membership;
@@ -115,7 +117,13 @@ impl SnapshotFile {
                     .map_err(|_| self.corrupt("a signing key of another length"))?,
             ),
         };
+        let moves = head
+            .moves
+            .into_iter()
+            .map(|message| message.restore().map(Arc::new));
+        let moves = moves.collect::<Option<_>>();
         Ok(Loaded {
+            moves: moves.ok_or_else(|| self.corrupt("a malformed move record"))?,
             format_level: head.format_level,
             departed: head.departed.into_iter().collect(),
             signing_key,
@@ -195,11 +203,27 @@ fn restore(message: DatabaseMessage) -> Option<Database> {
     database.set_token_keys(message.token_keys);
     database.set_policy(message.policy);
     let state = match (message.dropped_at_ms, message.purged_at_ms) {
-        (None, _) => State::Active,
+        (None, _) if message.is_fenced => State::Fenced,
+        (None, _) if message.is_released => State::Released,
+        (None, _) => match message.moved {
+            None => State::Active,
+            Some(moved) => {
+                let (group, endpoint) = (moved.group.parse().ok()?, moved.endpoint);
+                database
+                    .destination
+                    .store(Some(Arc::new(Destination { group, endpoint })));
+                State::Moved { at_ms: moved.at_ms }
+            }
+        },
         (Some(at_ms), None) => State::Dropped { at_ms },
         (Some(dropped_at_ms), Some(at_ms)) => State::Purged { dropped_at_ms, at_ms },
     };
     let epoch = Epoch(create.epoch);
+    let base_epoch = message.base_epoch.map_or(epoch, Epoch);
+    let secret = match message.secret.is_empty() {
+        true => None,
+        false => Some(Secret::from_bytes(message.secret.as_ref().try_into().ok()?)),
+    };
     let base_page_count = message
         .checkpoint
         .as_ref()
@@ -208,7 +232,7 @@ fn restore(message: DatabaseMessage) -> Option<Database> {
         None => None,
         Some(checkpoint) => Some(Arc::new(Checkpoint {
             database: id,
-            epoch,
+            epoch: base_epoch,
             id: uuid::Uuid::from_bytes(checkpoint.id.as_ref().try_into().ok()?),
             version: Version(checkpoint.version),
         })),
@@ -267,6 +291,8 @@ fn restore(message: DatabaseMessage) -> Option<Database> {
         stored_below: 0.into(),
         parts: Mutex::new(parts),
         origins,
+        base_epoch,
+        secret,
         ..database
     })
 }

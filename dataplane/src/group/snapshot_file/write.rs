@@ -1,9 +1,10 @@
 //! From the state of a group to its local snapshot.
 
 use super::messages::{
-    ChangeMessage, CheckpointMessage, DatabaseMessage, ExpiryMessage, Head, ObjectMessage, OriginMessage,
-    RecordMessage, ShrinkMessage, SlotMessage,
+    ChangeMessage, CheckpointMessage, DatabaseMessage, ExpiryMessage, Head, MovedMessage, ObjectMessage,
+    OriginMessage, RecordMessage, ShrinkMessage, SlotMessage,
 };
+use super::moves::MoveMessage;
 use super::{Captured, CapturedDatabase, FORMAT, MAGIC, NAMING};
 use crate::durable;
 use crate::entry::{self, Policy};
@@ -33,6 +34,7 @@ impl Captured {
     pub(in crate::group) fn database(database: &Arc<Database>) -> CapturedDatabase {
         CapturedDatabase {
             state: *database.state.read(),
+            destination: database.destination.load_full(),
             limits: **database.limits.load(),
             token_keys: database.token_keys.load_full(),
             policy: database.policy(),
@@ -116,6 +118,7 @@ impl Captured {
             archived_below: self.archived_below,
             objects: self.objects.len() as u64,
             has_ended: self.has_ended,
+            moves: self.moves.iter().map(|record| MoveMessage::of(record)).collect(),
         };
         write_frame(out, &head)?;
         self.databases
@@ -188,10 +191,19 @@ impl CapturedDatabase {
     fn message(&self) -> DatabaseMessage {
         let (database, snapshot) = (&self.database, &self.snapshot);
         let (dropped_at_ms, purged_at_ms) = match self.state {
-            State::Active => (None, None),
+            State::Active | State::Fenced | State::Released | State::Moved { .. } => (None, None),
             State::Dropped { at_ms } => (Some(at_ms), None),
             State::Purged { dropped_at_ms, at_ms } => (Some(dropped_at_ms), Some(at_ms)),
         };
+        let moved = match (self.state, &self.destination) {
+            (State::Moved { at_ms }, Some(destination)) => Some(MovedMessage {
+                at_ms,
+                group: destination.group.to_string(),
+                endpoint: destination.endpoint.clone(),
+            }),
+            _ => None,
+        };
+        let secret = database.secret.as_ref().and_then(|secret| secret.bytes());
         let record = |(key, record): (&Bytes, &StoredRecord)| RecordMessage {
             version: record.version.0,
             record: Some(entry::Record {
@@ -247,6 +259,11 @@ impl CapturedDatabase {
                 .collect(),
             token_keys: self.token_keys.as_deref().cloned(),
             policy: Some(self.policy).filter(|policy| *policy != Policy::default()),
+            base_epoch: (database.base_epoch != database.epoch).then_some(database.base_epoch.0),
+            secret: secret.map_or_else(Bytes::new, |secret| Bytes::copy_from_slice(&secret)),
+            is_fenced: self.state == State::Fenced,
+            is_released: self.state == State::Released,
+            moved,
         }
     }
 }

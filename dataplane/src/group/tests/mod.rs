@@ -1,5 +1,6 @@
 //! What the state machine refuses, and what a local snapshot keeps or finds damaged.
 
+mod moves;
 mod running;
 
 use super::catalog::Catalog;
@@ -60,6 +61,7 @@ pub(crate) fn round_trip(snapshot: &Snapshot) -> Snapshot {
             version: 9,
             json: Bytes::from_static(b"{}"),
         })],
+        moves: Vec::new(),
         path: dir.path().join("snapshot"),
     };
     let mut loaded = captured.write().expect("written").load().expect("loaded");
@@ -84,6 +86,7 @@ fn an_older_local_snapshot_does_not_replace_a_newer_one() {
         has_ended: false,
         databases: Vec::new(),
         objects: Vec::new(),
+        moves: Vec::new(),
         path: dir.path().join("snapshot"),
     };
     for (written, there) in [(3, 3), (7, 7), (5, 7), (7, 7), (8, 8)] {

@@ -3,6 +3,7 @@
 //! implements it. Authentication is a layer around these routes, not part of them.
 
 mod openapi;
+mod placement;
 mod reply;
 #[cfg(test)]
 mod tests;
@@ -30,6 +31,7 @@ use serde_json::Value;
 
 use super::path::{NamePair, NamePath};
 pub use openapi::document;
+pub use placement::PlacementAdmin;
 use reply::{Json, body, invalid, no_such_path, query};
 
 /// Why an admin request was not done.
@@ -86,6 +88,10 @@ pub trait Admin: Send + Sync + 'static {
     async fn list_nodes(&self) -> Result<NodeList, Error>;
     /// This node's numbers.
     async fn metrics(&self) -> Result<Metrics, Error>;
+    /// The part that moves databases. Without it, the placement routes answer 404.
+    fn placement(&self) -> Option<&dyn PlacementAdmin> {
+        None
+    }
 }
 
 /// A database as a file.
@@ -131,6 +137,7 @@ pub fn router(admin: Arc<dyn Admin>) -> Router {
         .route("/nodes", get(list_nodes))
         .route("/metrics", get(metrics))
         .route("/openapi.json", get(openapi))
+        .merge(placement::routes())
         .fallback(no_such_path)
         .method_not_allowed_fallback(reply::no_such_method)
         .with_state(admin);

@@ -33,11 +33,24 @@ use utoipa::{Modify, OpenApi};
         super::apply_object,
         super::delete_object,
         super::list_nodes,
-        super::metrics
+        super::metrics,
+        super::placement::plan_move,
+        super::placement::start_move,
+        super::placement::list_operations,
+        super::placement::get_operation,
+        super::placement::cancel_operation,
+        super::placement::repair_operation,
+        super::placement::reconcile,
+        super::placement::check_arrival,
+        super::placement::expect_arrival,
+        super::placement::create_group,
+        super::placement::set_member,
+        super::placement::change_placement
     ),
     tags(
         (name = "databases", description = "One SQLite database each"),
         (name = "groups", description = "Nodes that agree by Raft"),
+        (name = "placement", description = "Moves of databases between groups"),
         (name = "objects", description = "What manifests say, and what became of it"),
         (name = "nodes", description = "Server processes")
     )

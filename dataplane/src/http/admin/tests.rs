@@ -52,6 +52,7 @@ impl Admin for Map {
             token_keys: TokenKeys::default(),
             read_policy: ReadPolicy::Strong,
             dropped_retention_ms: None,
+            operation: None,
             endpoint: None,
         };
         all.insert(wish.name, database.clone());

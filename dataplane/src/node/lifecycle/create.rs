@@ -56,12 +56,19 @@ impl Hosted {
         if self.group.catalog.has_ended() {
             return Err(LifecycleError::Ended(self.group.name.clone()));
         }
+        if self.placement().drain {
+            return Err(LifecycleError::Draining(self.group.name.clone()));
+        }
         let served = self.group.catalog.served();
-        if served >= self.databases_max.load(Ordering::Relaxed) {
-            return Err(LifecycleError::Full(served));
+        let reserved = served + self.group.catalog.moves.arrivals();
+        if reserved >= self.databases_max.load(Ordering::Relaxed) {
+            return Err(LifecycleError::Full(reserved));
         }
         if operation.is_some() && self.is_spent(&name, id, of_node).await? {
             return Err(LifecycleError::NotFound(name.to_string()));
+        }
+        if self.group.catalog.get(id).is_some_and(|made| made.has_left()) {
+            return Err(LifecycleError::Exists(name));
         }
         // INVARIANT: without databases a member starts on any store (`witness.rs`). With one it would never start there again, nor could it be
         // recovered. Tested by `an_empty_group_takes_no_database_on_another_object_store`.
@@ -87,7 +94,7 @@ impl Hosted {
                 .group
                 .catalog
                 .get(holder)
-                .filter(|holder| !holder.is_active())
+                .filter(|holder| holder.is_dropped())
         {
             self.finish_drop(&dropped).await?;
             created = self.chains.create(&name, &first).await?;
@@ -166,7 +173,7 @@ impl Hosted {
     }
 
     /// Whether the object store knows a group of this name and incarnation, and one of this group's members began it.
-    pub(in crate::node) async fn store_knows_group(&self) -> Result<bool, LifecycleError> {
+    pub(crate) async fn store_knows_group(&self) -> Result<bool, LifecycleError> {
         let founder = self
             .chains
             .founder(&self.group.name, self.group.incarnation)

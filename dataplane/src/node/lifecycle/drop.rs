@@ -47,7 +47,7 @@ impl Hosted {
         };
         match self.group.write(Kind::Drop(drop)).await {
             // Somebody else was faster; what they began is completed here too.
-            Err(group::Error::Refused(_)) if !database.is_active() => {}
+            Err(group::Error::Refused(_)) if database.is_dropped() => {}
             written => {
                 written?;
             }
@@ -65,6 +65,7 @@ impl Hosted {
     /// delete what it says.
     async fn check_owns(&self, database: &group::Database) -> Result<bool, LifecycleError> {
         match self.chains.current(database.id).await? {
+            _ if database.is_leaving() => Err(LifecycleError::Moving),
             Some(owner) if owner.is_dropped() => Ok(true),
             Some(owner) if owner.epoch > database.epoch => {
                 // INVARIANT: who finds that its group was recovered acknowledges nothing more. Tested by `a_leader_that_meets_the_recovered_group_serves_no_more`.

@@ -1,6 +1,7 @@
 //! What can go wrong in the life of a database, and the codes for it.
 
 use crate::group;
+use crate::raft::Refused;
 use orion_api::{Code, DatabaseName, GroupName};
 
 /// Why a database was not created or dropped.
@@ -26,6 +27,18 @@ pub enum LifecycleError {
     /// Another group, or another incarnation of this one, owns it.
     #[error("the database {0} is owned elsewhere by now")]
     NotOwner(DatabaseName),
+    /// A move is handing the database over.
+    #[error("the database is being moved to another group; nothing was done, try again")]
+    Moving,
+    /// The database has moved to other servers.
+    #[error("database \"{0}\" has moved to group \"{1}\"; send this request to a server of that group")]
+    Moved(DatabaseName, GroupName),
+    /// The group takes no new databases.
+    #[error("group \"{0}\" is being drained and takes no new databases; choose another group")]
+    Draining(GroupName),
+    /// A group cannot be created, for this reason.
+    #[error("group \"{0}\" cannot be created: {1}")]
+    GroupRefused(GroupName, String),
     /// It would be more than the group takes.
     #[error("the group has {0} databases, as many as `limits.databases` allows: drop one, or raise that")]
     Full(usize),
@@ -69,6 +82,14 @@ pub enum LifecycleError {
 }
 
 impl LifecycleError {
+    /// Whether the same request can succeed once the move of its database has ended.
+    pub(crate) fn is_moving(&self) -> bool {
+        matches!(
+            self,
+            LifecycleError::Moving | LifecycleError::Group(group::Error::Refused(Refused::Fenced))
+        )
+    }
+
     /// The code for clients.
     pub fn code(&self) -> Code {
         match self {
@@ -77,8 +98,14 @@ impl LifecycleError {
             LifecycleError::NotFound(_) => Code::DatabaseNotFound,
             LifecycleError::NoGroup(_) => Code::NotFound,
             LifecycleError::NotOwner(_) => Code::Fenced,
+            LifecycleError::Moving | LifecycleError::Group(group::Error::Refused(Refused::Fenced)) => {
+                Code::Fenced
+            }
+            LifecycleError::Moved(..) => Code::Moved,
             LifecycleError::Full(_) => Code::Quota,
             LifecycleError::Holds(_)
+            | LifecycleError::Draining(_)
+            | LifecycleError::GroupRefused(..)
             | LifecycleError::Ended(_)
             | LifecycleError::Over(_)
             | LifecycleError::OtherStore(_) => Code::MembershipConflict,

@@ -6,7 +6,7 @@ use crate::group::{self, State};
 use crate::node::Hosted;
 use crate::overlay::{self, Snapshot, Walk, WalkError};
 use crate::page::Checksum;
-use orion_api::admin::DatabaseState;
+use orion_api::admin::{DatabaseState, OperationId};
 use orion_api::{DatabaseId, DatabaseName, Epoch, GroupName, Version};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -44,13 +44,28 @@ pub struct DatabaseInfo {
     pub token_keys: Option<Arc<TokenKeys>>,
     /// How fresh its reads are, and how long its objects stay.
     pub policy: Policy,
+    /// Its running move.
+    pub operation: Option<OperationId>,
+    /// A move is handing it over.
+    pub is_fenced: bool,
+    /// When it moved away. `group` is then the group that it moved to.
+    pub moved_at_ms: Option<u64>,
+    /// The client URL of the group that it moved to, if that group is on other servers.
+    pub moved_to_url: Option<String>,
 }
 
 impl DatabaseInfo {
+    /// When it was dropped or moved away.
+    pub(crate) fn left_at_ms(&self) -> Option<u64> {
+        self.dropped_at_ms.or(self.moved_at_ms)
+    }
+
     /// What can be done with it, as far as this node knows.
     pub fn state(&self) -> DatabaseState {
         match (self.dropped_at_ms, self.is_stuck) {
             (Some(_), _) => DatabaseState::Dropped,
+            _ if self.moved_at_ms.is_some() => DatabaseState::Released,
+            _ if self.is_fenced => DatabaseState::Fenced,
             (None, true) => DatabaseState::Corrupt,
             (None, false) => DatabaseState::Active,
         }
@@ -114,6 +129,15 @@ impl Hosted {
         found.ok_or_else(|| LifecycleError::NotFound(name.to_owned()))
     }
 
+    /// The database for a request that needs its newest state, which the group has until the release.
+    fn find_owned(&self, name: &str) -> Result<Arc<group::Database>, LifecycleError> {
+        let database = self.find(name)?;
+        match database.has_left() {
+            true => Err(LifecycleError::Moving),
+            false => Ok(database),
+        }
+    }
+
     /// For the leader, which is to change it.
     ///
     /// INVARIANT: one that was replaced says neither that there is none, nor that it is as wished. Tested by
@@ -123,7 +147,7 @@ impl Hosted {
         Meant { name, id }: Meant<'_>,
     ) -> Result<Arc<group::Database>, LifecycleError> {
         self.group.catch_up(false).await?;
-        let database = self.find(name)?;
+        let database = self.find_owned(name)?;
         match id.is_none_or(|id| id == database.id) {
             true => Ok(database),
             false => Err(LifecycleError::NotFound(format!("{name} of that id"))),
@@ -149,7 +173,7 @@ impl Hosted {
     pub(in crate::node) async fn copy(&self, name: &str) -> Result<(Walk, u64), LifecycleError> {
         self.group.check_leads()?;
         self.group.barrier().await?;
-        let database = self.find(name)?;
+        let database = self.find_owned(name)?;
         let snapshot = database
             .newest()
             .ok_or_else(|| LifecycleError::NotFound(name.to_owned()))?;
@@ -158,15 +182,20 @@ impl Hosted {
 
     pub(super) fn info(&self, database: &group::Database) -> DatabaseInfo {
         let snapshot = database.published.load();
-        let (dropped_at_ms, purged_at_ms) = match *database.state.read() {
-            State::Active => (None, None),
+        let state = database.state();
+        let destination = database.destination.load_full();
+        let (dropped_at_ms, purged_at_ms) = match state {
+            State::Active | State::Fenced | State::Released | State::Moved { .. } => (None, None),
             State::Dropped { at_ms } => (Some(at_ms), None),
             State::Purged { dropped_at_ms, at_ms } => (Some(dropped_at_ms), Some(at_ms)),
         };
         DatabaseInfo {
             id: database.id,
             name: database.name.clone(),
-            group: self.group.name.clone(),
+            group: destination
+                .as_ref()
+                .map_or(&self.group.name, |to| &to.group)
+                .clone(),
             epoch: snapshot.epoch,
             version: snapshot.version,
             size_bytes: snapshot.extent.bytes(),
@@ -179,6 +208,18 @@ impl Hosted {
             limits: **database.limits.load(),
             token_keys: database.token_keys.load_full(),
             policy: database.policy(),
+            operation: self
+                .group
+                .catalog
+                .moves
+                .departure_of(database.id)
+                .map(|record| record.id),
+            is_fenced: matches!(state, State::Fenced | State::Released),
+            moved_at_ms: match state {
+                State::Moved { at_ms } => Some(at_ms),
+                _ => None,
+            },
+            moved_to_url: destination.and_then(|to| Some(to.endpoint.as_ref()?.url.clone())),
         }
     }
 }

@@ -13,34 +13,34 @@ use uuid::Uuid;
 impl Node {
     /// All databases, tombstones included where asked for, by name.
     pub fn list(&self, with_dropped: bool) -> Vec<DatabaseInfo> {
-        let mut infos: Vec<DatabaseInfo> = self
-            .hosted
-            .iter()
-            .flat_map(|hosted| hosted.list(with_dropped))
-            .collect();
+        let mut infos = self.gather(|hosted| hosted.list(with_dropped));
         infos.sort_by(|a, b| (&a.name, a.created_at_ms).cmp(&(&b.name, b.created_at_ms)));
         infos
     }
 
     /// The first `most` whose [place](group::place) is after this one, in that order.
     pub(crate) fn after(&self, place: &str, with_dropped: bool, most: usize) -> Vec<DatabaseInfo> {
-        let groups = self.hosted.iter();
-        let mut infos: Vec<DatabaseInfo> = groups
-            .flat_map(|hosted| hosted.after(place, with_dropped, most))
-            .collect();
-        infos.sort_by(|a, b| (&a.name, a.id).cmp(&(&b.name, b.id)));
+        let mut infos = self.gather(|hosted| hosted.after(place, with_dropped, most));
         infos.truncate(most);
         infos
     }
 
     /// The database that has this name, and those that had it.
     pub(crate) fn named(&self, name: &str) -> Vec<DatabaseInfo> {
-        self.hosted.iter().flat_map(|hosted| hosted.named(name)).collect()
+        self.gather(|hosted| hosted.named(name))
+    }
+
+    /// Merges the lists of all groups, by name and id. A database that has moved is shown in its last epoch.
+    fn gather(&self, of_group: impl Fn(&Hosted) -> Vec<DatabaseInfo>) -> Vec<DatabaseInfo> {
+        let mut infos: Vec<_> = self.hosted().iter().flat_map(|hosted| of_group(hosted)).collect();
+        infos.sort_by(|a, b| (&a.name, a.id, b.epoch).cmp(&(&b.name, b.id, a.epoch)));
+        infos.dedup_by_key(|info| info.id);
+        infos
     }
 
     /// How many databases are served.
     pub(crate) fn served(&self) -> usize {
-        self.hosted
+        self.hosted()
             .iter()
             .map(|hosted| hosted.group.catalog.served())
             .sum()
@@ -60,14 +60,14 @@ impl Node {
         operation: Option<Uuid>,
     ) -> Result<DatabaseInfo, LifecycleError> {
         let hosted = match group {
-            None => Arc::clone(&self.home),
+            None => self.default_group(),
             Some(group) => self
                 .hosted_named(group)
                 .ok_or_else(|| LifecycleError::NoGroup(group.clone()))?,
         };
         // Tokens name databases by either.
         let has = |id| {
-            self.hosted
+            self.hosted()
                 .iter()
                 .any(|hosted| hosted.group.catalog.get(id).is_some())
         };
@@ -79,7 +79,7 @@ impl Node {
                 "\"{name}\" is the id of another database; choose another name"
             )));
         }
-        hosted.create(name, limits, operation, &self.hosted).await
+        hosted.create(name, limits, operation, &self.hosted()).await
     }
 
     /// The checksum of a database's pages as this node has them, at the newest version that is applied here. `None` if
@@ -135,13 +135,23 @@ impl Node {
 
     /// Frees the name of a dropped database whose drop was interrupted.
     pub(crate) async fn finish_drop(&self, id: DatabaseId) -> Result<(), LifecycleError> {
-        for hosted in &self.hosted {
+        for hosted in self.hosted() {
             // One that is served was made meanwhile.
-            if let Some(database) = hosted.group.catalog.get(id).filter(|it| !it.is_active()) {
+            if let Some(database) = hosted.group.catalog.get(id).filter(|it| it.is_dropped()) {
                 hosted.finish_drop(&database).await?;
             }
         }
         Ok(())
+    }
+
+    /// The group for a new database whose request names none: the home, or during a drain of the home the
+    /// first of its standby targets that takes databases.
+    pub(crate) fn default_group(&self) -> Arc<Hosted> {
+        let placement = self.home.placement();
+        let targets = placement.standby_targets.iter().filter(|_| placement.drain);
+        let mut targets = targets.filter_map(|name| self.hosted_named(name));
+        let open = targets.find(|target| !target.placement().drain && !target.group.catalog.has_ended());
+        open.unwrap_or_else(|| Arc::clone(&self.home))
     }
 
     /// The database that a name means, by the object store.
@@ -155,9 +165,9 @@ impl Node {
     /// The group that has a database of this name; if there is none, the home, which says so.
     pub(crate) fn of(&self, name: &str) -> Arc<Hosted> {
         let its = self
-            .hosted
-            .iter()
-            .find(|hosted| hosted.group.catalog.find(name).is_some());
-        Arc::clone(its.unwrap_or(&self.home))
+            .groups
+            .find(name)
+            .and_then(|(group, _)| self.hosted_named(&group.name));
+        its.unwrap_or_else(|| Arc::clone(&self.home))
     }
 }

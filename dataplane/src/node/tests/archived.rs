@@ -107,7 +107,7 @@ pub(super) fn chain(store: &Store, incarnation: u64) -> Chain {
     }
 }
 
-pub(super) fn recovery(store: &Store, dir: &Path) -> Recovery {
+pub(crate) fn recovery(store: &Store, dir: &Path) -> Recovery {
     let bases = Arc::new(Bases::new(store.clone(), base::Options::default()));
     let runtime = tokio::runtime::Handle::current();
     let pages = Pages::new(PageCache::new(1 << 20), bases, runtime, Duration::from_secs(30));

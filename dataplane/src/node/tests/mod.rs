@@ -8,6 +8,8 @@ mod tidied;
 mod token_keys;
 mod upkeep;
 
+pub(crate) use archived::recovery;
+
 use super::{LifecycleError, Node, Options};
 use crate::database::{Access, Progress, RequestOptions, Work};
 use crate::entry::Limits;
@@ -70,7 +72,7 @@ pub(crate) fn options(dir: &Path) -> Options {
 }
 
 /// A node that writes the format that it is to write.
-pub(super) async fn started(options: Options) -> Arc<Node> {
+pub(crate) async fn started(options: Options) -> Arc<Node> {
     let format_level = options.format_level;
     let node = Node::start(options).await.expect("starts");
     node.wait_for_secrets().await;

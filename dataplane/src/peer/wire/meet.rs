@@ -1,5 +1,7 @@
 //! Nodes that meet: who they are, who is in a group, how one gets in.
 
+use orion_api::admin::{Role, Topology};
+
 /// A greeting. Answered by every node, also by one that has no group yet.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(crate) struct Hello {
@@ -106,6 +108,38 @@ pub(crate) struct Join {
     /// Who began the group, by the caller's object store, if it has looked.
     #[prost(fixed64, optional, tag = "5")]
     pub(crate) founder: Option<u64>,
+    /// If it does not vote, it is a learner and not a read replica.
+    #[prost(bool, tag = "6")]
+    pub(crate) is_learner: bool,
+    /// The cloud that it runs in.
+    #[prost(string, optional, tag = "7")]
+    pub(crate) cloud: Option<String>,
+    /// Its region.
+    #[prost(string, optional, tag = "8")]
+    pub(crate) region: Option<String>,
+    /// Its zone.
+    #[prost(string, optional, tag = "9")]
+    pub(crate) zone: Option<String>,
+}
+
+impl Join {
+    /// The role that the caller asks for.
+    pub(crate) fn role(&self) -> Role {
+        match (self.votes, self.is_learner) {
+            (true, _) => Role::Voter,
+            (false, true) => Role::Learner,
+            (false, false) => Role::ReadReplica,
+        }
+    }
+
+    /// Where the caller runs.
+    pub(crate) fn topology(&self) -> Topology {
+        Topology {
+            cloud: self.cloud.clone(),
+            region: self.region.clone(),
+            zone: self.zone.clone(),
+        }
+    }
 }
 
 /// What became of a [`Join`].

@@ -17,7 +17,18 @@ async fn start_with(options: Options) -> (Arc<Node>, Arc<NodeAdmin>) {
     node.wait_for_secrets().await;
     let manifests = Arc::new(Manifests::new(Arc::clone(&node)));
     let auth = SharedAuth::new(Auth::Disabled);
-    let admin = NodeAdmin::new(Arc::clone(&node), "http://here".into(), manifests, auth);
+    let placement = Placement::new(
+        Arc::clone(&node),
+        auth.clone(),
+        crate::placement::ClientTransport::Plain,
+    );
+    let admin = NodeAdmin::new(
+        Arc::clone(&node),
+        "http://here".into(),
+        manifests,
+        auth,
+        placement,
+    );
     (node, Arc::new(admin))
 }
 

@@ -1,0 +1,58 @@
+//! Passes other clients' requests on to a server, as a proxy does.
+
+use super::{Error, REQUEST_TIMEOUT, Trust, connector, parse_url};
+use http::uri::PathAndQuery;
+use http::{Request, Response, Uri};
+use hyper::body::{Body, Incoming};
+use hyper_rustls::HttpsConnector;
+use hyper_util::client::legacy::Client as Http;
+use hyper_util::client::legacy::connect::HttpConnector;
+use hyper_util::rt::TokioExecutor;
+
+/// A connection pool to one server for requests with bodies of type `B`. Clones share the connections.
+pub struct Relay<B> {
+    http: Http<HttpsConnector<HttpConnector>, B>,
+    root: String,
+}
+
+impl<B> Clone for Relay<B> {
+    fn clone(&self) -> Relay<B> {
+        Relay {
+            http: self.http.clone(),
+            root: self.root.clone(),
+        }
+    }
+}
+
+impl<B> Relay<B>
+where
+    B: Body + Send + Unpin + 'static,
+    B::Data: Send,
+    B::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
+{
+    /// For the server at `url`. A path in the URL is the path at which a proxy has that server.
+    pub fn new(url: &str, trust: &Trust) -> Result<Relay<B>, Error> {
+        let parsed = parse_url(url)?;
+        Ok(Relay {
+            http: Http::builder(TokioExecutor::new()).build(connector(&parsed, trust)?),
+            root: parsed.origin().ascii_serialization() + parsed.path().trim_end_matches('/'),
+        })
+    }
+
+    /// Sends the request once, to the same path at this server, and returns the reply whatever its status is.
+    /// Only after [`Error::Lost`] can the server have received it.
+    pub async fn send(&self, mut request: Request<B>) -> Result<Response<Incoming>, Error> {
+        let path = request.uri().path_and_query().map_or("/", PathAndQuery::as_str);
+        let url = format!("{}{path}", self.root);
+        *request.uri_mut() = Uri::try_from(&url).map_err(|error| Error::Url {
+            url,
+            reason: error.to_string(),
+        })?;
+        match tokio::time::timeout(REQUEST_TIMEOUT, self.http.request(request)).await {
+            Ok(Ok(reply)) => Ok(reply),
+            Ok(Err(error)) if error.is_connect() => Err(Error::connect(&self.root, error)),
+            Ok(Err(error)) => Err(Error::lost(&self.root, error)),
+            Err(elapsed) => Err(Error::lost(&self.root, elapsed)),
+        }
+    }
+}

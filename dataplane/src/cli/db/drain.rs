@@ -1,0 +1,112 @@
+//! `orion db groups drain`.
+
+use super::moves::{self, POLL, Target};
+use super::tables::groups;
+use crate::cli::output::Format;
+use anyhow::{Context, bail};
+use futures::{StreamExt, stream};
+use orion_api::GroupName;
+use orion_api::admin::{ChangePlacement, DrainStatus, Group};
+use orion_api::client::Client;
+use std::io::{IsTerminal, Write};
+
+#[derive(Debug, clap::Args)]
+pub(super) struct Options {
+    /// The group to empty.
+    name: GroupName,
+    /// The groups to move its databases to, in order of preference. They are kept for later drains.
+    #[arg(long, value_delimiter = ',', value_name = "GROUPS")]
+    standby_targets: Option<Vec<GroupName>>,
+    /// How many databases move at a time, 1 to 64 [default: as before, at first 32].
+    #[arg(long)]
+    concurrent_moves: Option<u32>,
+    /// Return as soon as the drain has started.
+    #[arg(long, conflicts_with = "target_url")]
+    no_wait: bool,
+    /// End the drain, so that the group takes databases again. Running moves finish.
+    #[arg(long, conflicts_with = "target_url")]
+    stop: bool,
+    #[command(flatten)]
+    target: Target,
+}
+
+pub(super) async fn run(
+    client: &Client,
+    options: &Options,
+    format: Format,
+    out: &mut impl Write,
+) -> anyhow::Result<()> {
+    let remote = match options.standby_targets.as_deref() {
+        _ if !options.target.is_remote() => None,
+        Some([target]) => Some(options.target.connect(target)?),
+        _ => bail!("--target-url needs exactly one group in --standby-targets"),
+    };
+    moves::check_reachable(remote.as_ref().and_then(|(_, target)| target.as_ref())).await?;
+    let change = ChangePlacement {
+        drain: Some(!options.stop),
+        standby_targets: options.standby_targets.clone(),
+        concurrent_moves: options.concurrent_moves,
+        ..ChangePlacement::default()
+    };
+    let mut group = client.change_placement(&options.name, &change).await?;
+    // The servers move databases only to their own groups, so this command starts the other moves.
+    if let Some((request, target)) = &remote {
+        let mut databases = client.all_databases(false).await?;
+        databases.retain(|database| database.group == options.name);
+        let concurrency = group
+            .placement
+            .as_ref()
+            .map_or(1, |it| it.concurrent_moves as usize);
+        let one = async |database: &orion_api::admin::Database| {
+            let started = moves::start(
+                client,
+                target.as_ref(),
+                &database.name,
+                database.operation,
+                request,
+            );
+            moves::check_outcome(&moves::wait(client, started.await?, |_| ()).await?)
+        };
+        let results: Vec<_> = stream::iter(&databases)
+            .map(one)
+            .buffer_unordered(concurrency)
+            .collect()
+            .await;
+        let left = results.iter().filter(|result| result.is_err()).count();
+        let all: anyhow::Result<()> = results.into_iter().collect();
+        all.with_context(|| {
+            format!(
+                "{left} of {} databases did not move; repeat the command",
+                databases.len()
+            )
+        })?;
+    }
+    if !options.stop && !options.no_wait {
+        group = wait(client, &options.name).await?;
+    } else if let Some(waiting) = group.drain.as_ref().and_then(|status| status.waiting.as_ref()) {
+        eprintln!("The drain waits: {waiting}.");
+    }
+    format.print(&group, |group| groups(std::slice::from_ref(group)), out)
+}
+
+async fn wait(client: &Client, name: &GroupName) -> anyhow::Result<Group> {
+    let mut shown = DrainStatus::default();
+    loop {
+        tokio::time::sleep(POLL * 4).await;
+        let group = moves::patiently(|| client.get_group(name)).await?;
+        let Some(status) = group.drain.clone() else {
+            bail!("the drain of group \"{name}\" was stopped by another request");
+        };
+        if status.remaining == 0 {
+            return Ok(group);
+        }
+        match &status.waiting {
+            Some(waiting) if status.waiting != shown.waiting => eprintln!("The drain waits: {waiting}."),
+            _ if status.remaining != shown.remaining && std::io::stderr().is_terminal() => {
+                eprintln!("{} databases left, {} moving", status.remaining, status.moving);
+            }
+            _ => {}
+        }
+        shown = status;
+    }
+}

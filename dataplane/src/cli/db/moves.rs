@@ -1,0 +1,416 @@
+//! `orion db plan`, `move`, `operations`, `cancel`, `repair` and `reconcile`.
+
+use super::tables::databases;
+use crate::cli::output::{Format, Rows, size};
+use anyhow::{Context, bail};
+use orion_api::admin::{
+    CancelOperation, DatabaseState, MovePhase, MovePlan, Operation, OperationId, OperationStatus, Refusal,
+    RepairOperation, StartMove,
+};
+use orion_api::client::{Client, Started, Trust};
+use orion_api::{DatabaseName, GroupName, Kind};
+use std::io::{IsTerminal, Write};
+use std::path::PathBuf;
+use std::time::{Duration, Instant};
+
+/// How often a running move or drain is looked at.
+pub(super) const POLL: Duration = Duration::from_millis(50);
+
+/// How long a command that waits tolerates a server that does not answer, as during its restart.
+const OUTAGE: Duration = Duration::from_secs(60);
+
+#[derive(Debug, clap::Subcommand)]
+pub(super) enum Command {
+    /// Show what a move would do, or why it cannot start. Nothing is changed.
+    Plan {
+        /// The database.
+        name: DatabaseName,
+        /// The group to move it to.
+        #[arg(long)]
+        target_group: GroupName,
+        #[command(flatten)]
+        target: Target,
+    },
+    /// Move a database to another group while it is in use, and wait for the end of the move.
+    Move {
+        /// The database.
+        name: DatabaseName,
+        /// The group to move it to.
+        #[arg(long)]
+        target_group: GroupName,
+        /// How long an open transaction may delay the move before it is rolled back [default: 5000].
+        #[arg(long)]
+        drain_timeout_ms: Option<u64>,
+        /// How long the move may take before it fails [default: 3600000].
+        #[arg(long)]
+        timeout_ms: Option<u64>,
+        /// Return as soon as the move has started.
+        #[arg(long)]
+        no_wait: bool,
+        #[command(flatten)]
+        target: Target,
+    },
+    /// List the moves of a database.
+    Operations {
+        /// The database.
+        name: DatabaseName,
+    },
+    /// Cancel a move. The database stays in its source group, unless the target has claimed it already.
+    Cancel {
+        /// The database.
+        name: DatabaseName,
+        /// The id of the move, as `orion db operations` shows it.
+        operation: OperationId,
+        /// Why, for the record of the move.
+        #[arg(long)]
+        reason: Option<String>,
+    },
+    /// Make a running move resume at once from its recorded state.
+    Repair {
+        /// The database.
+        name: DatabaseName,
+        /// The id of the move, as `orion db operations` shows it.
+        operation: OperationId,
+        /// Do nothing unless the move is in this phase.
+        #[arg(long, value_parser = phase)]
+        phase: Option<MovePhase>,
+        /// Why, for the server's log.
+        #[arg(long)]
+        reason: Option<String>,
+    },
+    /// Make all moves and drains resume at once, and list the running moves. They also go on without this.
+    Reconcile,
+}
+
+/// A target group that runs on other servers.
+#[derive(Debug, clap::Args)]
+pub(super) struct Target {
+    /// The URL of the target group, if it runs on other servers.
+    #[arg(long, value_name = "URL")]
+    target_url: Option<String>,
+    /// An admin token of the target group.
+    #[arg(
+        long,
+        env = "ORION_TARGET_AUTH_TOKEN",
+        hide_env_values = true,
+        value_name = "TOKEN"
+    )]
+    target_token: Option<String>,
+    /// Additional CA certificates to trust for the target (PEM).
+    #[arg(long, value_name = "FILE", requires = "target_url")]
+    target_ca_cert: Option<PathBuf>,
+    /// The URL at which the source's servers reach the target, if it is not --target-url.
+    #[arg(long, value_name = "URL", requires = "target_url")]
+    forward_url: Option<String>,
+}
+
+impl Target {
+    /// Whether the options name other servers.
+    pub(super) fn is_remote(&self) -> bool {
+        self.target_url.is_some()
+    }
+
+    /// The request for a move to `group`, and a client of the target if it runs on other servers.
+    pub(super) fn connect(&self, group: &GroupName) -> anyhow::Result<(StartMove, Option<Client>)> {
+        let mut request = StartMove::to(group.clone());
+        let Some(url) = &self.target_url else {
+            return Ok((request, None));
+        };
+        let mut trust = Trust::default();
+        if let Some(file) = &self.target_ca_cert {
+            let context = || format!("--target-ca-cert {}", file.display());
+            let text = std::fs::read_to_string(file).with_context(context)?;
+            trust = Trust::with_pem(text.as_bytes()).with_context(context)?;
+            request.target_ca = Some(certificates_in(&text));
+        }
+        request.target_url = Some(self.forward_url.as_ref().unwrap_or(url).clone());
+        let client = Client::trusting(url, self.target_token.as_deref(), &trust)?;
+        Ok((request, Some(client.of_server())))
+    }
+}
+
+/// Only the certificates of a PEM file. The file may hold a private key too, which must not leave this machine.
+fn certificates_in(pem: &str) -> String {
+    const BEGIN: &str = "-----BEGIN CERTIFICATE-----";
+    const END: &str = "-----END CERTIFICATE-----";
+    let bodies = pem
+        .split(BEGIN)
+        .skip(1)
+        .filter_map(|rest| Some(rest.split_once(END)?.0));
+    bodies.map(|body| [BEGIN, body, END, "\n"].concat()).collect()
+}
+
+fn phase(text: &str) -> Result<MovePhase, String> {
+    let found = MovePhase::ALL.into_iter().find(|phase| phase.as_str() == text);
+    found.ok_or_else(|| {
+        format!(
+            "the phases are {}",
+            MovePhase::ALL.map(MovePhase::as_str).join(", ")
+        )
+    })
+}
+
+pub(super) async fn ask(
+    client: &Client,
+    command: &Command,
+    format: Format,
+    out: &mut impl Write,
+) -> anyhow::Result<()> {
+    let one = |operation: &Operation| operations(std::slice::from_ref(operation));
+    match command {
+        Command::Plan {
+            name,
+            target_group,
+            target,
+        } => {
+            let (request, target) = target.connect(target_group)?;
+            check_reachable(target.as_ref()).await?;
+            let plan = client.plan_move(target.as_ref(), name, &request).await?;
+            format.print(&plan, plan_table, out)?;
+            refuse_if_any(name, &plan.refusals)
+        }
+        Command::Move {
+            name,
+            target_group,
+            drain_timeout_ms,
+            timeout_ms,
+            no_wait,
+            target,
+        } => {
+            let (mut request, target) = target.connect(target_group)?;
+            (request.drain_timeout_ms, request.timeout_ms) = (*drain_timeout_ms, *timeout_ms);
+            let database = client.get_database(name).await?;
+            let is_settled = database.operation.is_none() && database.state != DatabaseState::Dropped;
+            if is_settled && database.group == *target_group {
+                eprintln!("Database \"{name}\" is in group \"{target_group}\" already.");
+                return format.print(&database, |it| databases(std::slice::from_ref(it)), out);
+            }
+            check_reachable(target.as_ref()).await?;
+            let mut operation = start(client, target.as_ref(), name, database.operation, &request).await?;
+            if !no_wait {
+                operation = wait(client, operation, show_phase).await?;
+            }
+            format.print(&operation, one, out)?;
+            check_outcome(&operation)
+        }
+        Command::Operations { name } => {
+            let all = client.list_operations(name).await?.operations;
+            format.print(&all, |all| operations(all), out)
+        }
+        Command::Cancel {
+            name,
+            operation,
+            reason,
+        } => {
+            let request = CancelOperation {
+                reason: reason.clone(),
+            };
+            let operation = client.cancel_operation(name, *operation, &request).await?;
+            let operation = wait(client, operation, show_phase).await?;
+            format.print(&operation, one, out)?;
+            if operation.status == OperationStatus::Completed {
+                bail!("the move completed before it could be cancelled");
+            }
+            Ok(())
+        }
+        Command::Repair {
+            name,
+            operation,
+            phase,
+            reason,
+        } => {
+            let (phase, reason) = (*phase, reason.clone());
+            let operation = client
+                .repair_operation(name, *operation, &RepairOperation { phase, reason })
+                .await?;
+            format.print(&operation, one, out)?;
+            if matches!(
+                operation.status,
+                OperationStatus::Failed | OperationStatus::Cancelled
+            ) {
+                let (source, target) = (&operation.source_group, &operation.target_group);
+                bail!(
+                    "the move has ended, and group \"{source}\" still has the database\n\
+                     help: start a new one with `orion db move {name} --target-group {target}`"
+                );
+            }
+            Ok(())
+        }
+        Command::Reconcile => {
+            let running = client.reconcile().await?.operations;
+            format.print(&running, |all| operations(all), out)
+        }
+    }
+}
+
+/// Asks the target first, so that an error names the server and the option that it is about.
+pub(super) async fn check_reachable(target: Option<&Client>) -> anyhow::Result<()> {
+    let Some(target) = target else { return Ok(()) };
+    let Err(error) = target.list_groups().await else {
+        return Ok(());
+    };
+    let help = match error.kind() {
+        Kind::Unauthenticated | Kind::Forbidden => "pass an admin token of the target with --target-token",
+        _ => "check --target-url, and --target-ca-cert if the target has a private CA",
+    };
+    bail!(
+        "the target at {} cannot be used: {}\nhelp: {help}",
+        target.root(),
+        crate::causes::text(&error)
+    )
+}
+
+/// Starts a move, or returns the `running` one if it has the same target.
+pub(super) async fn start(
+    client: &Client,
+    target: Option<&Client>,
+    name: &DatabaseName,
+    running: Option<OperationId>,
+    request: &StartMove,
+) -> anyhow::Result<Operation> {
+    if let Some(id) = running {
+        let running = client.get_operation(name, id).await?;
+        if running.target_group == request.target_group {
+            return Ok(running);
+        }
+    }
+    match client
+        .start_move(target, name, OperationId::new_v4(), request)
+        .await?
+    {
+        Started::Recorded(operation) => Ok(*operation),
+        Started::Refused(refusals) => bail!(refusal(name, &refusals)),
+    }
+}
+
+/// Waits for the end of a move, and calls `changed` with each new phase or error.
+pub(super) async fn wait(
+    client: &Client,
+    mut operation: Operation,
+    changed: impl Fn(&Operation),
+) -> anyhow::Result<Operation> {
+    let (name, id) = (operation.database.clone(), operation.id);
+    let mut shown = None;
+    while operation.status == OperationStatus::Running {
+        let state = Some((operation.phase, operation.reason.clone()));
+        if shown != state {
+            changed(&operation);
+            shown = state;
+        }
+        tokio::time::sleep(POLL).await;
+        let next = patiently(|| client.get_operation(&name, id)).await;
+        operation = next.with_context(|| format!("move {id} goes on, but it cannot be watched"))?;
+    }
+    Ok(operation)
+}
+
+/// Repeats a read while the server is away or has no leader, for up to [`OUTAGE`].
+pub(super) async fn patiently<T, F>(read: impl Fn() -> F) -> Result<T, orion_api::client::Error>
+where
+    F: Future<Output = Result<T, orion_api::client::Error>>,
+{
+    let began = Instant::now();
+    loop {
+        match read().await {
+            Err(error)
+                if began.elapsed() < OUTAGE
+                    && matches!(
+                        error.kind(),
+                        Kind::Unavailable | Kind::NotLeader | Kind::CommitUnknown | Kind::Overloaded
+                    ) =>
+            {
+                tokio::time::sleep(POLL * 4).await;
+            }
+            result => return result,
+        }
+    }
+}
+
+/// An error if the move has ended without moving the database.
+pub(super) fn check_outcome(operation: &Operation) -> anyhow::Result<()> {
+    let what = match operation.status {
+        OperationStatus::Running | OperationStatus::Completed => return Ok(()),
+        OperationStatus::Cancelled => "was cancelled",
+        OperationStatus::Failed => "failed",
+    };
+    let (name, source) = (&operation.database, &operation.source_group);
+    let reason = operation.reason.as_deref().unwrap_or("no reason was recorded");
+    bail!(
+        "the move of database \"{name}\" {what}: {reason}\nhelp: nothing was lost; the database is still in group \"{source}\""
+    )
+}
+
+fn show_phase(operation: &Operation) {
+    if !std::io::stderr().is_terminal() {
+        return;
+    }
+    let doing = match operation.phase {
+        MovePhase::Planned => "the groups prepare while the database serves",
+        MovePhase::Fenced => "writes wait while the last changes are flushed",
+        _ => "the database changes hands",
+    };
+    let reason = operation
+        .reason
+        .as_ref()
+        .map(|reason| format!(" ({})", reason.escape_debug()));
+    eprintln!(
+        "{}: {doing}{}",
+        operation.phase.as_str(),
+        reason.unwrap_or_default()
+    );
+}
+
+fn refusal(name: &DatabaseName, refusals: &[Refusal]) -> String {
+    format!("database \"{name}\" cannot be moved: {}", Refusal::join(refusals))
+}
+
+fn refuse_if_any(name: &DatabaseName, refusals: &[Refusal]) -> anyhow::Result<()> {
+    anyhow::ensure!(refusals.is_empty(), refusal(name, refusals));
+    Ok(())
+}
+
+fn plan_table(plan: &MovePlan) -> Rows {
+    let mut rows = Rows::new(&["DATABASE", "FROM", "TO", "SIZE", "TO FLUSH", "POSSIBLE"]);
+    rows.add(vec![
+        plan.arrival.database.to_string(),
+        plan.arrival.source_group.to_string(),
+        plan.target_group.to_string(),
+        size(plan.size_bytes),
+        size(plan.flush_bytes),
+        if plan.refusals.is_empty() { "yes" } else { "no" }.to_owned(),
+    ]);
+    if plan.notes.is_empty() {
+        return rows;
+    }
+    let mut notes = Rows::new(&["NOTES"]);
+    plan.notes.iter().for_each(|note| notes.add(vec![note.clone()]));
+    rows.then(notes)
+}
+
+fn operations(all: &[Operation]) -> Rows {
+    let mut rows = Rows::new(&[
+        "OPERATION",
+        "DATABASE",
+        "FROM",
+        "TO",
+        "STATUS",
+        "PHASE",
+        "PAUSE",
+        "REASON",
+    ]);
+    for operation in all {
+        rows.add(vec![
+            operation.id.to_string(),
+            operation.database.to_string(),
+            operation.source_group.to_string(),
+            operation.target_group.to_string(),
+            operation.status.as_str().to_owned(),
+            operation.phase.as_str().to_owned(),
+            operation
+                .pause_ms
+                .map_or_else(|| "-".to_owned(), |ms| format!("{ms} ms")),
+            operation.reason.clone().unwrap_or_else(|| "-".to_owned()),
+        ]);
+    }
+    rows
+}

@@ -1,0 +1,359 @@
+//! Moves databases between groups that share an object-store root, and drains groups.
+//!
+//! A move copies no pages. The source flushes the database into its base and stops, and the target goes on
+//! with the same base under the next epoch. The two leaders do this by themselves, each from the record in
+//! its own log (`group/moves`). They talk through the object store (`owner/moves.rs`), because groups do not
+//! trust each other's peer ports.
+//!
+//! # Flow
+//! | source (`source.rs`) | target (`target.rs`) |
+//! |---|---|
+//! | logs `Begin`, and archives it | logs `Expect`, archives it, and writes its *answer* |
+//! | reads the answer, and flushes until little is left | |
+//! | takes the write lock and logs `Fence`: **writes wait from here** | |
+//! | flushes the rest, logs `Release`, and writes the *offer* | reads the offer, and checks the base |
+//! | | logs `Claim`, claims the next epoch, and logs `Attach`: **writes go on** |
+//! | reads the owner chain, and logs `Complete` | |
+//!
+//! # Guarantees
+//! - Each epoch has one owner. Before `Release` the source can give up by its own log. After it, the source
+//!   can only race the target for the next epoch in the owner chain, and attach again if it wins.
+//! - No database stays fenced: the source's leader gives a move up after [`PAUSE_MAX`](driver::PAUSE_MAX).
+//! - Every step may be repeated, so a new leader of either group resumes from its record.
+//!
+//! # Caveats
+//! LIMIT: between `Release` and `Attach` the database needs the object store, and waits out an outage of it.
+
+mod checks;
+mod drain;
+mod driver;
+mod source;
+mod supervisor;
+mod target;
+#[cfg(test)]
+mod tests;
+
+use crate::auth::SharedAuth;
+use crate::database::Databases;
+use crate::entry::{self, Endpoint, MoveStep, MoveTerms};
+use crate::group::moves::{MoveRecord, Side, Stage};
+use crate::group::{self, Database};
+use crate::http::HttpError as Error;
+use crate::node::{Hosted, LifecycleError, Node};
+use crate::raft::Refused;
+use axum::body::Body;
+use driver::Signals;
+use orion_api::admin::{
+    Arrival, CONCURRENT_MOVES_MAX, ChangePlacement, Operation, OperationId, Refusal, RepairOperation,
+    StartMove,
+};
+use orion_api::client::{Relay, Trust};
+use orion_api::{Code, DatabaseName, GroupName};
+use std::sync::Arc;
+use tokio::sync::watch;
+
+pub(crate) use drain::status as drain_status;
+
+const DEFAULT_DRAIN_TIMEOUT_MS: u64 = 5_000;
+const DEFAULT_TIMEOUT_MS: u64 = 3_600_000;
+
+/// LIMIT: bytes of a reason in a move's record, which every snapshot holds.
+const REASON_BYTES_MAX: usize = 512;
+
+/// Starts, watches and carries out the moves of one node's groups.
+pub(crate) struct Placement {
+    node: Arc<Node>,
+    auth: SharedAuth,
+    clients: ClientTransport,
+    signals: Signals,
+    /// Makes every task of this module start its present step again.
+    restart: watch::Sender<()>,
+    /// Held from the check for room until the `Expect` entry has reserved it.
+    reserving: tokio::sync::Mutex<()>,
+}
+
+/// How a server talks to its clients.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ClientTransport {
+    Plain,
+    Tls,
+}
+
+impl Placement {
+    /// Nothing is carried out until [`Placement::run`] is called.
+    pub(crate) fn new(node: Arc<Node>, auth: SharedAuth, clients: ClientTransport) -> Arc<Placement> {
+        Arc::new(Placement {
+            node,
+            auth,
+            clients,
+            signals: Signals::default(),
+            restart: watch::Sender::new(()),
+            reserving: tokio::sync::Mutex::default(),
+        })
+    }
+
+    /// Starts a move, or returns it if it was started before. This node must lead the database's group.
+    pub(crate) async fn start(
+        &self,
+        name: &DatabaseName,
+        id: OperationId,
+        request: &StartMove,
+    ) -> Result<Operation, Error> {
+        if let Some(started) = self.started_before(name, id, request) {
+            return started;
+        }
+        let endpoint = endpoint(request)?;
+        let (hosted, database) = self.departing(name, request).await?;
+        let group = &hosted.group;
+        group.check_leads().map_err(|why| failed(&hosted, why))?;
+        let refusals = self.plan_for(&hosted, &database, request).await?.refusals;
+        if !refusals.is_empty() {
+            // A repetition of this very request may have started it meanwhile.
+            return self
+                .started_before(name, id, request)
+                .unwrap_or_else(|| Err(refused(name, &refusals)));
+        }
+        let terms = MoveTerms {
+            name: name.to_string(),
+            epoch: database.epoch.0,
+            peer: request.target_group.to_string(),
+            endpoint,
+            drain_timeout_ms: request.drain_timeout_ms.unwrap_or(DEFAULT_DRAIN_TIMEOUT_MS),
+            timeout_ms: request.timeout_ms.unwrap_or(DEFAULT_TIMEOUT_MS),
+        };
+        let begin = MoveRecord::entry_of(id, database.id, MoveStep::Begin(terms));
+        match group.write(begin).await {
+            Ok(_) | Err(group::Error::Refused(_)) => {}
+            Err(why) => return Err(failed(&hosted, why)),
+        }
+        self.started_before(name, id, request).unwrap_or_else(|| {
+            let message = format!("database \"{name}\" was moved or dropped by another request meanwhile");
+            Err(Error::new(Code::MoveRefused, message))
+        })
+    }
+
+    /// Records a move at its target group, which this node must lead. Repeating it changes nothing.
+    pub(crate) async fn expect(
+        &self,
+        target: &GroupName,
+        id: OperationId,
+        arrival: &Arrival,
+    ) -> Result<Operation, Error> {
+        let hosted = self.hosted(target)?;
+        let group = &hosted.group;
+        let recorded = || group.catalog.moves.get(id).map(|record| record.describe(target));
+        group.check_leads().map_err(|why| failed(&hosted, why))?;
+        if let Some(operation) = recorded() {
+            return Ok(operation);
+        }
+        let mut refusals = self.check_root(&hosted, arrival).await?;
+        let _reserving = self.reserving.lock().await;
+        refusals.extend(self.check_target(&hosted, arrival));
+        if !refusals.is_empty() {
+            return recorded().ok_or_else(|| refused(&arrival.database, &refusals));
+        }
+        let terms = MoveTerms {
+            name: arrival.database.to_string(),
+            epoch: arrival.source_epoch.0,
+            peer: arrival.source_group.to_string(),
+            timeout_ms: arrival.timeout_ms,
+            ..MoveTerms::default()
+        };
+        let expect = MoveRecord::entry_of(id, arrival.database_id, MoveStep::Expect(terms));
+        match (group.write(expect).await, recorded()) {
+            (_, Some(operation)) => Ok(operation),
+            (Err(group::Error::Refused(why)), None) => {
+                let message = format!("group \"{target}\" cannot take the database: {why}");
+                Err(Error::new(Code::MoveRefused, message))
+            }
+            (written, None) => Err(failed(&hosted, written.err().unwrap_or(group::Error::Unknown))),
+        }
+    }
+
+    /// One move, by the source's record if this node has that.
+    pub(crate) fn operation(&self, name: &DatabaseName, id: OperationId) -> Option<Operation> {
+        let (hosted, record) = self.record(name, id)?;
+        Some(record.describe(&hosted.group.name))
+    }
+
+    /// Cancels a move. This node must lead the group whose record it has.
+    pub(crate) async fn cancel(
+        &self,
+        name: &DatabaseName,
+        id: OperationId,
+        reason: Option<String>,
+    ) -> Result<Operation, Error> {
+        let (hosted, record) = self.record(name, id).ok_or_else(|| no_operation(name, id))?;
+        if record.stage.is_running() {
+            let abort = entry::Abort {
+                reason: shortened(reason.unwrap_or_else(|| "cancelled on request".to_owned())),
+                is_cancel: true,
+                is_epoch_lost: false,
+            };
+            match hosted.group.write(record.entry(MoveStep::Abort(abort))).await {
+                Ok(_) | Err(group::Error::Refused(Refused::MoveStage)) => {}
+                Err(why) => return Err(failed(&hosted, why)),
+            }
+        }
+        let record = hosted.group.catalog.moves.get(id).unwrap_or(record);
+        let message = match (record.side, record.stage) {
+            (_, Stage::Completed) => "it has completed; start another move to bring the database back",
+            (Side::Target, Stage::Switching) => "the target is claiming the database; ask its source group",
+            _ => return Ok(record.describe(&hosted.group.name)),
+        };
+        Err(Error::new(
+            Code::MoveRefused,
+            format!("move {id} cannot be cancelled: {message}"),
+        ))
+    }
+
+    /// Makes a move resume from its record at once, instead of after a pause or a request that hangs.
+    pub(crate) async fn repair(
+        &self,
+        name: &DatabaseName,
+        id: OperationId,
+        request: &RepairOperation,
+    ) -> Result<Operation, Error> {
+        let (hosted, _) = self.record(name, id).ok_or_else(|| no_operation(name, id))?;
+        hosted.group.check_leads().map_err(|why| failed(&hosted, why))?;
+        Databases::catch_up_with(&hosted.group).await?;
+        let operation = self.operation(name, id).ok_or_else(|| no_operation(name, id))?;
+        if let Some(phase) = request.phase.filter(|phase| *phase != operation.phase) {
+            let (found, phase) = (operation.phase.as_str(), phase.as_str());
+            let message = format!("move {id} is in the phase {found}, not {phase}; nothing was done");
+            return Err(Error::new(Code::MoveRefused, message));
+        }
+        tracing::info!(database = %name, operation = %id, reason = request.reason, "a move is resumed on request");
+        self.reconcile();
+        Ok(operation)
+    }
+
+    /// Makes all moves and drains of the groups that this node leads resume at once.
+    pub(crate) fn reconcile(&self) {
+        self.restart.send_replace(());
+    }
+
+    /// Changes the placement settings of a group, which this node must lead.
+    pub(crate) async fn change_placement(
+        &self,
+        group: &GroupName,
+        change: &ChangePlacement,
+    ) -> Result<(), Error> {
+        let hosted = self.hosted(group)?;
+        let invalid = |message: String| Err(Error::new(Code::InvalidRequest, message));
+        if change
+            .concurrent_moves
+            .is_some_and(|moves| !(1..=CONCURRENT_MOVES_MAX).contains(&moves))
+        {
+            return invalid(format!(
+                "concurrent_moves must be between 1 and {CONCURRENT_MOVES_MAX}"
+            ));
+        }
+        if change
+            .standby_targets
+            .iter()
+            .flatten()
+            .any(|target| target == group)
+        {
+            return invalid(format!("group \"{group}\" cannot be its own standby target"));
+        }
+        let changed = hosted.change_placement(|placement| {
+            placement.accepts_moves = change.accepts_moves.unwrap_or(placement.accepts_moves);
+            placement.drain = change.drain.unwrap_or(placement.drain);
+            placement.concurrent_moves = change.concurrent_moves.unwrap_or(placement.concurrent_moves);
+            if let Some(targets) = &change.standby_targets {
+                placement.standby_targets.clone_from(targets);
+            }
+        });
+        changed.await.map_err(|why| failed(&hosted, why))
+    }
+
+    fn hosted(&self, name: &GroupName) -> Result<Arc<Hosted>, Error> {
+        let hosted = self.node.hosted_named(name);
+        hosted.ok_or_else(|| Error::in_group(name, LifecycleError::NoGroup(name.clone())))
+    }
+
+    /// The database that a request wants to move, and its group, after catching up with that group.
+    async fn departing(
+        &self,
+        name: &DatabaseName,
+        request: &StartMove,
+    ) -> Result<(Arc<Hosted>, Arc<Database>), Error> {
+        let hosted = self.node.of(name.as_str());
+        Databases::catch_up_with(&hosted.group).await?;
+        let database = hosted.group.catalog.find(name.as_str());
+        match database.filter(|it| request.database_id.is_none_or(|id| id == it.id)) {
+            Some(database) => Ok((hosted, database)),
+            None => Err(failed(&hosted, LifecycleError::NotFound(name.to_string()))),
+        }
+    }
+
+    fn record(&self, name: &DatabaseName, id: OperationId) -> Option<(Arc<Hosted>, Arc<MoveRecord>)> {
+        let records = self.node.hosted().into_iter().filter_map(|hosted| {
+            let record = hosted.group.catalog.moves.get(id)?;
+            (record.name == *name).then_some((hosted, record))
+        });
+        records.min_by_key(|(_, record)| record.side != Side::Source)
+    }
+
+    fn started_before(
+        &self,
+        name: &DatabaseName,
+        id: OperationId,
+        request: &StartMove,
+    ) -> Option<Result<Operation, Error>> {
+        self.node.groups.all().iter().find_map(|group| {
+            let record = group
+                .catalog
+                .moves
+                .get(id)
+                .filter(|record| record.side == Side::Source)?;
+            let message = || format!("operation {id} is another move; choose a new operation id");
+            Some(
+                match record.name == *name && record.peer == request.target_group {
+                    true => Ok(record.describe(&group.name)),
+                    false => Err(Error::new(Code::MoveRefused, message())),
+                },
+            )
+        })
+    }
+}
+
+/// Where the source forwards requests, after checking that it could.
+fn endpoint(request: &StartMove) -> Result<Option<Endpoint>, Error> {
+    let invalid = |field: &str, why| Error::new(Code::InvalidRequest, format!("{field}: {why}"));
+    let trust = request
+        .target_ca
+        .as_ref()
+        .map(|pem| Trust::with_pem(pem.as_bytes()));
+    let trust = trust.transpose().map_err(|why| invalid("target_ca", why))?;
+    let Some(url) = &request.target_url else {
+        return Ok(None);
+    };
+    Relay::<Body>::new(url, &trust.unwrap_or_default()).map_err(|why| invalid("target_url", why))?;
+    Ok(Some(Endpoint {
+        url: url.trim_end_matches('/').to_owned(),
+        ca: request.target_ca.clone(),
+    }))
+}
+
+fn shortened(mut reason: String) -> String {
+    reason.truncate(reason.floor_char_boundary(REASON_BYTES_MAX));
+    reason
+}
+
+fn failed(hosted: &Hosted, why: impl Into<LifecycleError>) -> Error {
+    Error::in_group(&hosted.group.name, why.into())
+}
+
+fn refused(name: &DatabaseName, refusals: &[Refusal]) -> Error {
+    let message = format!("database \"{name}\" cannot be moved: {}", Refusal::join(refusals));
+    Error::new(Code::MoveRefused, message)
+}
+
+/// The error for a move that no group of this node has recorded.
+pub(crate) fn no_operation(name: &DatabaseName, id: OperationId) -> Error {
+    let message =
+        format!("database \"{name}\" has no operation {id}; `orion db operations {name}` lists them");
+    Error::new(Code::NotFound, message)
+}

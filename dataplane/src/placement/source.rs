@@ -1,0 +1,234 @@
+//! The steps of a move at the group that the database leaves.
+
+use super::driver::{Driver, StepError};
+use crate::auth::PublicKey;
+use crate::entry::{self, MoveStep, Offer, TokenKeys};
+use crate::group::Database;
+use crate::group::moves::{DATABASE_OBJECTS, MoveRecord, Stage};
+use crate::owner::{self, Answer, Cause};
+use bytes::Bytes;
+use orion_api::Version;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+use tokio::time::timeout;
+
+/// How long the source waits for the target's answer.
+const ANSWER: Duration = Duration::from_secs(if cfg!(test) { 3 } else { 30 });
+
+/// The fence waits until no more than this is left to flush, or for [`FLUSH_ROUNDS`] flushes.
+const LITTLE_BYTES: u64 = 256 << 10;
+
+/// A database that is written to as fast as it is flushed never gets down to [`LITTLE_BYTES`].
+const FLUSH_ROUNDS: usize = 4;
+
+/// The materializer forgets a request while it pauses after a failure, so the request is repeated.
+const ASK_AGAIN: Duration = Duration::from_millis(100);
+
+impl Driver {
+    pub(super) async fn prepare_and_fence(&self, record: &MoveRecord) -> Result<(), StepError> {
+        fail::fail_point!("move::after_begin");
+        let database = self.departing(record)?;
+        self.wait_until_archived(record).await;
+        if let Err(reason) = self.await_acceptance(record).await? {
+            return self.abort(record, reason).await;
+        }
+        for _ in 0..FLUSH_ROUNDS {
+            if !self.flush(&database).await {
+                return self.abort(record, Database::STUCK.to_owned()).await;
+            }
+            if database.published.load().overlay_bytes <= LITTLE_BYTES {
+                break;
+            }
+        }
+        let fence = entry::Fence {
+            object: self.manifest_object(&database),
+        };
+        let handle = self
+            .placement
+            .node
+            .databases
+            .open(Arc::clone(self.group()), &database);
+        let _lock = handle.lock_writes(record.drain_timeout).await?;
+        fail::fail_point!("move::before_fence");
+        self.log(record, MoveStep::Fence(fence)).await
+    }
+
+    pub(super) async fn flush_and_release(&self, record: &MoveRecord) -> Result<(), StepError> {
+        fail::fail_point!("move::after_fence");
+        if !self.flush(&*self.departing(record)?).await {
+            return self.abort(record, Database::STUCK.to_owned()).await;
+        }
+        fail::fail_point!("move::before_release");
+        self.log(record, MoveStep::Release(())).await
+    }
+
+    pub(super) async fn offer_and_settle(&self, record: &MoveRecord) -> Result<(), StepError> {
+        fail::fail_point!("move::after_release");
+        let chains = &self.hosted.chains;
+        if self.target_keys.get().is_none() && self.was_purged(record).await? {
+            return self.log(record, MoveStep::Complete(())).await;
+        }
+        // INVARIANT: the offer is written also before a cancel claims the epoch. A recovery attaches from it.
+        let offer = self.offer.get_or_try_init(|| self.put_offer(record)).await?;
+        fail::fail_point!("move::after_offer");
+        self.wake_peer();
+        let owner = match record.abort {
+            None => {
+                self.poll(|| chains.owner_in(record.database, record.epoch.next()))
+                    .await?
+            }
+            Some(_) => self.claim(record, offer, Cause::Cancelled).await?,
+        };
+        if self.has_won(&owner) {
+            fail::fail_point!("move::after_cancel_claim");
+            self.log(record, MoveStep::Attach(Box::new(offer.clone()))).await
+        } else if owner.group == record.peer {
+            fail::fail_point!("move::before_complete");
+            self.log(record, MoveStep::Complete(())).await
+        } else {
+            // Only a recovery of this very group claims the epoch outside of the move.
+            self.group().retire_as_recovered();
+            Err(StepError::State(
+                "the group was recovered while the move was running",
+            ))
+        }
+    }
+
+    /// After an abort before the release, tells a target on other servers not to wait.
+    pub(super) async fn withdraw(&self, record: &MoveRecord) {
+        let Some(abort) = record.abort.as_ref().filter(|_| record.stage == Stage::Aborted) else {
+            return;
+        };
+        let is_unchanged = self.departing(record).is_ok_and(|database| database.is_owned());
+        if is_unchanged
+            && record.endpoint.is_some()
+            && let Err(error) = self.mailbox.withdraw(&abort.reason).await
+        {
+            tracing::warn!(operation = %record.id, %error, "the target will keep its reservation until the move's timeout");
+        }
+    }
+
+    fn departing(&self, record: &MoveRecord) -> Result<Arc<Database>, StepError> {
+        let database = self.group().catalog.get(record.database);
+        let database = database.filter(|database| database.epoch == record.epoch);
+        database.ok_or(StepError::State("the catalog has no such database"))
+    }
+
+    /// Whether the target has taken the database, dropped it and purged it while this group was down.
+    async fn was_purged(&self, record: &MoveRecord) -> Result<bool, owner::Error> {
+        let chains = &self.hosted.chains;
+        let is_gone = chains.current(record.database).await?.is_none();
+        Ok(is_gone && chains.was_released(&record.name, record.database).await?)
+    }
+
+    /// The inner error is why the move must be given up.
+    async fn await_acceptance(&self, record: &MoveRecord) -> Result<Result<(), String>, StepError> {
+        let target = &record.peer;
+        let Ok(answer) = timeout(ANSWER, self.poll(|| self.mailbox.answer())).await else {
+            return Ok(Err(format!(
+                "group \"{target}\" did not answer within {ANSWER:?}; it has no leader, was not told of the \
+                 move, or uses another object-store root"
+            )));
+        };
+        Ok(match answer? {
+            Answer::Accepted { group, token_keys } if group == target.as_str() => {
+                self.target_keys.get_or_init(async || token_keys).await;
+                Ok(())
+            }
+            Answer::Accepted { group, .. } => {
+                Err(format!("group \"{group}\" answered in place of \"{target}\""))
+            }
+            Answer::Refused(reason) => Err(reason),
+        })
+    }
+
+    /// Waits until the base has every commit so far. False if the base is damaged.
+    async fn flush(&self, database: &Database) -> bool {
+        let wanted = database.published.load().version;
+        let is_stored = || {
+            database
+                .published
+                .load()
+                .checkpoint
+                .as_ref()
+                .map_or(Version(0), |at| at.version)
+                >= wanted
+        };
+        while !is_stored() {
+            if database.is_stuck.load(Ordering::Relaxed) {
+                return false;
+            }
+            self.group().catalog.ask_for_materialization(database.id);
+            let _ = timeout(ASK_AGAIN, self.group().wait_applied(is_stored)).await;
+        }
+        true
+    }
+
+    /// The name of the manifest object whose status names this database.
+    fn manifest_object(&self, database: &Database) -> Option<String> {
+        let id = database.id.to_string();
+        let finder = memchr::memmem::Finder::new(&id);
+        let is_its = |json: &[u8]| {
+            let object = serde_json::from_slice::<serde_json::Value>(json);
+            object.is_ok_and(|object| object["status"]["databaseId"] == *id)
+        };
+        let mut objects = self.group().catalog.objects.of_kind(DATABASE_OBJECTS).into_iter();
+        let object = objects.find(|object| finder.find(&object.json).is_some() && is_its(&object.json))?;
+        Some(object.key.name.clone())
+    }
+
+    async fn put_offer(&self, record: &MoveRecord) -> Result<Offer, StepError> {
+        let database = self.departing(record)?;
+        let read_keys = async || match self.mailbox.answer().await? {
+            Some(Answer::Accepted { token_keys, .. }) => Ok::<_, StepError>(token_keys),
+            _ => Ok(Vec::new()),
+        };
+        let of_target = self.target_keys.get_or_try_init(read_keys).await?;
+        // Groups of one server have the same keys, even if its nodes are half-way through a rotation.
+        let of_source = match self.placement.node.groups.get(&record.peer) {
+            Some(_) => Vec::new(),
+            None => self.placement.auth.public_keys().unwrap_or_default(),
+        };
+        let keys = keys_at_target(database.token_keys.load().as_deref(), &of_source, of_target);
+        let offer = self.group().catalog.offer(record, &database, keys);
+        let offer = offer.ok_or(StepError::State("the group has no secret yet"))?;
+        // A merge here would compete with the next owner's. This must not be cancelled, so it gets a task.
+        let bases = Arc::clone(&self.group().pages.bases);
+        tokio::spawn(async move { bases.end_merge(database.id).await });
+        Ok(self.mailbox.put_offer(offer).await?)
+    }
+}
+
+/// The token keys that keep every token valid that was valid for the database at the source.
+///
+/// The source group's keys become keys of the database, which gives them no rights on anything else at the
+/// target. Keys that the target group has itself are left out, so that its own rotation can revoke them.
+pub(super) fn keys_at_target(
+    own: Option<&TokenKeys>,
+    source: &[String],
+    target: &[String],
+) -> Option<TokenKeys> {
+    if source.is_empty() || own.is_some_and(|own| !own.with_group) {
+        return own.cloned();
+    }
+    let decode = |keys: &[String]| -> Vec<Bytes> {
+        let keys = keys.iter().filter_map(|key| PublicKey::parse(key).ok());
+        keys.map(|key| Bytes::copy_from_slice(key.as_bytes())).collect()
+    };
+    let target = decode(target);
+    let mut keys = Vec::new();
+    for key in own
+        .into_iter()
+        .flat_map(|own| own.own.clone())
+        .chain(decode(source))
+    {
+        if !keys.contains(&key) && !target.contains(&key) {
+            keys.push(key);
+        }
+    }
+    (!keys.is_empty()).then_some(TokenKeys {
+        own: keys,
+        with_group: true,
+    })
+}
