@@ -86,14 +86,14 @@ async fn fill(session: &mut Session, name: &str) -> anyhow::Result<()> {
 }
 
 /// The S3 server's process.
-struct ObjectStore {
+pub(super) struct ObjectStore {
     process: std::process::Child,
     /// Endpoint, bucket, key, secret.
     words: [String; 4],
 }
 
 impl ObjectStore {
-    fn start(program: &Path) -> anyhow::Result<ObjectStore> {
+    pub(super) fn start(program: &Path) -> anyhow::Result<ObjectStore> {
         let mut process = Command::new(program)
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
@@ -115,14 +115,19 @@ impl ObjectStore {
 
     /// What a server's configuration says about it; everything is materialized at once.
     fn config(&self) -> String {
+        self.section() + "materialize:\n  flush_bytes: 65536\n  age_seconds: 1\n"
+    }
+
+    /// The section `object_store` of a server's configuration.
+    pub(super) fn section(&self) -> String {
         let [endpoint, bucket, ..] = &self.words;
         format!(
             "object_store:\n  url: s3://{bucket}/bench\n  endpoint: {endpoint}\n  path_style: true\n  \
-             allow_http: true\nmaterialize:\n  flush_bytes: 65536\n  age_seconds: 1\n"
+             allow_http: true\n"
         )
     }
 
-    fn keys(&self) -> [(&'static str, String); 2] {
+    pub(super) fn keys(&self) -> [(&'static str, String); 2] {
         let [.., key, secret] = &self.words;
         [
             ("AWS_ACCESS_KEY_ID", key.clone()),

@@ -8,6 +8,7 @@ mod cold;
 mod hostile;
 mod line;
 mod memory;
+mod moves;
 mod nodes;
 mod replicated;
 mod speed;
@@ -39,10 +40,10 @@ pub(crate) struct SuiteOptions {
     /// The server's binary; this one if not given.
     #[arg(long)]
     binary: Option<PathBuf>,
-    /// Program that serves S3 for reads of cold databases and says where (the example `s3-server`).
+    /// Program that serves S3 for cold reads and moves, and says where (the example `s3-server`).
     #[arg(long)]
     s3_server: Option<PathBuf>,
-    /// Parts to measure: speed, databases, cold, start, memory, nodes, idle-nodes, new-member; all if not given.
+    /// Parts to measure: speed, databases, cold, start, memory, nodes, idle-nodes, new-member, moves; all if not given.
     #[arg(long, value_delimiter = ',')]
     only: Vec<Part>,
 }
@@ -58,6 +59,7 @@ enum Part {
     Nodes,
     IdleNodes,
     NewMember,
+    Moves,
 }
 
 /// Measures a part.
@@ -83,7 +85,7 @@ pub(crate) fn run(options: &SuiteOptions, out: &mut impl Write) -> anyhow::Resul
         "Disk: 4 KiB append + fdatasync p50 {:.3} ms, p99 {:.3} ms. {} s each, after {} s of warm-up.\n",
         disk.p50_ms, disk.p99_ms, options.duration, options.warm_up
     )?;
-    let parts: [(Part, Measure); 8] = [
+    let parts: [(Part, Measure); 9] = [
         (Part::Speed, speed::one_database),
         (Part::Databases, speed::many_databases),
         (Part::Cold, cold::measure),
@@ -92,6 +94,7 @@ pub(crate) fn run(options: &SuiteOptions, out: &mut impl Write) -> anyhow::Resul
         (Part::Nodes, replicated::measure),
         (Part::IdleNodes, replicated::idle),
         (Part::NewMember, replicated::new_member),
+        (Part::Moves, moves::measure),
     ];
     let mut table = Vec::new();
     for (part, measure) in parts {
