@@ -548,7 +548,9 @@ impl Recovery {
         };
         let header = self.bases().header(&from).await?;
         Ok(Arc::new(match from.version > snapshot.version {
-            true => Snapshot::at_checkpoint(Arc::new(from), &header, snapshot.expiries.clone()),
+            true => {
+                Snapshot::at_checkpoint(snapshot.epoch, Arc::new(from), &header, snapshot.expiries.clone())
+            }
             false => snapshot.materialized(Arc::new(from), header.extent.page_count, 0),
         }))
     }
@@ -591,7 +593,7 @@ impl Recovery {
         };
         let header = self.bases().header(&checkpoint).await?;
         let expiries = database.published.load().expiries.clone();
-        let snapshot = Snapshot::at_checkpoint(Arc::new(checkpoint), &header, expiries);
+        let snapshot = Snapshot::at_checkpoint(owner.epoch, Arc::new(checkpoint), &header, expiries);
         Ok(database.in_epoch(owner.epoch, snapshot))
     }
 

@@ -105,6 +105,14 @@ impl Databases {
                 ..Error::moving()
             };
         }
+        // Not `Unavailable`, after which a request by host name would go on to the default database.
+        if self.groups.lacks_created() {
+            let message = "this node is still starting a group that may have the database; nothing was done";
+            return Error {
+                message: message.to_owned(),
+                ..Error::moving()
+            };
+        }
         if let Err(error) = self.check_joined() {
             return error;
         }
@@ -120,7 +128,7 @@ impl Databases {
     /// Who is not in all of its groups yet knows neither all databases nor all of their keys.
     pub fn check_joined(&self) -> Result<(), Error> {
         let groups = self.groups.all();
-        if groups.iter().all(|group| group.catalog.secret().is_known()) && !self.groups.lacks_created() {
+        if groups.iter().all(|group| group.catalog.secret().is_known()) {
             return Ok(());
         }
         let message = "this node is not in its group yet; try another one";

@@ -165,7 +165,12 @@ impl Stream {
         let goes_on = session
             .as_ref()
             .is_some_and(|session| goes_on(&session.connection));
-        if let Some(error) = unconfirmed.as_ref().filter(|_| !goes_on) {
+        // A client takes a failed close for a failure of its COMMIT, so a move does not refuse a unit without SQL.
+        let is_harmless = unconfirmed
+            .as_ref()
+            .is_some_and(|error| error.code == Code::Fenced)
+            && !has_statements(&work);
+        if let Some(error) = unconfirmed.as_ref().filter(|_| !goes_on && !is_harmless) {
             self.put_back(session);
             return Err(self.bound(error.clone()));
         }
@@ -480,6 +485,12 @@ impl Drop for Stream {
             None => {}
         }
     }
+}
+
+fn has_statements(work: &impl Work) -> bool {
+    let mut has_any = false;
+    work.statements(&mut |_| has_any = true);
+    has_any
 }
 
 /// Whether the stream goes on, though a statement did not get the turn. Who is told to try again does so in what it takes for its

@@ -153,7 +153,14 @@ impl<T: Target> Service<T> {
             let plan = Plan::new(request.requests, &mut Texts::default());
             return self.look(database, request.baton.as_deref(), plan).await;
         }
-        let (lease, mut stream) = self.stream(database, request.baton.as_deref(), options).await?;
+        let only_closes = matches!(request.requests[..], [hrana::Request::Close]);
+        let (lease, mut stream) = match self.stream(database, request.baton.as_deref(), options).await {
+            // The stream stayed behind in the group that the database came from, and has ended there.
+            Err(StreamError::Elsewhere(node)) if only_closes && !database.is_in_group(node) => {
+                self.lend(database, None)?
+            }
+            lent => lent?,
+        };
         let holds_nothing = stream.texts.is_empty() && stream.connection.is_none();
         if stream.texts.is_empty() && matches!(request.requests.last(), Some(hrana::Request::Close)) {
             // As clients send a batch. What open streams have stored is no reason to refuse its texts.

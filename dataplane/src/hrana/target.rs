@@ -5,7 +5,7 @@ use crate::entry::TokenKeys;
 use crate::secret::Secret;
 use futures::future::BoxFuture;
 use orion_api::hrana::ReadPolicy;
-use orion_api::{Code, DatabaseId};
+use orion_api::{Code, DatabaseId, NodeId};
 use std::future::Future;
 use std::sync::Arc;
 
@@ -29,6 +29,10 @@ pub trait Target: Clone + Send + Sync + 'static {
     /// Who knows the newest of its keys, if that is not this node.
     fn leader_elsewhere(&self) -> Option<Elsewhere>;
 
+    /// Whether a node is a member of its group.
+    fn is_in_group(&self, _node: NodeId) -> bool {
+        true
+    }
     /// Charges it for a body or for results of so many bytes, and waits if it has had more than its part.
     fn pay_for(&self, bytes: u64) -> impl Future<Output = ()> + Send;
 
@@ -98,6 +102,10 @@ impl Target for Arc<database::Database> {
 
     fn leader_elsewhere(&self) -> Option<Elsewhere> {
         database::Database::leader_elsewhere(self)
+    }
+
+    fn is_in_group(&self, node: NodeId) -> bool {
+        database::Database::is_in_group(self, node)
     }
 
     fn pay_for(&self, bytes: u64) -> impl Future<Output = ()> + Send {

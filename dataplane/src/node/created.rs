@@ -4,7 +4,7 @@
 use super::{Hosted, LifecycleError, Node, Options};
 use crate::causes;
 use crate::owner::Incarnation;
-use orion_api::admin::{CreateGroup, GroupPlacement, MOVE_FORMAT, Role};
+use orion_api::admin::{CreateGroup, GroupPlacement, MOVE_FORMAT, MemberSettings, Role};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
@@ -44,6 +44,13 @@ impl Node {
         let mut roles = request.members.values().map(|member| member.role);
         if !request.members.is_empty() && !roles.any(|role| role == Role::Voter) {
             return refuse("none of its members is a voter");
+        }
+        // A group that cannot elect a leader makes every node unready, and cannot be ended.
+        let reachable = home.group.reachable();
+        let is_missing =
+            |(node, it): &(&_, &MemberSettings)| it.role == Role::Voter && !reachable.contains(*node);
+        if let Some((node, _)) = request.members.iter().find(is_missing) {
+            return refuse(&format!("its voter {node} does not answer"));
         }
         if request.standby_targets.contains(name) {
             return refuse("it cannot be its own standby target");

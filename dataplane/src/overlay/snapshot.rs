@@ -109,8 +109,10 @@ impl Snapshot {
         }
     }
 
-    /// What a checkpoint holds, and nothing else.
+    /// What a checkpoint holds, and nothing else, for the owner of `epoch`. After a move that is later than
+    /// the checkpoint's own epoch, which only names the base.
     pub(crate) fn at_checkpoint(
+        epoch: Epoch,
         checkpoint: Arc<Checkpoint>,
         header: &Header,
         expiries: Expiries,
@@ -124,7 +126,7 @@ impl Snapshot {
             base_page_count: header.extent.page_count,
             expiries,
             checkpoint: Some(Arc::clone(&checkpoint)),
-            ..Snapshot::empty(checkpoint.database, checkpoint.epoch)
+            ..Snapshot::empty(checkpoint.database, epoch)
         }
     }
 

@@ -4,7 +4,7 @@
 //! |---|---|---|
 //! | `answer` | target | It expects the database, or refuses it. Reading this proves that the root is shared. |
 //! | `offer` | source | It has released the database. This is the state that the next owner starts from. |
-//! | `withdrawn` | source | It gave up before the release. Without this the target waits for its timeout. |
+//! | `withdrawn` | either | It has given up, so the other group need not wait for its own deadline. |
 //!
 //! None of them decides who owns the database. Only the owner chain does.
 
@@ -73,12 +73,12 @@ impl Mailbox {
         text.map(|text| self.decode_offer(&text)).transpose()
     }
 
-    /// Tells the target that no offer will come.
+    /// Tells the other group that this one has given up.
     pub(crate) async fn withdraw(&self, reason: &str) -> Result<(), Error> {
         self.put("withdrawn", &reason.to_owned()).await.map(drop)
     }
 
-    /// Why the source withdrew, if it did.
+    /// Why one of the groups gave up, if one did.
     pub(crate) async fn withdrawal(&self) -> Result<Option<String>, Error> {
         self.get("withdrawn").await
     }

@@ -24,7 +24,7 @@ pub(super) const PAUSE_MAX: Duration = Duration::from_secs(if cfg!(test) { 3 } e
 const RETRY: [Duration; 2] = [Duration::from_millis(50), Duration::from_secs(2)];
 
 /// The shortest and the longest pause between two reads of an object that the other group is to write.
-const POLL: [Duration; 2] = [Duration::from_millis(10), Duration::from_millis(100)];
+const POLL: [Duration; 2] = [Duration::from_millis(10), Duration::from_secs(1)];
 
 /// So many moves poll at the full rate. More share it.
 const POLLERS: usize = 4;
@@ -171,6 +171,7 @@ impl Driver {
 
     async fn finish(&self, record: &MoveRecord) {
         self.wake_peer();
+        withdraw(&self.hosted, record).await;
         if record.side == Side::Target {
             fail::fail_point!("move::after_attach");
             return;
@@ -186,7 +187,6 @@ impl Driver {
             reason = operation.reason,
             "a move has ended"
         );
-        self.withdraw(record).await;
     }
 
     pub(super) async fn log(&self, record: &MoveRecord, step: MoveStep) -> Result<(), StepError> {
@@ -218,7 +218,9 @@ impl Driver {
                 return Ok(found);
             }
             let crowd = self.group().catalog.moves.running().len().div_ceil(POLLERS);
-            let pause = (began.elapsed() / 100).clamp(POLL[0], POLL[1]) * crowd.max(1) as u32;
+            let pause = (began.elapsed() / 100)
+                .max(POLL[0] * crowd.max(1) as u32)
+                .min(POLL[1]);
             let _ = timeout(pause, signal.changed()).await;
         }
     }
@@ -233,7 +235,7 @@ impl Driver {
         while self.hosted.is_archived && group.archived_below() <= record.index {
             group.assent.wake_archiver();
             sleep(pause).await;
-            pause = (pause * 2).min(POLL[1]);
+            pause = (pause * 2).min(RETRY[0]);
         }
     }
 
@@ -269,6 +271,26 @@ impl Driver {
     pub(super) fn has_won(&self, owner: &Owner) -> bool {
         let group = self.group();
         (owner.operation, &owner.group) == (self.id, &group.name) && owner.incarnation <= group.incarnation
+    }
+}
+
+/// Tells the other group of a move that this one has given up. Without that, its own deadline ends the move.
+pub(super) async fn withdraw(hosted: &Hosted, record: &MoveRecord) {
+    let Some(abort) = record.abort.as_ref().filter(|_| record.stage == Stage::Aborted) else {
+        return;
+    };
+    let tell = async {
+        // Once the database has another epoch the other group sees that, and after a purge nothing may be left.
+        let owner = hosted.chains.current(record.database).await?;
+        if owner.is_some_and(|owner| owner.epoch == record.epoch) {
+            let mailbox = hosted.chains.mailbox(record.database, record.epoch, record.id);
+            mailbox.withdraw(&abort.reason).await?;
+        }
+        Ok::<_, owner::Error>(())
+    };
+    if let Err(error) = tell.await {
+        let error = causes::text(&error);
+        tracing::warn!(operation = %record.id, error, "the other group was not told that the move has ended");
     }
 }
 

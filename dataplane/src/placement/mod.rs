@@ -196,6 +196,9 @@ impl Placement {
             }
         }
         let record = hosted.group.catalog.moves.get(id).unwrap_or(record);
+        // A move that waits behind `concurrent_moves` others has no task that would do this.
+        let (of_task, ended) = (Arc::clone(&hosted), Arc::clone(&record));
+        tokio::spawn(async move { driver::withdraw(&of_task, &ended).await });
         let message = match (record.side, record.stage) {
             (_, Stage::Completed) => "it has completed; start another move to bring the database back",
             (Side::Target, Stage::Switching) => "the target is claiming the database; ask its source group",

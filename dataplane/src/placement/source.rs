@@ -4,14 +4,14 @@ use super::driver::{Driver, StepError};
 use crate::auth::PublicKey;
 use crate::entry::{self, MoveStep, Offer, TokenKeys};
 use crate::group::Database;
-use crate::group::moves::{DATABASE_OBJECTS, MoveRecord, Stage};
+use crate::group::moves::{DATABASE_OBJECTS, MoveRecord};
 use crate::owner::{self, Answer, Cause};
 use bytes::Bytes;
 use orion_api::Version;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 /// How long the source waits for the target's answer.
 const ANSWER: Duration = Duration::from_secs(if cfg!(test) { 3 } else { 30 });
@@ -21,6 +21,9 @@ const LITTLE_BYTES: u64 = 256 << 10;
 
 /// A database that is written to as fast as it is flushed never gets down to [`LITTLE_BYTES`].
 const FLUSH_ROUNDS: usize = 4;
+
+/// How often a source that has released the database checks whether the target has given up.
+const CHECK_TARGET: Duration = Duration::from_millis(250);
 
 /// The materializer forgets a request while it pauses after a failure, so the request is repeated.
 const ASK_AGAIN: Duration = Duration::from_millis(100);
@@ -44,6 +47,9 @@ impl Driver {
         let fence = entry::Fence {
             object: self.manifest_object(&database),
         };
+        if let Some(reason) = self.mailbox.withdrawal().await? {
+            return self.abort(record, reason).await;
+        }
         let handle = self
             .placement
             .node
@@ -74,10 +80,10 @@ impl Driver {
         fail::fail_point!("move::after_offer");
         self.wake_peer();
         let owner = match record.abort {
-            None => {
-                self.poll(|| chains.owner_in(record.database, record.epoch.next()))
-                    .await?
-            }
+            None => tokio::select! {
+                owner = self.poll(|| chains.owner_in(record.database, record.epoch.next())) => owner?,
+                reason = self.target_withdrew() => return self.abort(record, reason?).await,
+            },
             Some(_) => self.claim(record, offer, Cause::Cancelled).await?,
         };
         if self.has_won(&owner) {
@@ -95,17 +101,12 @@ impl Driver {
         }
     }
 
-    /// After an abort before the release, tells a target on other servers not to wait.
-    pub(super) async fn withdraw(&self, record: &MoveRecord) {
-        let Some(abort) = record.abort.as_ref().filter(|_| record.stage == Stage::Aborted) else {
-            return;
-        };
-        let is_unchanged = self.departing(record).is_ok_and(|database| database.is_owned());
-        if is_unchanged
-            && record.endpoint.is_some()
-            && let Err(error) = self.mailbox.withdraw(&abort.reason).await
-        {
-            tracing::warn!(operation = %record.id, %error, "the target will keep its reservation until the move's timeout");
+    async fn target_withdrew(&self) -> Result<String, owner::Error> {
+        loop {
+            sleep(CHECK_TARGET).await;
+            if let Some(reason) = self.mailbox.withdrawal().await? {
+                return Ok(reason);
+            }
         }
     }
 

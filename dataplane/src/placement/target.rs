@@ -11,10 +11,10 @@ use orion_api::Code;
 use orion_api::admin::Arrival;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
-/// How often the target checks whether the source has given up.
-const CHECK_SOURCE: Duration = Duration::from_secs(1);
+/// The first and the longest pause between two checks whether the source has given up.
+const CHECK_SOURCE: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(10)];
 
 /// The pause before a move is accepted again after an error.
 const RETRY_AFTER: Duration = Duration::from_millis(500);
@@ -107,8 +107,9 @@ impl Driver {
                 .map(|abort| abort.reason.clone())
                 .unwrap_or_default());
         }
+        let began = Instant::now();
         loop {
-            sleep(CHECK_SOURCE).await;
+            sleep((began.elapsed() / 10).clamp(CHECK_SOURCE[0], CHECK_SOURCE[1])).await;
             let owner = self.hosted.chains.current(record.database);
             let (withdrawal, owner) = tokio::try_join!(self.mailbox.withdrawal(), owner)?;
             if let Some(reason) = withdrawal {

@@ -357,3 +357,60 @@ fn the_keys_of_the_source_group_travel_only_where_they_counted() {
         Some(keys(&[&b], true))
     );
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_moved_database_is_recovered_from_a_checkpoint_that_is_newer_than_the_archive() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let (source, target, id) = planned(dir.path()).await;
+    until_claim(&source, &target, id).await;
+    target.step(id).await;
+    let group = Arc::clone(&target.node.home.group);
+    let attached = group.metrics().last_log_index.expect("entries");
+    let is_archived = || {
+        group.assent.wake_archiver();
+        group.archived_below() > attached
+    };
+    until("the attach is archived", is_archived).await;
+    let before_insert = target.archive();
+    target.insert().await;
+    let database = group.catalog.find("app").expect("there");
+    group.catalog.ask_for_materialization(database.id);
+    until("it is materialized", || {
+        database.published.load().changed_since.is_none()
+    })
+    .await;
+
+    let target = target
+        .lose_disk_and_recover(dir.path(), Some(&before_insert))
+        .await;
+    assert_eq!(target.rows().await, Value::Integer(2));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_source_does_not_fence_for_a_target_that_has_cancelled() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let (source, target, id) = planned(dir.path()).await;
+    let mailbox = source
+        .node
+        .home
+        .chains
+        .mailbox(source.record(id).database, Epoch(1), id);
+    target.run();
+    while mailbox.answer().await.expect("read").is_none() {
+        tokio::time::sleep(std::time::Duration::from_millis(5)).await;
+    }
+    target
+        .placement
+        .cancel(&app(), id, Some("full soon".into()))
+        .await
+        .expect("cancelled");
+    while mailbox.withdrawal().await.expect("read").is_none() {
+        tokio::time::sleep(std::time::Duration::from_millis(5)).await;
+    }
+    source.run();
+    let ended = source.ended(id).await;
+    assert_eq!(
+        (ended.reason.as_deref(), ended.pause_ms),
+        (Some("full soon"), None)
+    );
+}

@@ -169,6 +169,7 @@ impl Shared {
             token_keys: TokenKeys::default(),
             read_policy: ReadPolicy::Strong,
             dropped_retention_ms: Some(7 * 24 * 3_600_000),
+            operation: None,
             endpoint: None,
         };
         self.keys.insert(key, id);
@@ -201,6 +202,8 @@ impl Shared {
             troubles: self.troubles.clone(),
             token_keys: self.token_keys.get(&own).cloned(),
             ended: self.has_ended,
+            placement: None,
+            drain: None,
         }
     }
 

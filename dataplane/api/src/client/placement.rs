@@ -5,7 +5,7 @@ use crate::admin::{
     Arrival, ArrivalCheck, CancelOperation, ChangePlacement, CreateGroup, Group, MemberSettings, MovePlan,
     Operation, OperationId, OperationList, Refusal, RefusalReason, RepairOperation, StartMove,
 };
-use crate::{Code, DatabaseName, GroupName, NodeId};
+use crate::{Code, DatabaseName, GroupName, Kind, NodeId};
 use http::{HeaderMap, Method};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -66,6 +66,15 @@ impl Client {
             ..request.clone()
         };
         let started = self.call(Method::PUT, &path_of(name, operation), &request).await;
+        if let (Some(target), Err(error)) = (target, &started)
+            && matches!(error.kind(), Kind::Conflict | Kind::NotFound | Kind::Forbidden)
+        {
+            let reason = Some(error.to_string());
+            // If this fails too, the target frees the room at the move's timeout.
+            let _ = target
+                .cancel_operation(name, operation, &CancelOperation { reason })
+                .await;
+        }
         started.map(|operation| Started::Recorded(Box::new(operation)))
     }
 

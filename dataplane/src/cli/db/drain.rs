@@ -82,19 +82,24 @@ pub(super) async fn run(
         })?;
     }
     if !options.stop && !options.no_wait {
-        group = wait(client, &options.name).await?;
+        group = wait(client, &group).await?;
     } else if let Some(waiting) = group.drain.as_ref().and_then(|status| status.waiting.as_ref()) {
         eprintln!("The drain waits: {waiting}.");
     }
     format.print(&group, |group| groups(std::slice::from_ref(group)), out)
 }
 
-async fn wait(client: &Client, name: &GroupName) -> anyhow::Result<Group> {
+async fn wait(client: &Client, started: &Group) -> anyhow::Result<Group> {
+    let name = &started.name;
     let mut shown = DrainStatus::default();
     loop {
         tokio::time::sleep(POLL * 4).await;
         let group = moves::patiently(|| client.get_group(name)).await?;
         let Some(status) = group.drain.clone() else {
+            if group.applied_index < started.last_log_index {
+                // This member has not applied the start of the drain yet.
+                continue;
+            }
             bail!("the drain of group \"{name}\" was stopped by another request");
         };
         if status.remaining == 0 {

@@ -240,6 +240,11 @@ impl Database {
         (!self.is_led_here()).then(|| Elsewhere::Leader(self.group.name.clone()))
     }
 
+    /// Whether a node is a member of its group.
+    pub fn is_in_group(&self, node: orion_api::NodeId) -> bool {
+        self.group.is_member(node)
+    }
+
     fn is_led_here(&self) -> bool {
         self.group.serves() || self.tables.get().is_some()
     }

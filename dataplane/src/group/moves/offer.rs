@@ -88,15 +88,15 @@ impl Database {
             Side::Target => offer.target_token_keys.clone(),
         });
         if offer.version > 0 {
-            let mut snapshot = offered_snapshot(offer, id)?;
-            snapshot.epoch = epoch;
-            database.published.store(Arc::new(snapshot));
+            database
+                .published
+                .store(Arc::new(offered_snapshot(offer, id, epoch)?));
         }
         Some(database)
     }
 }
 
-fn offered_snapshot(offer: &Offer, database: DatabaseId) -> Option<Snapshot> {
+fn offered_snapshot(offer: &Offer, database: DatabaseId, owning: Epoch) -> Option<Snapshot> {
     let (epoch, version) = (Epoch(offer.base_epoch), Version(offer.version));
     let checkpoint = Checkpoint {
         database,
@@ -118,5 +118,10 @@ fn offered_snapshot(offer: &Offer, database: DatabaseId) -> Option<Snapshot> {
     for (at_ms, count) in &offer.expiries {
         expiries.add(*at_ms, *count);
     }
-    Some(Snapshot::at_checkpoint(Arc::new(checkpoint), &header, expiries))
+    Some(Snapshot::at_checkpoint(
+        owning,
+        Arc::new(checkpoint),
+        &header,
+        expiries,
+    ))
 }

@@ -203,6 +203,7 @@ async fn a_move_waits_for_a_transaction_and_rolls_back_one_that_outlasts_the_dra
         ended(&server.client, &operation).await.status,
         OperationStatus::Completed
     );
+    patient.close().await.expect("a close after the move succeeds");
 
     let mut slow = app.stream();
     slow.sequence("BEGIN; INSERT INTO t VALUES (100)")

@@ -127,7 +127,13 @@ async fn the_keys_of_the_source_open_nothing_else_at_the_target() {
     let (us, eu) = tokio::join!(Site::start(dir.path(), "us"), Site::start(dir.path(), "eu"));
     us.create("app").await;
     eu.create("other").await;
+    let mut stream = us.database("app", &us.token_for("app")).stream();
+    stream
+        .sequence("BEGIN; CREATE TABLE t (x); COMMIT")
+        .await
+        .expect("committed");
     us.move_to(&eu).await;
+    stream.close().await.expect("a close after the move succeeds");
 
     for site in [&us, &eu] {
         assert_eq!(code_of(&site.database("app", &us.token_for("app"))).await, None);
