@@ -78,6 +78,8 @@ impl Node {
         let mut all = BTreeMap::new();
         for metrics in self.groups.all().iter().map(|group| group.metrics()) {
             let members = metrics.membership_config.membership().nodes();
+            // The founder of a new group reports its topology a few seconds after the start.
+            let members = members.filter(|(_, place)| !place.topology.is_empty());
             all.extend(members.map(|(id, place)| (NodeId(*id), place.topology.clone())));
         }
         all.insert(self.id(), self.options().topology.clone());

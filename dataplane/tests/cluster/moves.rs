@@ -429,11 +429,11 @@ async fn a_group_is_created_on_a_running_cluster_with_roles_and_priorities() {
     let found = at(&urls[1]).get_database(&database()).await.expect("there");
     assert_eq!(found.group, group(1));
     let views = [format!("{}/_orion/", urls[0])];
-    assert_eq!(
-        surely(&views, "SELECT * FROM placement_nodes WHERE region = 'north'")
+    let shows_all = async || {
+        let nodes = surely(&views, "SELECT * FROM placement_nodes WHERE region = 'north'")
             .await
-            .rows
-            .len(),
-        3
-    );
+            .rows;
+        (nodes.len() == 3).then_some(()).ok_or(nodes)
+    };
+    persistently("every node has reported its topology", shows_all).await;
 }

@@ -1,5 +1,6 @@
 //! The current server opens data that earlier releases wrote. `../formats/README.md` describes the archives.
 
+use crate::moves::{move_to, wait_for_format};
 use crate::running::{Running, config};
 use orion_api::Value;
 use orion_api::admin::{Database, DatabaseChecksum, DatabaseState};
@@ -19,6 +20,45 @@ async fn data_of_format_level_4_opens_and_takes_writes() {
     fixture.check_contents().await;
     fixture.check_group("shop", "default").await;
     fixture.check_group("paris", "eu").await;
+
+    let fixture = fixture.restart().await;
+    fixture.check_contents().await;
+    fixture.check_writes().await;
+    fixture.node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn databases_of_format_level_4_move_to_another_group() {
+    let fixture = Fixture::open(4).await;
+    for group in ["default", "eu"] {
+        wait_for_format(&fixture.node.client, group).await;
+    }
+    for name in ["shop", "limited", "fresh"] {
+        move_to(&fixture.node.client, name, "eu").await;
+    }
+    fixture.check_contents().await;
+
+    let fixture = fixture.restart().await;
+    fixture.check_group("shop", "eu").await;
+    fixture.check_contents().await;
+    fixture.check_writes().await;
+    fixture.node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn data_of_format_level_5_opens_and_takes_writes() {
+    let fixture = Fixture::open(5).await;
+    fixture.check_contents().await;
+    fixture.check_group("moved", "asia").await;
+    let visited = fixture.value("moved", "SELECT group_concat(name) FROM t").await;
+    assert_eq!(visited, Value::Text("default,eu,asia".into()));
+    let operations = fixture
+        .node
+        .client
+        .list_operations(&"moved".parse().expect("a name"))
+        .await;
+    assert_eq!(operations.expect("listed").operations.len(), 2);
+    move_to(&fixture.node.client, "moved", "default").await;
 
     let fixture = fixture.restart().await;
     fixture.check_contents().await;

@@ -120,6 +120,12 @@ impl Member {
         .await?;
         let companion = Companion {
             is_further: false,
+            role: if self.votes {
+                orion_api::admin::Role::Voter
+            } else {
+                orion_api::admin::Role::ReadReplica
+            },
+            topology: Default::default(),
             group: Arc::clone(&group),
             peers,
             chains: world.chains.clone(),

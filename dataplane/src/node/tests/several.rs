@@ -191,6 +191,7 @@ async fn who_was_removed_is_not_taken_in_again() {
             .clone(),
         votes: true,
         format_level: crate::entry::FORMAT_LEVEL,
+        ..Join::default()
     };
     // It runs on, and asks to be taken in by itself.
     first
@@ -281,6 +282,7 @@ async fn the_level_is_raised_when_all_members_read_it() {
         address: free_address().to_string(),
         votes: true,
         format_level: old,
+        ..Join::default()
     };
     let refused = first.home.group.take_in(newcomer).await.expect_err("too old");
     assert!(
@@ -347,6 +349,7 @@ async fn in_a_raise(dir: &Path) -> (Arc<Node>, Join, crate::failpoints::Fault) {
         address: free_address().to_string(),
         votes: false,
         format_level: 6,
+        ..Join::default()
     };
     group.take_in(learner.clone()).await.expect("it learns");
     let stalls = crate::failpoints::Fault::inject("log::sync_error", "pause", dir);
@@ -1103,6 +1106,7 @@ fn replica(node: u64, address: SocketAddr) -> Join {
         address: address.to_string(),
         votes: false,
         format_level: crate::entry::FORMAT_LEVEL,
+        ..Join::default()
     }
 }
 
