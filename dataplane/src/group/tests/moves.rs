@@ -89,6 +89,8 @@ impl Member {
     fn claiming(dir: &Path, source: &Member, operation: OperationId) -> Member {
         let mut target = Member {
             id: source.id,
+            // The members share a snapshot file, which only a later index replaces.
+            index: source.index,
             ..Member::new(dir)
         };
         assert_eq!(
