@@ -99,7 +99,7 @@ spec:
                       rule: "self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$')"
                 type: object
               groupRef:
-                description: "The group to hold it. This version does not move a database to another one: it stays, and the status says so."
+                description: The group to hold it. A change moves the database to the new group, which must share the object store.
                 properties:
                   name:
                     description: Its name.
@@ -152,7 +152,7 @@ spec:
                   rule: "self.matches('^[a-z0-9]([-_.a-z0-9]*[a-z0-9])?$')"
               placement:
                 default: Sticky
-                description: Whether a database that a failover or drain moved away is moved back.
+                description: "Whether the database moves back to `groupRef` after a PlacementMove or a drain has moved it away."
                 enum:
                 - Sticky
                 - Enforce
@@ -397,7 +397,7 @@ spec:
                 maxLength: 36
                 type: string
               databaseName:
-                description: Its name in the group.
+                description: Its name in the group. A move does not change it.
                 maxLength: 128
                 type: string
               endpoint:
@@ -409,7 +409,7 @@ spec:
                 format: int64
                 type: integer
               group:
-                description: The group that holds it.
+                description: "The group that holds it now, which differs from `spec.groupRef` after a PlacementMove or a drain."
                 properties:
                   name:
                     description: Its name.
@@ -471,6 +471,21 @@ spec:
                 description: Why, in one sentence.
                 maxLength: 256
                 type: string
+              movingTo:
+                description: The target of the move that the spec has requested, until the database is where the spec says.
+                properties:
+                  name:
+                    description: Its name.
+                    maxLength: 30
+                    minLength: 1
+                    type: string
+                  namespace:
+                    description: Its namespace; absent for this object's own.
+                    maxLength: 63
+                    type: string
+                required:
+                - name
+                type: object
               observedGeneration:
                 description: "The `metadata.generation` that this is about."
                 format: int64

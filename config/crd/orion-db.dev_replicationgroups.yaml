@@ -191,7 +191,7 @@ spec:
                 type: string
               drain:
                 default: false
-                description: Move all databases to the standby groups.
+                description: "Moves all databases to `failover.standbyGroups`, and keeps new databases out."
                 type: boolean
               failover:
                 default: {}
@@ -218,7 +218,7 @@ spec:
                     - message: write a time as 500ms, 30s, 5m or 1h30m; a day is 24h
                       rule: "self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$')"
                   standbyGroups:
-                    description: Groups that may take over, in this order.
+                    description: The groups that a drain moves databases to, in order of preference.
                     items:
                       description: A ReplicationGroup.
                       properties:
@@ -292,7 +292,7 @@ spec:
                 properties:
                   concurrentMoves:
                     default: 4
-                    description: Most moves at a time; drains use 32 where this is less.
+                    description: How many databases leave the group at a time, also during a drain.
                     format: int32
                     maximum: 64
                     minimum: 1
@@ -654,7 +654,7 @@ spec:
                 type: boolean
               schedulable:
                 default: true
-                description: Whether new databases may come here.
+                description: Whether Databases may be created here, and whether databases may move here.
                 type: boolean
               serviceMonitor:
                 default: false
@@ -862,10 +862,17 @@ spec:
                 format: int32
                 minimum: 0
                 type: integer
+              forwardsUntil:
+                description: Until when a deleted group stays, to forward the requests for databases that have moved away.
+                format: date-time
+                type: string
               groupId:
                 description: Written once, when the group has begun.
                 maxLength: 36
                 type: string
+              handledDrain:
+                description: "Whether `spec.drain` started the group's drain. The spec does not stop a drain that the CLI started."
+                type: boolean
               image:
                 description: The image in use where the spec names none.
                 maxLength: 512

@@ -94,6 +94,7 @@ fn reasons() -> Vec<String> {
     let sources = [
         include_str!("../src/group/status.rs"),
         include_str!("../src/database/status.rs"),
+        include_str!("../src/placement_move/status.rs"),
     ];
     let modules = sources
         .iter()

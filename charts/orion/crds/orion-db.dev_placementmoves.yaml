@@ -49,7 +49,7 @@ spec:
             description: Which database goes where.
             properties:
               bandwidth:
-                description: Most bytes a second that are copied.
+                description: Most bytes a second that are copied. A move within one object store copies nothing.
                 maxLength: 32
                 x-kubernetes-int-or-string: true
                 x-kubernetes-validations:
@@ -57,7 +57,7 @@ spec:
                   rule: "string(self).matches('^[+]?([0-9]+([.][0-9]*)?|[.][0-9]+)(([KMGTPE]i)|[numkMGTPE]|([eE][-+]?[0-9]+))?$')"
               cancel:
                 default: false
-                description: Give it up, as long as it can be.
+                description: Cancels the move, unless the target has claimed the database already.
                 type: boolean
               databaseRef:
                 description: The Database object, of this namespace.
@@ -72,7 +72,7 @@ spec:
                 type: object
               drainTimeout:
                 default: "5s"
-                description: How long requests are held while the database changes hands.
+                description: How long an open transaction may delay the move before it is rolled back.
                 maxLength: 32
                 type: string
                 x-kubernetes-validations:
@@ -90,7 +90,7 @@ spec:
                 - message: write a time as 500ms, 30s, 5m or 1h30m; a day is 24h
                   rule: "self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$')"
               repair:
-                description: Resume at a step.
+                description: Makes a running move retry its present step at once.
                 properties:
                   id:
                     description: Another one repairs again.
@@ -98,7 +98,7 @@ spec:
                     minLength: 1
                     type: string
                   phase:
-                    description: Where to resume.
+                    description: The phase that the move must be in. In any other phase the repair is refused.
                     enum:
                     - Planned
                     - Fenced
@@ -127,7 +127,7 @@ spec:
                 type: object
               timeout:
                 default: "1h"
-                description: After which the move is given up.
+                description: How long after the creation of this object the move is given up.
                 maxLength: 32
                 type: string
                 x-kubernetes-validations:
@@ -143,7 +143,7 @@ spec:
                   rule: "self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$')"
               type:
                 default: Move
-                description: Move what serves, or promote a standby of what is gone.
+                description: Move a database that serves, or promote a standby. This version does not support Promote.
                 enum:
                 - Move
                 - Promote

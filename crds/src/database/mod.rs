@@ -94,9 +94,9 @@ const RULES: [Rule; 2] = [
 #[serde(rename_all = "camelCase")]
 #[schemars(extend("x-kubernetes-validations" = RULES))]
 pub struct DatabaseSpec {
-    /// The group to hold it. This version does not move a database to another one: it stays, and the status says so.
+    /// The group to hold it. A change moves the database to the new group, which must share the object store.
     pub group_ref: GroupRef,
-    /// Whether a database that a failover or drain moved away is moved back.
+    /// Whether the database moves back to `groupRef` after a PlacementMove or a drain has moved it away.
     #[serde(default)]
     pub placement: Placement,
     /// Its name in the group; absent for this object's own.

@@ -28,16 +28,19 @@ pub struct DatabaseStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 36))]
     pub database_id: Option<String>,
-    /// Its name in the group.
+    /// Its name in the group. A move does not change it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 128))]
     pub database_name: Option<String>,
-    /// The group that holds it.
+    /// The group that holds it now, which differs from `spec.groupRef` after a PlacementMove or a drain.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub group: Option<GroupRef>,
     /// The `spec.groupRef` that was carried out last: only another one makes a move.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub handled_group_ref: Option<GroupRef>,
+    /// The target of the move that the spec has requested, until the database is where the spec says.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub moving_to: Option<GroupRef>,
     /// Ownership counter.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub epoch: Option<i64>,
@@ -147,6 +150,7 @@ pub mod type_ {
 }
 
 /// Reasons of a database's conditions. Each has a chapter in docs/runbook.md, and a test says so.
+/// PlacementMatchesSpec also uses the reasons of a PlacementMove.
 pub mod reason {
     /// Nothing is to be done.
     pub const AS_WISHED: &str = "AsWished";

@@ -123,10 +123,10 @@ pub struct ReplicationGroupSpec {
     /// What happens when the whole group is gone.
     #[serde(default)]
     pub failover: Failover,
-    /// Whether new databases may come here.
+    /// Whether Databases may be created here, and whether databases may move here.
     #[serde(default = "yes")]
     pub schedulable: bool,
-    /// Move all databases to the standby groups.
+    /// Moves all databases to `failover.standbyGroups`, and keeps new databases out.
     #[serde(default)]
     pub drain: bool,
     /// No pods; volumes and objects stay.

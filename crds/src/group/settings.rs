@@ -236,7 +236,7 @@ pub struct Failover {
     /// How far a standby may lag to be promoted.
     #[serde(default = "staleness")]
     pub max_staleness: Duration,
-    /// Groups that may take over, in this order.
+    /// The groups that a drain moves databases to, in order of preference.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 4))]
     pub standby_groups: Vec<StandbyGroup>,
@@ -310,7 +310,7 @@ pub struct GroupLimits {
     /// Size of a database that names no limit of its own.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub database_size: Option<Quantity>,
-    /// Most moves at a time; drains use 32 where this is less.
+    /// How many databases leave the group at a time, also during a drain.
     #[serde(default = "moves")]
     #[schemars(range(min = 1, max = 64))]
     pub concurrent_moves: u32,

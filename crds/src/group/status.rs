@@ -62,6 +62,13 @@ pub struct ReplicationGroupStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("format" = "date-time"))]
     pub certificate_expires: Option<String>,
+    /// Whether `spec.drain` started the group's drain. The spec does not stop a drain that the CLI started.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub handled_drain: Option<bool>,
+    /// Until when a deleted group stays, to forward the requests for databases that have moved away.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("format" = "date-time"))]
+    pub forwards_until: Option<String>,
 }
 
 /// A group in one word.
@@ -212,6 +219,8 @@ pub mod type_ {
     pub const DISK_PRESSURE: &str = "DiskPressure";
     /// All members run the version, and its formats are written.
     pub const UPDATE_FINALIZED: &str = "UpdateFinalized";
+    /// All databases have left the group. Present only while the group is set to drain.
+    pub const DRAINED: &str = "Drained";
     /// The group cannot be deleted yet.
     pub const DELETION_BLOCKED: &str = "DeletionBlocked";
     /// All that the spec asks for is carried out; only where something is not, and the group serves without it.
@@ -258,6 +267,12 @@ pub mod reason {
     pub const DATABASES_REFER: &str = "DatabasesRefer";
     /// Databases are in the group that nobody dropped.
     pub const DATABASES_REMAIN: &str = "DatabasesRemain";
+    /// Databases are moving to the standby groups.
+    pub const DRAINING: &str = "Draining";
+    /// No standby group takes the remaining databases.
+    pub const DRAIN_BLOCKED: &str = "DrainBlocked";
+    /// The group still forwards requests for databases that have moved away.
+    pub const FORWARDING: &str = "Forwarding";
     /// The group is being deleted.
     pub const DELETING: &str = "Deleting";
     /// Nodes could not be asked.

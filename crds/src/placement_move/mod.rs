@@ -1,9 +1,9 @@
-//! PlacementMove: one move of a database to another group, or the promotion of a standby. The durable record lies in
-//! the object store; the status shows it.
+//! PlacementMove: one move of a database to another group, or the promotion of a standby. The two groups keep the
+//! durable record of a move, and the status shows it.
 
 mod status;
 
-pub use status::{Phase, PlacementMoveStatus, Step};
+pub use status::{Phase, PlacementMoveStatus, Step, reason, type_ as condition};
 
 use crate::reference::{DatabaseRef, GroupRef};
 use crate::schema::{Rule, rule};
@@ -62,18 +62,18 @@ pub struct PlacementMoveSpec {
     /// A database without an object.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unmanaged: Option<Unmanaged>,
-    /// Move what serves, or promote a standby of what is gone.
+    /// Move a database that serves, or promote a standby. This version does not support Promote.
     #[serde(default, rename = "type")]
     pub type_: Type,
     /// The group to own it.
     pub target: GroupRef,
-    /// How long requests are held while the database changes hands.
+    /// How long an open transaction may delay the move before it is rolled back.
     #[serde(default = "drain")]
     pub drain_timeout: Duration,
-    /// After which the move is given up.
+    /// How long after the creation of this object the move is given up.
     #[serde(default = "hour")]
     pub timeout: Duration,
-    /// Most bytes a second that are copied.
+    /// Most bytes a second that are copied. A move within one object store copies nothing.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bandwidth: Option<Quantity>,
     /// With Promote: how far the standby may lag.
@@ -82,10 +82,10 @@ pub struct PlacementMoveSpec {
     /// With Promote: also without the checks.
     #[serde(default)]
     pub force: bool,
-    /// Give it up, as long as it can be.
+    /// Cancels the move, unless the target has claimed the database already.
     #[serde(default)]
     pub cancel: bool,
-    /// Resume at a step.
+    /// Makes a running move retry its present step at once.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub repair: Option<Repair>,
     /// How long this object stays once the move is over.
@@ -133,7 +133,7 @@ pub struct Repair {
     /// Another one repairs again.
     #[schemars(length(min = 1, max = 36))]
     pub id: String,
-    /// Where to resume.
+    /// The phase that the move must be in. In any other phase the repair is refused.
     pub phase: RepairPhase,
 }
 

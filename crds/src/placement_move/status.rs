@@ -96,7 +96,7 @@ pub enum Phase {
     Completed,
     /// Given up; the source serves.
     Cancelled,
-    /// A person must look.
+    /// Refused or given up; the database has not moved.
     Failed,
 }
 
@@ -117,4 +117,52 @@ pub struct Step {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 256))]
     pub message: Option<String>,
+}
+
+/// Types of a move's conditions.
+pub mod type_ {
+    /// Both groups have accepted the move.
+    pub const ACCEPTED: &str = "Accepted";
+    /// Writes to the database wait for the move.
+    pub const FENCED: &str = "Fenced";
+    /// The target group owns the database.
+    pub const COMPLETE: &str = "Complete";
+}
+
+/// Reasons of a move's conditions. Each has a chapter in docs/runbook.md, and a test says so.
+pub mod reason {
+    /// Nothing is to be done.
+    pub const AS_WISHED: &str = "AsWished";
+    /// The database does not exist, or has not been created yet.
+    pub const DATABASE_MISSING: &str = "DatabaseMissing";
+    /// One of the two groups does not exist.
+    pub const GROUP_MISSING: &str = "GroupMissing";
+    /// One of the two groups does not admit the namespace.
+    pub const NAMESPACE_REFUSED: &str = "NamespaceRefused";
+    /// The target is not schedulable, is being drained, or is being deleted.
+    pub const GROUP_CLOSED: &str = "GroupClosed";
+    /// One of the two groups does not answer.
+    pub const GROUP_NOT_READY: &str = "GroupNotReady";
+    /// The target has as many databases as it may.
+    pub const NO_ROOM: &str = "NoRoom";
+    /// The groups do not share one object-store root.
+    pub const OTHER_ROOT: &str = "OtherRoot";
+    /// The groups differ in `auth.mode` or `tls.clients`.
+    pub const OTHER_AUTH: &str = "OtherAuth";
+    /// One of the two groups writes a format level without moves.
+    pub const FORMAT_PENDING: &str = "FormatPending";
+    /// Another move of the database is running, or has taken it elsewhere.
+    pub const OTHER_MOVE: &str = "OtherMove";
+    /// The database's objects in the object store are damaged.
+    pub const CORRUPT: &str = "Corrupt";
+    /// One of the two groups refuses the request for another reason.
+    pub const REFUSED: &str = "Refused";
+    /// The spec asks for something that this version cannot do.
+    pub const NOT_SUPPORTED: &str = "NotSupported";
+    /// The move is starting or running.
+    pub const MOVING: &str = "Moving";
+    /// The move was cancelled, and the source still owns the database.
+    pub const MOVE_CANCELLED: &str = "MoveCancelled";
+    /// The move was given up, and the source still owns the database.
+    pub const MOVE_FAILED: &str = "MoveFailed";
 }
