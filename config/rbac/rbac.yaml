@@ -13,7 +13,10 @@ rules:
   resources: [replicationgroups, databases]
   verbs: [get, list, watch, patch]
 - apiGroups: [orion-db.dev]
-  resources: [replicationgroups/status, databases/status]
+  resources: [placementmoves]
+  verbs: [get, list, watch, delete]
+- apiGroups: [orion-db.dev]
+  resources: [replicationgroups/status, databases/status, placementmoves/status]
   verbs: [patch]
 # Where the owner of an object must be allowed to hold up its owner's deletion.
 - apiGroups: [orion-db.dev]

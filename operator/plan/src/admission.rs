@@ -1,32 +1,11 @@
-//! Whether a database's group lets it in, and whether it is where the spec says.
+//! Whether a database's group lets it in.
 
 use crate::GroupSeen;
-use crate::place::{group_of, present_group};
+use crate::place::present_group;
 use crate::steps::Planner;
 use orion_crds::database::{Phase, condition, reason};
 
 impl Planner<'_> {
-    pub(super) fn say_placement(&mut self) {
-        let wished = group_of(&self.observed.database);
-        let present = present_group(&self.observed.database);
-        let (reason, message) = match wished == present {
-            true => (reason::AS_WISHED, "it is where the spec says".to_owned()),
-            false => (
-                reason::NOT_SUPPORTED,
-                format!(
-                    "it stays in {}: this version does not carry out moves by spec.groupRef",
-                    present.name
-                ),
-            ),
-        };
-        self.say(
-            condition::PLACEMENT_MATCHES_SPEC,
-            wished == present,
-            reason,
-            message,
-        );
-    }
-
     /// Whether anything can be done in the group; what is in the way is said.
     pub(super) fn group_accepts(&mut self) -> bool {
         match self.hindrance() {
@@ -67,7 +46,8 @@ impl Planner<'_> {
             return pending(reason::GROUP_CLOSED, format!("{name} is being deleted"));
         }
         if is_new && !is_schedulable {
-            let message = format!("spec.schedulable of {name} is false: it takes no new databases");
+            let message =
+                format!("{name} takes no new databases: spec.schedulable is false, or it is being drained");
             return pending(reason::GROUP_CLOSED, message);
         }
         if is_ready {

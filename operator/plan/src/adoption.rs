@@ -3,7 +3,7 @@
 use crate::place::tenant_of;
 use crate::{Seen, name_in_group};
 use orion_api::DatabaseId;
-use orion_api::admin::Database as Made;
+use orion_api::admin::{Database as Made, DatabaseState};
 use orion_crds::Database;
 use orion_crds::database::EXISTING;
 use std::borrow::Borrow;
@@ -60,7 +60,7 @@ where
 }
 
 /// The id in the object's status.
-pub(crate) fn recorded_id(database: &Database) -> Option<DatabaseId> {
+pub fn recorded_id(database: &Database) -> Option<DatabaseId> {
     database.status.as_ref()?.database_id.as_ref()?.parse().ok()
 }
 
@@ -73,6 +73,19 @@ pub(crate) fn may_adopt(database: &Database, id: DatabaseId) -> bool {
     tenant_of(database).is_none() || id.is_for_tenant()
 }
 
+/// Whether `spec.adopt` names this database.
+pub(crate) fn asks_for(database: &Database, made: &Made) -> bool {
+    let adopt = database.spec.adopt.as_deref();
+    adopt.is_some_and(|wished| wished == EXISTING || wished.parse() == Ok(made.id))
+}
+
+/// Whether an object without a recorded id has created this database, or asks for it and may adopt it. A
+/// creation that has not finished does not count: the object must repeat it.
+pub fn claims(database: &Database, made: &Made) -> bool {
+    let has_created = is_made_for(made, database) && made.state != DatabaseState::Creating;
+    has_created || (may_adopt(database, made.id) && asks_for(database, made))
+}
+
 /// The idempotency key with which an object creates its database.
 pub(crate) fn creation_key(database: &Database) -> Option<String> {
     let uid = database.metadata.uid.as_deref()?;
@@ -81,8 +94,15 @@ pub(crate) fn creation_key(database: &Database) -> Option<String> {
 }
 
 /// Whether this very object created the database, even if its status does not record that.
+///
+/// Both forms of the key count, because the database may have moved into or out of the object's namespace.
 pub fn is_made_for(made: &Made, database: &Database) -> bool {
-    creation_key(database).is_some_and(|key| made.id == DatabaseId::of_key(&made.name, &key))
+    let Some(uid) = database.metadata.uid.as_deref() else {
+        return false;
+    };
+    let keys = ["", DatabaseId::TENANT_KEY_PREFIX].map(|prefix| format!("{prefix}{uid}"));
+    keys.iter()
+        .any(|key| made.id == DatabaseId::of_key(&made.name, key))
 }
 
 #[cfg(test)]

@@ -4,7 +4,7 @@ use orion_crds::Condition;
 use orion_crds::condition::Status;
 
 /// One condition before it gets its time.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {
     /// Type of the condition.
     pub type_: &'static str,

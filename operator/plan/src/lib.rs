@@ -3,18 +3,24 @@
 //!
 //! INVARIANT: a database is dropped only if the object is being deleted, its policy is Delete, and the database is the very
 //! one that this object made or adopted (by id). Tested by `only_the_own_database_is_dropped_and_only_by_wish`.
-
+//!
+//! [`plan_move`] is the plan of a PlacementMove, and [`plan_settings`] that of a group's placement settings.
 //!
 //! Pure, and without Kubernetes' objects around it: the operator carries these plans out on a cluster, a node without one
 //! in its own process. Both look, plan, act and look again.
 
 mod admission;
 mod adoption;
+mod attempt;
+mod drain;
 mod dump;
 mod finding;
 mod limits;
 mod load;
+mod moves;
+mod obstacle;
 mod place;
+mod placement;
 mod policies;
 mod rotation;
 mod script;
@@ -23,21 +29,30 @@ mod seen;
 mod source;
 mod status;
 mod steps;
+mod time;
 mod wishes;
 
-pub use adoption::{is_adopted, is_made_for};
+pub use adoption::{claims, is_adopted, is_made_for, recorded_id};
+pub use attempt::{AfterCancel, next_attempt};
+pub use drain::{SettingsPlan, drain_finding, plan_settings};
 pub use dump::is_needed_of_dump;
 pub use finding::{Finding, shortened, timed};
 pub use limits::{note_limits, shown_size};
 pub use load::{Load, refused_script, script_of};
-pub use place::{group_of, name_in_group, present_group};
+pub use moves::{
+    MoveAction, MoveObserved, MoveStep, REPAIR_STEP, SubjectSeen, is_finished, operation_of, plan_move,
+    target_of,
+};
+pub use obstacle::{Obstacle, TargetSeen};
+pub use place::{group_of, name_in_group, possible_names, present_group, qualified, relocated, wants_move};
+pub use placement::PlacementSeen;
 pub use rotation::Rotation;
 pub use secrets::{keys_secret_name, main_secret_name, shared_secret};
 pub use seen::Seen;
 pub use source::{SourceSeen, is_loaded};
+pub use time::now;
 
-use k8s_openapi::jiff::Timestamp;
-use orion_api::admin::{ChangeDatabase, CreateDatabase, Database as Made, TokenKeys};
+use orion_api::admin::{ChangeDatabase, CreateDatabase, Database as Made, OperationId, StartMove, TokenKeys};
 use orion_api::{DatabaseId, DatabaseName};
 use orion_crds::Database;
 use orion_crds::database::DatabaseStatus;
@@ -68,6 +83,8 @@ pub struct DatabaseObserved {
     pub refused: Option<String>,
     /// Whether another object stands for the same database: it is not dropped with this one then, nor taken from that.
     pub is_adopted: bool,
+    /// The group that its spec names, and its moves.
+    pub placement: PlacementSeen,
 }
 
 /// What was seen of a database's Secret and Service.
@@ -133,6 +150,10 @@ pub enum DatabaseAction {
     ApplyObjects,
     /// Drop it in its group, and no other one that has its name by then.
     Drop(DatabaseName, DatabaseId),
+    /// Start a move to the group that the spec names.
+    StartMove(DatabaseName, OperationId, StartMove),
+    /// Cancel a running move, for this reason.
+    CancelMove(DatabaseName, OperationId, &'static str),
     /// Let the object go.
     RemoveFinalizer,
 }
@@ -147,6 +168,8 @@ impl DatabaseAction {
             DatabaseAction::Change(..) => "Change",
             DatabaseAction::ApplyObjects => "ApplyObjects",
             DatabaseAction::Drop(..) => "Drop",
+            DatabaseAction::StartMove(..) => "StartMove",
+            DatabaseAction::CancelMove(..) => "CancelMove",
             DatabaseAction::RemoveFinalizer => "RemoveFinalizer",
         }
     }
@@ -161,17 +184,12 @@ pub struct DatabasePlan {
     pub status: DatabaseStatus,
 }
 
-/// The time as objects have it, in seconds.
-pub fn now() -> String {
-    Timestamp::now().strftime("%Y-%m-%dT%H:%M:%SZ").to_string()
-}
-
 /// Plans one step of a database.
 pub fn plan_database(observed: &DatabaseObserved, now: &str) -> DatabasePlan {
     let mut planner = Planner::new(observed);
     let made = match observed.database.metadata.deletion_timestamp.is_some() {
         true => planner.delete(),
-        false => planner.reconcile(),
+        false => planner.reconcile(now),
     };
     let status = planner.status(made.as_ref(), now);
     DatabasePlan {

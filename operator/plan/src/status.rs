@@ -2,7 +2,7 @@
 
 use crate::finding::{Finding, shortened, timed};
 use crate::limits::{limits_named, shown_size};
-use crate::place::present_group;
+use crate::place::{group_of, present_group};
 use crate::steps::Planner;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use orion_api::admin::Database as Made;
@@ -49,7 +49,7 @@ impl Planner<'_> {
                 failing.reason,
                 failing.message.clone(),
             ),
-            (None, Phase::Ready) if made.is_some() => {
+            (None, Phase::Ready | Phase::Moving) if made.is_some() => {
                 Finding::new(condition::READY, Status::True, reason::AS_WISHED, "it serves")
             }
             (None, Phase::Deleting) => Finding::new(
@@ -87,9 +87,11 @@ impl Planner<'_> {
             version,
             version_time,
             handled_group_ref: match made {
-                Some(_) => Some(group.clone()),
+                Some(made) if made.operation.is_none() && group == group_of(database) => Some(group.clone()),
+                Some(_) => before.handled_group_ref.or_else(|| Some(group.clone())),
                 None => before.handled_group_ref,
             },
+            moving_to: self.moving_to.take(),
             group: Some(group),
             token_key_id: self.token_key(made).unwrap_or(before.token_key_id),
             limits: match made {

@@ -1,6 +1,6 @@
 //! What is to be done for a database: one step, from what was seen.
 
-use crate::adoption::{creation_key, is_made_for, may_adopt, recorded_id};
+use crate::adoption::{asks_for, claims, creation_key, is_made_for, may_adopt, recorded_id};
 use crate::finding::Finding;
 use crate::limits::{limits_change, wished_limits};
 use crate::place::name_in_group;
@@ -13,6 +13,7 @@ use orion_api::{DatabaseId, DatabaseName};
 use orion_crds::condition::{Status, find};
 use orion_crds::database::{EXISTING, Phase, condition, reason};
 use orion_crds::group::DeletionPolicy;
+use orion_crds::reference::GroupRef;
 
 /// A plan in the making.
 pub(super) struct Planner<'a> {
@@ -20,15 +21,19 @@ pub(super) struct Planner<'a> {
     pub(super) actions: Vec<DatabaseAction>,
     pub(super) findings: Vec<Finding>,
     pub(super) phase: Phase,
+    /// The next value of `status.movingTo`.
+    pub(super) moving_to: Option<GroupRef>,
 }
 
 impl<'a> Planner<'a> {
     pub(super) fn new(observed: &'a DatabaseObserved) -> Planner<'a> {
+        let status = observed.database.status.as_ref();
         Planner {
             observed,
             actions: Vec::new(),
             findings: Vec::new(),
             phase: Phase::Ready,
+            moving_to: status.and_then(|status| status.moving_to.clone()),
         }
     }
 
@@ -70,14 +75,19 @@ impl<'a> Planner<'a> {
     }
 
     /// Returns the database as it is, once it is ours.
-    pub(super) fn reconcile(&mut self) -> Option<Made> {
+    pub(super) fn reconcile(&mut self, now: &str) -> Option<Made> {
+        let made = self.find_or_create();
+        self.place(made.as_ref(), now);
+        made
+    }
+
+    fn find_or_create(&mut self) -> Option<Made> {
         let observed = self.observed;
         let database = &observed.database;
         // Where the data stays nothing is to be done when the object goes: then it needs no finalizer, and no write for it.
         if !self.has_finalizer() && database.spec.deletion_policy == DeletionPolicy::Delete {
             self.actions.push(DatabaseAction::AddFinalizer);
         }
-        self.say_placement();
         self.say_tokens();
         self.say_unsupported();
         if !self.can_load() || !self.group_accepts() {
@@ -96,6 +106,10 @@ impl<'a> Planner<'a> {
         };
         let found = found.as_ref().filter(|made| made.state != DatabaseState::Dropped);
         match found {
+            Some(made) if made.state == DatabaseState::Released && self.is_ours(made) => {
+                self.await_owner(Phase::Moving, made);
+                None
+            }
             Some(made) if self.is_ours(made) => {
                 self.keep(made);
                 Some(made.clone())
@@ -117,17 +131,8 @@ impl<'a> Planner<'a> {
             Some(id) => made.id == id && !self.observed.is_adopted,
             // INVARIANT: whoever adopts takes nothing away from an object that has it. Tested by
             // `whatever_is_there_is_adopted_but_for_what_another_object_has`.
-            None => {
-                may_adopt(&self.observed.database, made.id)
-                    && self.asks_for(made)
-                    && !self.observed.is_adopted
-            }
+            None => claims(&self.observed.database, made) && !self.observed.is_adopted,
         }
-    }
-
-    fn asks_for(&self, made: &Made) -> bool {
-        let adopt = self.observed.database.spec.adopt.as_deref();
-        adopt.is_some_and(|wished| wished == EXISTING || wished.parse() == Ok(made.id))
     }
 
     /// The id in `spec.adopt`, if that is not the one that it has.
@@ -161,6 +166,9 @@ impl<'a> Planner<'a> {
         }
         match made.state {
             DatabaseState::Active => {}
+            // The group refuses changes until the move ends, and a Secret must not get a token of a key that
+            // the group has not taken.
+            DatabaseState::Fenced => return self.repeat_objects(),
             DatabaseState::Corrupt => self.stop(
                 Phase::Degraded,
                 condition::STORED,
@@ -258,6 +266,29 @@ impl<'a> Planner<'a> {
         );
     }
 
+    /// Keeps the conditions of the Secret and the Service as they are.
+    fn repeat_objects(&mut self) {
+        if self.is_still_hindered() {
+            return;
+        }
+        for type_ in [condition::SECRET_READY, condition::SERVICE_READY] {
+            if let Some(message) = self.said(type_, reason::AS_WISHED) {
+                self.say(type_, true, reason::AS_WISHED, message);
+            }
+        }
+        let has_secret = self.said(condition::SECRET_READY, reason::AS_WISHED).is_some();
+        let objects = self.observed.objects.as_ref();
+        if !has_secret && objects.is_some_and(|objects| !objects.are_right) {
+            let message = "its Secret is made when the move has ended";
+            self.stop(
+                Phase::Moving,
+                condition::SECRET_READY,
+                reason::SECRET_PENDING,
+                message,
+            );
+        }
+    }
+
     /// Says again what was in the way of its objects, if anything was.
     ///
     /// INVARIANT: only another attempt finds that it is gone. A database that were Ready while it waits for that would keep the group's old key
@@ -296,7 +327,12 @@ impl<'a> Planner<'a> {
                     "the database {name} was not created for this namespace and can only be adopted from the group's; choose another name"
                 ),
             ),
-            (None, _) if self.observed.is_adopted && (adopt.is_none() || self.asks_for(made)) => anothers,
+            (None, _)
+                if self.observed.is_adopted
+                    && (adopt.is_none() || asks_for(&self.observed.database, made)) =>
+            {
+                anothers
+            }
             (None, Some(wished)) => (
                 reason::ADOPTION_REFUSED,
                 format!("the database {name} has the id {id}, not {wished}"),
@@ -382,6 +418,16 @@ impl<'a> Planner<'a> {
                     message,
                 );
                 None
+            }
+            // INVARIANT: a database that has moved away is not taken for dropped. Tested by
+            // `a_released_database_is_neither_dropped_nor_created_again`.
+            Seen::Known(Some(made)) if made.state == DatabaseState::Released && self.may_drop(made) => {
+                self.await_owner(Phase::Deleting, made);
+                None
+            }
+            Seen::Known(Some(made)) if made.operation.is_some() && self.may_drop(made) => {
+                self.cancel_move(made, "the Database is being deleted");
+                Some(made.clone())
             }
             Seen::Known(Some(made)) if made.state != DatabaseState::Dropped && self.may_drop(made) => {
                 let change = ChangeDatabase {

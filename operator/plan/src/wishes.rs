@@ -2,7 +2,7 @@
 
 use crate::Seen;
 use crate::steps::Planner;
-use orion_crds::database::{Placement, condition, reason};
+use orion_crds::database::{condition, reason};
 
 impl Planner<'_> {
     /// Only where there is such a wish.
@@ -13,7 +13,6 @@ impl Planner<'_> {
             failover.automatic.unwrap_or_default() || failover.max_staleness.is_some()
         });
         let wishes = [
-            (spec.placement == Placement::Enforce, "placement: Enforce"),
             (!spec.standbys.is_empty(), "standbys"),
             (wants_failover, "failover"),
         ];

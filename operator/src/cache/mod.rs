@@ -16,7 +16,8 @@ use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{Node, PersistentVolumeClaim, Pod};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::Client;
-use orion_crds::{Database, ReplicationGroup};
+use orion_crds::reference::GroupRef;
+use orion_crds::{Database, PlacementMove, ReplicationGroup};
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -39,6 +40,8 @@ pub enum Target {
     Group(ObjectKey),
     /// A database.
     Database(ObjectKey),
+    /// A PlacementMove.
+    Move(ObjectKey),
     /// The databases of a namespace.
     Namespace(String),
 }
@@ -95,6 +98,8 @@ pub struct Caches {
     pub groups: Store<ReplicationGroup>,
     /// Databases.
     pub databases: Store<Database>,
+    /// PlacementMoves.
+    pub moves: Store<PlacementMove>,
     /// StatefulSets of members, without their templates.
     pub sets: Store<StatefulSet>,
     /// Pods of members, without their specs but for the machine.
@@ -213,6 +218,14 @@ impl Caches {
             .put(ObjectKey::of(&metadata), Entry::new(&metadata, database));
     }
 
+    /// A PlacementMove as the server answered to a write of it.
+    pub(crate) fn wrote_move(&self, mut object: PlacementMove) {
+        watches::strip(&mut object);
+        let metadata = object.metadata.clone();
+        self.moves
+            .put(ObjectKey::of(&metadata), Entry::new(&metadata, object));
+    }
+
     /// Notes that an object that is not watched holds what it is to hold. The content has its name in it.
     pub(crate) fn is_right(&self, content: Content) {
         let mut unwatched = self.unwatched.lock().unwrap_or_else(PoisonError::into_inner);
@@ -239,6 +252,19 @@ impl Caches {
     }
 }
 
+/// The key of a group, from a reference whose namespace is filled in.
+pub(crate) fn key_of_group(group: &GroupRef) -> ObjectKey {
+    ObjectKey::new(group.namespace.as_deref().unwrap_or_default(), &group.name)
+}
+
+/// The inverse of [`key_of_group`].
+pub(crate) fn group_ref(key: &ObjectKey) -> GroupRef {
+    GroupRef {
+        name: key.name.clone(),
+        namespace: Some(key.namespace.clone()),
+    }
+}
+
 /// The group that a Database is in as far as is known: see `plan::present_group`.
 pub(crate) fn home_of(database: &Database) -> ObjectKey {
     let (namespace, name) = home(database);
@@ -249,7 +275,8 @@ pub(crate) fn home_of(database: &Database) -> ObjectKey {
 fn home(database: &Database) -> (&str, &str) {
     let status = database.status.as_ref();
     let handled = status.and_then(|status| status.handled_group_ref.as_ref());
-    let present = handled.unwrap_or(&database.spec.group_ref);
+    let located = handled.map(|handled| status.and_then(|status| status.group.as_ref()).unwrap_or(handled));
+    let present = located.unwrap_or(&database.spec.group_ref);
     let namespace = present
         .namespace
         .as_ref()

@@ -17,7 +17,7 @@ use kube::core::{NamespaceResourceScope, PartialObjectMeta};
 use kube::runtime::WatchStreamExt;
 use kube::runtime::watcher::{self, Event, watcher};
 use kube::{Api, Client, Resource};
-use orion_crds::{Database, ReplicationGroup};
+use orion_crds::{Database, PlacementMove, ReplicationGroup};
 use serde::de::DeserializeOwned;
 use std::fmt::Debug;
 use std::sync::Arc;
@@ -55,6 +55,7 @@ pub(super) async fn run(caches: Arc<Caches>, client: Client, wake: Wake, synced:
     let all = watcher::Config::default().page_size(PAGE);
     watches.full(&all, |caches| &caches.groups, strip::<ReplicationGroup>);
     watches.full(&all, |caches| &caches.databases, strip::<Database>);
+    watches.full(&all, |caches| &caches.moves, strip::<PlacementMove>);
     watches.full(&members, |caches| &caches.sets, strip_set);
     watches.full(&members, |caches| &caches.pods, strip_pod);
     watches.full(&members, |caches| &caches.claims, strip::<PersistentVolumeClaim>);
@@ -234,6 +235,7 @@ fn target<K: Resource<DynamicType = ()>>(key: &ObjectKey, entry: &Entry<K>) -> O
     match K::kind(&()).as_ref() {
         "ReplicationGroup" => Some(Target::Group(key.clone())),
         "Database" => Some(Target::Database(key.clone())),
+        "PlacementMove" => Some(Target::Move(key.clone())),
         _ => labelled(key, entry),
     }
 }

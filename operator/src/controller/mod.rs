@@ -4,7 +4,9 @@
 mod queue;
 
 use crate::cache::{Caches, ObjectKey, Scope, Target, Wake, home_of};
-use crate::effects::{Endpoint, Error, Events, Shared, Writes, reconcile_database, reconcile_group};
+use crate::effects::{
+    Endpoint, Error, Events, Shared, Writes, reconcile_database, reconcile_group, reconcile_move,
+};
 use crate::metrics::{Kind, Metrics};
 use crate::names;
 use crate::plan::Lives;
@@ -85,6 +87,7 @@ pub fn endpoint_by_address(pod: &Pod) -> Option<String> {
 pub struct Queues {
     groups: Queue<ObjectKey>,
     databases: Queue<ObjectKey>,
+    moves: Queue<ObjectKey>,
     /// INVARIANT: nothing is queued before this replica acts: one that stands by for months would keep each name that there ever was. Tested by
     /// `of_two_replicas_one_acts_and_the_other_takes_over`.
     are_open: AtomicBool,
@@ -96,6 +99,7 @@ impl Queues {
         match kind {
             Kind::Group => self.groups.depth(),
             Kind::Database => self.databases.depth(),
+            Kind::Move => self.moves.depth(),
         }
     }
 }
@@ -174,7 +178,8 @@ impl Controller {
             .names(|_, _| true)
             .into_iter()
             .map(Target::Database);
-        groups.chain(databases).for_each(&*self.shared.wake);
+        let moves = caches.moves.names(|_, _| true).into_iter().map(Target::Move);
+        groups.chain(databases).chain(moves).for_each(&*self.shared.wake);
     }
 
     /// Looks at objects until `stop`; what is under way is ended first, between two actions at the latest.
@@ -191,9 +196,15 @@ impl Controller {
             queue: &self.queues.databases,
             metrics: &self.shared.metrics,
         };
+        let moves = Worker {
+            kind: Kind::Move,
+            queue: &self.queues.moves,
+            metrics: &self.shared.metrics,
+        };
         let looks_at_groups = groups.run(stop, |key| group(Arc::clone(&self.shared), key));
         let looks_at_databases = databases.run(stop, |key| database(Arc::clone(&self.shared), key));
-        tokio::join!(looks_at_groups, looks_at_databases);
+        let looks_at_moves = moves.run(stop, |key| placement_move(Arc::clone(&self.shared), key));
+        tokio::join!(looks_at_groups, looks_at_databases, looks_at_moves);
     }
 }
 
@@ -229,6 +240,11 @@ fn wake(caches: &Arc<Caches>, queues: &Arc<Queues>) -> Wake {
         };
         match target {
             Target::Database(key) => add_database(key),
+            Target::Move(key) => {
+                // One lane for each namespace, so that a tenant's moves do not hold up those of others.
+                let lane = ObjectKey::new(&key.namespace, "");
+                queues.moves.add(key, Some(lane));
+            }
             Target::Namespace(name) => {
                 let its = caches
                     .upgrade()
@@ -263,6 +279,13 @@ async fn group(shared: Arc<Shared>, key: ObjectKey) -> Result<Option<Duration>, 
 async fn database(shared: Arc<Shared>, key: ObjectKey) -> Result<Option<Duration>, Error> {
     match shared.caches.databases.get(&key) {
         Some(database) => reconcile_database(&shared, &database).await.map(Some),
+        None => Ok(None),
+    }
+}
+
+async fn placement_move(shared: Arc<Shared>, key: ObjectKey) -> Result<Option<Duration>, Error> {
+    match shared.caches.moves.get(&key) {
+        Some(object) => reconcile_move(&shared, &object).await.map(Some),
         None => Ok(None),
     }
 }

@@ -118,6 +118,19 @@ impl Catalogs {
         slot.anew(client, &group.name).await.ok()
     }
 
+    /// Removes one database from the last list, so that its next reconcile asks the group.
+    pub(super) async fn forget_database(&self, group: &ObjectKey, name: &str) {
+        let slot = {
+            let slots = self.slots.lock().unwrap_or_else(PoisonError::into_inner);
+            slots.get(group).cloned()
+        };
+        if let Some(slot) = slot
+            && let Some(catalog) = &slot.lock().await.catalog
+        {
+            catalog.forget(name);
+        }
+    }
+
     /// Of a group that is gone.
     pub(super) fn forget(&self, group: &ObjectKey) {
         let mut slots = self.slots.lock().unwrap_or_else(PoisonError::into_inner);

@@ -6,23 +6,22 @@ use super::database_keys::OwnKeys;
 use super::home::{namespace_of, node_of, see_group};
 use super::keys::Key;
 use super::objects::{Ensured, Objects, title};
-use super::{Error, Shared, now, secrets, source, status, unix_now};
+use super::{Error, Shared, locate, now, secrets, source, status, unix_now};
 use crate::cache::{ObjectKey, Owned, home_of};
 use crate::metrics;
 use crate::plan::{
-    DatabaseAction, DatabaseObserved, DatabasePlan, GroupSeen, ObjectsSeen, Rotation, Seen, SourceSeen,
-    database_action_notice, database_notices, is_adopted, is_loaded, main_secret_name, name_in_group,
-    note_limits, plan_database, retained_notice, shared_secret,
+    DatabaseAction, DatabaseObserved, DatabasePlan, GroupSeen, ObjectsSeen, PlacementSeen, Rotation, Seen,
+    SourceSeen, database_action_notice, database_notices, is_adopted, is_loaded, main_secret_name,
+    name_in_group, note_limits, plan_database, recorded_id, retained_notice, shared_secret, wants_move,
 };
-use crate::render::{DatabaseObjects, Home, TokenSecret, database_objects, endpoint};
+use crate::render::{DatabaseObjects, Home, TokenSecret, database_objects, service_name};
 use k8s_openapi::jiff::Timestamp;
 use kube::{Api, Resource, ResourceExt};
-use orion_api::admin::Database as Made;
+use orion_api::admin::{Database as Made, DatabaseState};
 use orion_api::client::Client;
 use orion_api::{Code, DatabaseName, Kind};
 use orion_crds::condition::Status;
 use orion_crds::database::{Access, DatabaseStatus, Phase};
-use orion_crds::group::TlsPolicy;
 use orion_crds::{Database, ReplicationGroup};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -38,6 +37,12 @@ const AGAIN_WAITING_MIN: Duration = Duration::from_secs(5);
 
 /// When it has lasted long.
 const AGAIN_WAITING_MAX: Duration = Duration::from_secs(120);
+
+/// While a move of the database is running.
+const AGAIN_MOVING: Duration = Duration::from_secs(1);
+
+/// How often one reconcile writes the Secret of keys after a move: to create it, and to fill it.
+const INHERIT_WRITES: usize = 2;
 
 /// While it waits for another script behind a URL, which is read as a whole each time.
 const AGAIN_FAR: Duration = Duration::from_secs(60);
@@ -55,7 +60,22 @@ pub async fn reconcile_database(shared: &Shared, database: &Database) -> Result<
 async fn reconcile(shared: &Shared, database: &Database) -> Result<Duration, Error> {
     let api: Api<Database> =
         Api::namespaced(shared.client.clone(), &database.namespace().unwrap_or_default());
-    let mut look = Look::new(shared, database).await?;
+    let mut look = Look::new(shared, database, None).await?;
+    let relocation = locate::follow(shared, &look.observed).await?;
+    if let Some((relocated, made)) = &relocation {
+        look = Look::new(shared, relocated, Some(made.clone())).await?;
+    }
+    for writes in 0.. {
+        if !look.inherit_keys().await? {
+            break;
+        }
+        if writes == INHERIT_WRITES {
+            // Another writer keeps changing the Secret. Nothing may be planned from keys that are not stored.
+            return Ok(AGAIN_MOVING);
+        }
+        look = Look::new(shared, look.database, look.made().cloned()).await?;
+    }
+    look.see_placement().await?;
     let mut plan = plan_database(&look.observed, &now());
     let actions = std::mem::take(&mut plan.actions);
     let is_busy = !actions.is_empty();
@@ -82,6 +102,7 @@ async fn reconcile(shared: &Shared, database: &Database) -> Result<Duration, Err
     }
     // What was found out on the way is said too: a status that stays as it is brings no other look.
     look.observed.rotation = look.rotation();
+    look.observed.endpoint = look.endpoint();
     let DatabasePlan { status, .. } = plan_database(&look.observed, &now());
     let before = database.status.as_ref();
     if let Some(written) = status::write(&api, &shared.writes, database, before, &status).await? {
@@ -103,6 +124,11 @@ async fn reconcile(shared: &Shared, database: &Database) -> Result<Duration, Err
         || is_not_loaded
         || look.observed.objects.as_ref().is_some_and(is_in_the_way);
     let again = match (is_ready, (is_busy && !was_refused) || was_unanswered) {
+        (true, _) if status.phase == Some(Phase::Moving) => AGAIN_MOVING,
+        (false, _) if status.phase == Some(Phase::Moving) => {
+            AGAIN_MOVING.max(patience(&status, AGAIN_WAITING))
+        }
+        (true, _) if wants_move(look.database) => AGAIN_WAITING_MIN,
         (true, _) if look.observed.refused.is_some() => AGAIN_WAITING,
         (true, _) => look.again_ready(),
         (false, true) if was_unanswered => Duration::from_millis(500).max(patience(&status, AGAIN_WAITING)),
@@ -135,15 +161,16 @@ pub(super) struct Look<'a> {
     /// How the group's nodes are spoken with.
     pub(super) speech: Speech,
     pub(super) keys: Option<OwnKeys>,
-    node: Option<Client>,
+    pub(super) node: Option<Client>,
     catalog: Option<Arc<Catalog>>,
-    observed: DatabaseObserved,
+    pub(super) observed: DatabaseObserved,
     /// Until its tokens may be signed by another key.
     waits: Option<Duration>,
 }
 
 impl<'a> Look<'a> {
-    async fn new(shared: &'a Shared, database: &'a Database) -> Result<Look<'a>, Error> {
+    /// `known` is the database, if its group has just answered with it.
+    async fn new(shared: &'a Shared, database: &'a Database, known: Option<Made>) -> Result<Look<'a>, Error> {
         let group_key = home_of(database);
         let group = shared.caches.groups.get(&group_key);
         let own_namespace = namespace_of(shared, database, group.as_deref()).await?;
@@ -173,9 +200,6 @@ impl<'a> Look<'a> {
             // It may have gone while this waited.
             shared.kept.catalogs.forget(&group_key);
         }
-        let tls = group
-            .as_ref()
-            .map_or(TlsPolicy::Disabled, |group| group.spec.tls.clients);
         let mut look = Look {
             shared,
             database,
@@ -193,22 +217,20 @@ impl<'a> Look<'a> {
                 source: SourceSeen::Untried,
                 token_keys: None,
                 rotation: Rotation::Done,
-                endpoint: endpoint(
-                    tls,
-                    (&group_key.name, &group_key.namespace),
-                    &name_in_group(database),
-                ),
+                endpoint: String::new(),
                 namespace_goes: own_namespace.is_none_or(|namespace| namespace.is_terminating),
                 refused,
                 is_adopted: false,
+                placement: PlacementSeen::default(),
             },
             waits: None,
         };
-        look.observed.made = look.find().await;
-        let others = || shared.caches.databases_of(&group_key);
-        look.observed.is_adopted = is_adopted(database, &look.observed.made, || {
-            others().into_iter().map(|(_, other)| other)
-        });
+        look.observed.made = match known {
+            Some(made) => Seen::Known(Some(made)),
+            None => look.find().await,
+        };
+        look.observed.endpoint = look.endpoint();
+        look.observed.is_adopted = is_adopted(database, &look.observed.made, || look.rivals(&group_key));
         look.keys = match look.see_keys().await {
             Err(Error::Keys(why)) => {
                 // Without its keys nothing may be written: no token would be one that counts.
@@ -242,6 +264,28 @@ impl<'a> Look<'a> {
         Ok(look)
     }
 
+    /// The objects that may claim the same database: those of its group, and any that has recorded its id and
+    /// is ahead of this one or behind it in following a move.
+    fn rivals(&self, group: &ObjectKey) -> Vec<Arc<Database>> {
+        let id = recorded_id(self.database).or(self.made().map(|made| made.id));
+        let id = id.map(|id| id.to_string());
+        let has_id = |other: &Database| {
+            id.is_some()
+                && other
+                    .status
+                    .as_ref()
+                    .is_some_and(|status| status.database_id == id)
+        };
+        let caches = &self.shared.caches;
+        let mut all = caches.databases_of(group);
+        all.extend(
+            caches
+                .databases
+                .all(|_, other| has_id(other) && home_of(other) != *group),
+        );
+        all.into_iter().map(|(_, other)| other).collect()
+    }
+
     /// From the group's list, which may be old; what is not in it, or is to be adopted or dropped, is asked for itself.
     async fn find(&self) -> Seen<Option<Made>> {
         let is_going = self.database.metadata.deletion_timestamp.is_some();
@@ -256,7 +300,16 @@ impl<'a> Look<'a> {
         };
         let name = name_in_group(self.database);
         let listed = self.catalog.as_ref().and_then(|catalog| catalog.get(&name));
-        match listed.as_ref().filter(|_| !is_going && !is_new) {
+        // A move changes the answer within milliseconds, and a list may be older than the last move.
+        let may_move = wants_move(self.database)
+            || status.is_some_and(|status| status.moving_to.is_some() || status.phase == Some(Phase::Moving));
+        let known_epoch = status.and_then(|status| u64::try_from(status.epoch?).ok());
+        let is_current = |made: &&Arc<Made>| made.operation.is_none() && Some(made.epoch.0) >= known_epoch;
+        match listed
+            .as_ref()
+            .filter(is_current)
+            .filter(|_| !is_going && !is_new && !may_move)
+        {
             Some(made) => Seen::Known(Some(Made::clone(made))),
             None => {
                 let found = found(node, &name).await;
@@ -356,6 +409,12 @@ impl<'a> Look<'a> {
                 self.observed.made = Seen::Known(Some(made));
                 Ok(())
             }
+            (DatabaseAction::StartMove(name, operation, request), _) => {
+                self.start_move(&name, operation, request).await
+            }
+            (DatabaseAction::CancelMove(name, operation, why), _) => {
+                self.cancel_move(&name, operation, why).await
+            }
             (DatabaseAction::ApplyObjects, _) => self.apply_objects().await,
             _ => Ok(()),
         }
@@ -376,7 +435,7 @@ impl<'a> Look<'a> {
                 }
             }
             // The list was old, and so is the rest of the plan.
-            Err(error) if error.code() == Some(Code::DatabaseNotFound) => {
+            Err(error) if matches!(error.code(), Some(Code::DatabaseNotFound | Code::Moved)) => {
                 if let Some(catalog) = &self.catalog {
                     catalog.forget(&name_in_group(self.database));
                 }
@@ -406,8 +465,10 @@ impl<'a> Look<'a> {
     }
 
     fn note(&self, made: &Made) {
-        if let Some(catalog) = &self.catalog {
-            catalog.note(made);
+        match &self.catalog {
+            Some(catalog) if made.state == DatabaseState::Released => catalog.forget(made.name.as_str()),
+            Some(catalog) => catalog.note(made),
+            None => {}
         }
     }
 
@@ -415,21 +476,13 @@ impl<'a> Look<'a> {
         let Some(objects) = self.objects().filter(|_| self.waits.is_none()) else {
             return Ok(());
         };
-        let (writer, mut foreign, mut refused) = (Objects::of(self.shared), Vec::new(), None);
-        let mut are_secrets_right = false;
-        for object in objects.secrets.iter().chain(&objects.service) {
-            if object["kind"] == "Service" {
-                are_secrets_right = foreign.is_empty() && refused.is_none();
-            }
-            match writer.ensure(object).await {
-                Ok(Ensured::Right) => {}
-                Ok(Ensured::Foreign) => foreign.push(title(object)),
-                Err(error) => {
-                    let title = title(object);
-                    refused = Some(format!("{title}: {}", error.into_reason(&title)?));
-                }
-            }
-        }
+        // The Service comes first, because the Secrets name it only if it belongs to this Database.
+        let (service_foreign, service_refused) = self.ensure(objects.service.as_slice()).await?;
+        let secrets = self.objects().unwrap_or_default().secrets;
+        let (mut foreign, refused) = self.ensure(&secrets).await?;
+        let are_secrets_right = objects.service.is_some() && foreign.is_empty() && refused.is_none();
+        foreign.extend(service_foreign);
+        let mut refused = refused.or(service_refused);
         // Where a name is somebody else's, applications still need what has the old one.
         if foreign.is_empty()
             && refused.is_none()
@@ -443,6 +496,47 @@ impl<'a> Look<'a> {
         (seen.are_right, seen.foreign, seen.refused) = (are_right, foreign, refused);
         seen.is_service_at_fault = are_secrets_right && !are_right;
         Ok(())
+    }
+
+    /// Writes the objects. Returns those that belong to another owner, and why the API server refused one.
+    async fn ensure(&self, objects: &[serde_json::Value]) -> Result<(Vec<String>, Option<String>), Error> {
+        let (writer, mut foreign, mut refused) = (Objects::of(self.shared), Vec::new(), None);
+        for object in objects {
+            match writer.ensure(object).await {
+                Ok(Ensured::Right) => {}
+                Ok(Ensured::Foreign) => foreign.push(title(object)),
+                Err(error) => {
+                    let title = title(object);
+                    refused = Some(format!("{title}: {}", error.into_reason(&title)?));
+                }
+            }
+        }
+        Ok((foreign, refused))
+    }
+
+    /// Where applications find the database.
+    ///
+    /// INVARIANT: no Secret sends a token to a Service of another owner. Tested by
+    /// `a_secret_names_the_own_service_only_if_that_belongs_to_the_database`.
+    fn home(&self) -> Option<Home<'_>> {
+        let (group, own) = (&self.group.as_ref()?.metadata, &self.database.metadata);
+        let is_own = |name: &&str| {
+            let key = ObjectKey::new(own.namespace.as_deref().unwrap_or_default(), name);
+            matches!(self.shared.caches.look("Service", &key), Owned::There(entry) if entry.owner == own.uid)
+        };
+        Some(Home {
+            group: group.name.as_deref()?,
+            namespace: group.namespace.as_deref()?,
+            domain: &self.shared.domain,
+            authority: self.speech.authority(),
+            own_service: service_name(self.database).filter(is_own),
+        })
+    }
+
+    fn endpoint(&self) -> String {
+        let name = name_in_group(self.database);
+        self.home()
+            .map_or_else(String::new, |home| home.endpoint(self.database, &name))
     }
 
     /// As they are to be, once the database is made.
@@ -462,15 +556,9 @@ impl<'a> Look<'a> {
             .iter()
             .map(|(secret, token)| TokenSecret { secret, token })
             .collect();
-        let (name, namespace) = (group.name_any(), group.namespace().unwrap_or_default());
         Some(database_objects(
             self.database,
-            Home {
-                group: &name,
-                namespace: &namespace,
-                domain: &self.shared.domain,
-                authority: self.speech.authority(),
-            },
+            self.home()?,
             made.name.as_str(),
             &secrets,
         ))
@@ -497,7 +585,8 @@ fn token_lifetime(group: &ReplicationGroup) -> Option<Duration> {
     Some(wished.max(Duration::from_secs(600)))
 }
 
-async fn found(node: &Client, name: &str) -> Seen<Option<Made>> {
+/// What a node says about the database with this name.
+pub(super) async fn found(node: &Client, name: &str) -> Seen<Option<Made>> {
     let Ok(name) = name.parse::<DatabaseName>() else {
         return Seen::Known(None);
     };

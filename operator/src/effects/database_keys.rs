@@ -3,6 +3,9 @@
 //!
 //! The Secret goes with its Database. Where the data stays, so do the public halves: revoked tokens stay worthless, and for an object that
 //! adopts the database another key is made ([`KeyStep::Replace`](crate::plan::KeyStep)).
+//!
+//! A Database that has moved gets a key of its own in the same way, because the private key of its former
+//! group does not move with it.
 
 use super::database::Look;
 use super::key_ring::KeyRing;
@@ -12,7 +15,10 @@ use super::rotation::{serves, times, unaware, wish};
 use super::{Error, observe, secrets, unix_now};
 use crate::cache::ObjectKey;
 use crate::metrics::Kind;
-use crate::plan::{Behind, KeyTimes, KeysSeen, NextKey, Rotation, key_notice, keys_secret_name, plan_keys};
+use crate::plan::{
+    Behind, KeyStep, KeyTimes, KeysSeen, NextKey, Rotation, key_notice, keys_secret_name, moved_key_notice,
+    plan_keys, recorded_id,
+};
 use crate::render::database_keys_secret;
 use kube::{Resource, ResourceExt};
 use orion_api::admin::{Database as Made, DatabaseState, TOKEN_KEYS_FORMAT, TokenKeys};
@@ -156,17 +162,60 @@ impl Look<'_> {
         both.is_none_or(|(wished, made)| wished == made.token_keys)
     }
 
+    /// After a move, stores the former group's public keys in the Database's Secret of keys, together with a
+    /// new key if the Database has none. Returns whether the Secret was written, or has to be read again.
+    ///
+    /// CRASH: this happens before the status records the new epoch, and before the group is told any keys.
+    pub(super) async fn inherit_keys(&mut self) -> Result<bool, Error> {
+        let status = self.database.status.as_ref();
+        let known_epoch = status.and_then(|status| u64::try_from(status.epoch?).ok());
+        let arrived = self.own().filter(|made| made.epoch.0 > known_epoch.unwrap_or(1));
+        let Some(trusted) = arrived.map(|made| made.token_keys.clone()) else {
+            return Ok(false);
+        };
+        let Some(keys) = self.keys.as_mut().filter(|keys| keys.foreign.is_none()) else {
+            return Ok(false);
+        };
+        let is_lost = keys.ring.is_lost() && trusted.with_group;
+        if !keys.ring.inherit(&trusted) && !is_lost {
+            return Ok(false);
+        }
+        let writer = Objects::of(self.shared);
+        let Some(version) = keys.version else {
+            writer.create(&database_keys_secret(self.database, &[])).await?;
+            return Ok(true);
+        };
+        if is_lost {
+            self.shared.metrics.acts(Kind::Database, KeyStep::Replace.name());
+            keys.ring
+                .take(KeyStep::Replace, wish(self.database), unix_now())?;
+        }
+        let wanted = database_keys_secret(self.database, &keys.ring.to_data());
+        if writer.replace(&wanted, version).await? && is_lost {
+            self.shared
+                .events
+                .tell(&self.database.object_ref(&()), [moved_key_notice()]);
+        }
+        Ok(true)
+    }
+
+    /// The database, if the object's status records it and the object is not being deleted.
+    fn own(&self) -> Option<&Made> {
+        let is_own = |made: &&Made| {
+            recorded_id(self.database) == Some(made.id)
+                && !matches!(made.state, DatabaseState::Dropped | DatabaseState::Released)
+        };
+        self.made()
+            .filter(is_own)
+            .filter(|_| self.database.metadata.deletion_timestamp.is_none())
+    }
+
     /// Takes the next step, if it is time for one. Returns when to look again for the one after it.
     ///
     /// INVARIANT: the Secret is made only where there is none, and written over the very version that was read, so that no key is lost that
     /// nodes believe. Tested by `an_operator_that_dies_at_each_step_gives_one_database_one_key`.
     pub(super) async fn rotate(&mut self) -> Result<Option<Duration>, Error> {
-        let status = self.database.status.as_ref();
-        let own = status.and_then(|status| status.database_id.as_deref());
-        let is_own = |made: &Made| own == Some(&made.id.to_string()) && made.state != DatabaseState::Dropped;
-        let may_change = self.database.metadata.deletion_timestamp.is_none()
-            && self.made().is_some_and(is_own)
-            && self.group.as_deref().is_some_and(knows_keys);
+        let may_change = self.own().is_some() && self.group.as_deref().is_some_and(knows_keys);
         let Some(mut keys) = self.keys.take().filter(|_| may_change) else {
             return Ok(None);
         };

@@ -1,16 +1,17 @@
 //! One look at a group, and what comes of it.
 
+use super::catalogs::Catalog;
 use super::clients::Speech;
 use super::key_ring::KeyRing;
 use super::nodes::{Nodes, Said};
 use super::objects::{Ensured, Objects, title};
 use super::pulse::Pulse;
-use super::{Error, Shared, home, machines, now, observe, rotation, secrets, status};
-use crate::cache::{NamespaceSeen, ObjectKey, Target};
+use super::{Error, Shared, drain, forwarding, home, machines, now, observe, rotation, secrets, status};
+use crate::cache::{NamespaceSeen, ObjectKey, Target, key_of_group};
 use crate::names::{self, MemberName};
 use crate::plan::{
     Credentials, DatabasesSeen, GroupSeen, MemberSeen, Notice, Observed, Plan, Seen, configured,
-    group_notices, lint, plan_group, shown_size, voters_now,
+    group_notices, is_finished, lint, plan_group, shown_size, target_of, voters_now,
 };
 use crate::render::{Context, TEMPLATE_REVISION, group_objects};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
@@ -76,6 +77,7 @@ pub async fn reconcile_group(shared: &Shared, group: &ReplicationGroup) -> Resul
     let refusals = look.carry_out_all(&plan.actions).await?;
     shared.kept.refusals.keep(key.clone(), refusals);
     let rotates = look.rotate().await?;
+    let drains = look.carry_out_drain(&plan.drain).await?;
     let ready = plan.status.conditions.first();
     let is_ready = ready.is_some_and(|ready| ready.status == Status::True);
     let is_only_refused =
@@ -84,6 +86,7 @@ pub async fn reconcile_group(shared: &Shared, group: &ReplicationGroup) -> Resul
         (false, _) if look.has_only_refused(&plan) => AGAIN_REFUSED,
         (false, _) if shared.kept.refusals.waits(&key) => AGAIN_BUDGET,
         (false, _) => Duration::from_millis(500),
+        (true, _) if let Some(again) = drains => again,
         (true, _) if rotates => Duration::from_secs(1),
         (true, _) if is_count_due => COUNTED_FOR,
         (true, false) if is_only_refused => AGAIN_REFUSED,
@@ -167,10 +170,12 @@ impl<'a> Look<'a> {
             }
         }
         let has_secrets = refused.is_none();
-        let databases = match &said.leader {
+        let listed = match &said.leader {
             Some(leader) => databases(shared, group, leader).await,
-            None => Seen::Unknown,
+            None => None,
         };
+        let (databases, catalog) = listed.unzip();
+        let drain = drain::observe(shared, group, said.placement.clone(), catalog.as_deref()).await?;
         let (trusted, trusted_are) = secrets::trusted(shared, group).await?;
         let mut public_keys = keys.map_or_else(Vec::new, KeyRing::public);
         // Without its own key a group is not begun.
@@ -198,9 +203,18 @@ impl<'a> Look<'a> {
             credentials,
             certificates: secrets::certificates(shared, group).await,
             recovery: found.recovery,
-            databases,
+            databases: databases.map_or(Seen::Unknown, Seen::Known),
+            drain,
+            last_departure: match said
+                .leader
+                .as_ref()
+                .filter(|_| is_deleting && said.placement.is_some())
+            {
+                Some(leader) => forwarding::last_departure(shared, group, leader).await,
+                None => Seen::Known(None),
+            },
             referring: match is_deleting {
-                true => referring(shared, group).await?,
+                true => referring(shared, group, catalog.as_deref()).await?,
                 false => Vec::new(),
             },
             foreign: found.foreign,
@@ -377,8 +391,12 @@ fn is_calm(members: &BTreeMap<MemberName, MemberSeen>) -> bool {
 ///
 /// INVARIANT: not those of namespaces that it never let in, whatever their status says. Its owner could not delete them, and so not the group.
 /// Tested by `a_database_that_was_never_let_in_does_not_keep_the_group`.
-async fn referring(shared: &Shared, group: &ReplicationGroup) -> Result<Vec<String>, Error> {
-    let mut names = Vec::new();
+async fn referring(
+    shared: &Shared,
+    group: &ReplicationGroup,
+    catalog: Option<&Catalog>,
+) -> Result<Vec<String>, Error> {
+    let mut names = arriving(shared, group, catalog);
     for (key, database) in shared.caches.databases_of(&ObjectKey::of(&group.metadata)) {
         let status = database.status.as_ref();
         if status.is_none_or(|status| status.database_id.is_none()) {
@@ -390,17 +408,49 @@ async fn referring(shared: &Shared, group: &ReplicationGroup) -> Result<Vec<Stri
         names.push(key.to_string());
     }
     names.sort();
+    names.dedup();
     Ok(names)
 }
 
+/// Database objects whose databases are moving into the group, or have arrived before their status says so.
+fn arriving(shared: &Shared, group: &ReplicationGroup, catalog: Option<&Catalog>) -> Vec<String> {
+    let key = ObjectKey::of(&group.metadata);
+    let held = catalog.iter().flat_map(|catalog| catalog.all());
+    let mut ids: BTreeSet<String> = held.map(|made| made.id.to_string()).collect();
+    shared.caches.moves.for_each(|_, object| {
+        let started = object
+            .status
+            .as_ref()
+            .filter(|status| status.started_at.is_some());
+        if !is_finished(object) && key_of_group(&target_of(object)) == key {
+            ids.extend(started.and_then(|status| status.database_id.clone()));
+        }
+    });
+    let objects = shared.caches.databases.all(|_, database| {
+        database.status.as_ref().is_some_and(|status| {
+            let target = status
+                .moving_to
+                .as_ref()
+                .filter(|_| status.phase == Some(Phase::Moving));
+            target.is_some_and(|target| key_of_group(target) == key)
+                || status.database_id.as_ref().is_some_and(|id| ids.contains(id))
+        })
+    });
+    objects.into_iter().map(|(key, _)| key.to_string()).collect()
+}
+
 /// Lists the databases of the group, and wakes those that changed.
-async fn databases(shared: &Shared, group: &ReplicationGroup, leader: &Client) -> Seen<DatabasesSeen> {
+async fn databases(
+    shared: &Shared,
+    group: &ReplicationGroup,
+    leader: &Client,
+) -> Option<(DatabasesSeen, Arc<Catalog>)> {
     let key = ObjectKey::of(&group.metadata);
     let (catalog, before) = match shared.kept.catalogs.refresh(&key, leader).await {
         Ok(lists) => lists,
         Err(error) => {
             tracing::info!(%error, group = group.name_any(), "databases could not be listed");
-            return Seen::Unknown;
+            return None;
         }
     };
     let objects = shared.caches.databases_of(&key);
@@ -427,17 +477,15 @@ async fn databases(shared: &Shared, group: &ReplicationGroup, leader: &Client) -
     let unmanaged = made.iter().filter(|made| !managed.contains(&made.id.to_string()));
     let mut unmanaged: Vec<String> = unmanaged.map(|made| made.name.to_string()).collect();
     unmanaged.sort();
-    Seen::Known(DatabasesSeen {
-        total: u32::try_from(made.len()).unwrap_or(u32::MAX),
-        unmanaged,
-    })
+    let total = u32::try_from(made.len()).unwrap_or(u32::MAX);
+    Some((DatabasesSeen { total, unmanaged }, catalog))
 }
 
 /// What a Database's status shows of it, after its id.
 fn shown(made: &Made) -> String {
     let size = shown_size(made.size_bytes);
     format!(
-        "{} {} {:?} {} {size} {:?} {:?} {} {:?}",
+        "{} {} {:?} {} {size} {:?} {:?} {} {:?} {:?}",
         made.id,
         made.name,
         made.state,
@@ -445,20 +493,14 @@ fn shown(made: &Made) -> String {
         made.limits,
         made.token_keys.own,
         made.read_policy,
-        made.dropped_retention_ms
+        made.dropped_retention_ms,
+        made.operation
     )
 }
 
 /// What the kinds can say and this version cannot do. Better no group than one that lacks what was asked for; one that is there goes on,
 /// and its status says it.
 fn unsupported(group: &ReplicationGroup) -> Option<String> {
-    let spec = &group.spec;
-    let wishes = [
-        (spec.failover.automatic, "failover.automatic"),
-        (spec.drain, "drain"),
-    ];
-    let wish = wishes.into_iter().find(|(is_wished, _)| *is_wished)?.1;
-    Some(format!(
-        "{wish} is not carried out by this version; take it out of the spec"
-    ))
+    let message = "failover.automatic is not carried out by this version; take it out of the spec";
+    group.spec.failover.automatic.then(|| message.to_owned())
 }

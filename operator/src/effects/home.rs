@@ -20,14 +20,26 @@ pub(super) fn see_group(
     database: &Database,
     own_namespace: Option<&NamespaceSeen>,
 ) -> GroupSeen {
-    let is_same = group.namespace() == database.namespace();
+    if !admits(group, &database.namespace().unwrap_or_default(), own_namespace) {
+        return GroupSeen::Refuses;
+    }
+    GroupSeen::There {
+        is_ready: has_quorum(group),
+        is_schedulable: group.spec.schedulable && !group.spec.drain,
+        is_deleting: group.metadata.deletion_timestamp.is_some(),
+    }
+}
+
+/// Whether the group's `allowedNamespaces` admits the namespace with this name.
+fn admits(group: &ReplicationGroup, name: &str, namespace: Option<&NamespaceSeen>) -> bool {
+    let is_same = group.metadata.namespace.as_deref() == Some(name);
     let allowed = &group.spec.allowed_namespaces;
-    let is_let_in = match allowed.from {
+    match allowed.from {
         From::Same => is_same,
         From::All => true,
         From::Selector => {
             // No labels select nobody: who takes the last one away does not mean all.
-            let selected = own_namespace.filter(|_| !allowed.match_labels.is_empty());
+            let selected = namespace.filter(|_| !allowed.match_labels.is_empty());
             let labels = selected.map(|namespace| &namespace.labels);
             is_same
                 || labels.is_some_and(|labels| {
@@ -37,17 +49,31 @@ pub(super) fn see_group(
                         .all(|(key, value)| labels.get(key) == Some(value))
                 })
         }
-    };
-    if !is_let_in {
-        return GroupSeen::Refuses;
     }
+}
+
+/// The same, with the namespace's labels looked up if they matter.
+pub(super) async fn admits_namespace(
+    shared: &Shared,
+    group: &ReplicationGroup,
+    name: &str,
+) -> Result<bool, Error> {
+    let seen = match (group.spec.allowed_namespaces.from, &shared.caches.scope) {
+        (From::Same | From::All, _) => None,
+        (From::Selector, Scope::Namespaces(_)) => namespace(shared, name).await?,
+        (From::Selector, Scope::Cluster) => {
+            let seen = shared.caches.namespaces.get(&ObjectKey::new("", name));
+            seen.as_deref().cloned()
+        }
+    };
+    Ok(admits(group, name, seen.as_ref()))
+}
+
+/// Whether the group's status says that it serves.
+pub(super) fn has_quorum(group: &ReplicationGroup) -> bool {
     let conditions = group.status.iter().flat_map(|status| &status.conditions);
     let mut quorum = conditions.filter(|condition| condition.type_ == "QuorumHealthy");
-    GroupSeen::There {
-        is_ready: quorum.any(|condition| condition.status == Status::True),
-        is_schedulable: group.spec.schedulable,
-        is_deleting: group.metadata.deletion_timestamp.is_some(),
-    }
+    quorum.any(|condition| condition.status == Status::True)
 }
 
 /// The Database's namespace. Where only some are looked at they are not watched, and asked for only when it matters.

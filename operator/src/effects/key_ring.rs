@@ -5,7 +5,7 @@ use super::Error;
 use super::keys::Key;
 use crate::plan::{KeyStep, OldKey};
 use k8s_openapi::jiff::Timestamp;
-use orion_api::admin::TokenKeys;
+use orion_api::admin::{TOKEN_KEYS_MAX, TokenKeys};
 use std::collections::BTreeMap;
 
 /// Keys of the Secret's data.
@@ -20,6 +20,8 @@ const NEXT_SINCE: &str = "next.since";
 const OLD_PUBLIC: &str = "old.pub";
 /// Since when all Databases have tokens of its successor.
 const OLD_SINCE: &str = "old.replaced-since";
+/// Public keys of the groups that a Database has moved away from, one on each line.
+const INHERITED: &str = "inherited.pub";
 /// The value of the annotation that asked for the newest key.
 const ASKED: &str = "asked";
 
@@ -38,6 +40,8 @@ pub(super) struct KeyRing {
     pub(super) next: Option<(Key, i64)>,
     /// It did: what checks its tokens.
     pub(super) old: Option<(String, OldKey)>,
+    /// Keys of the groups that a Database has moved away from. They are trusted for as long as `old` is.
+    inherited: Vec<String>,
     /// By which wish the newest one was made.
     pub(super) asked: Option<String>,
 }
@@ -51,6 +55,7 @@ impl KeyRing {
             since: now,
             next: None,
             old: None,
+            inherited: Vec::new(),
             asked,
         })
     }
@@ -99,6 +104,12 @@ impl KeyRing {
             since: time(data, SINCE)?.unwrap_or(0),
             next,
             old: old.transpose()?,
+            inherited: Vec::from_iter(
+                text(data, INHERITED)?
+                    .unwrap_or_default()
+                    .lines()
+                    .map(str::to_owned),
+            ),
             asked: text(data, ASKED)?,
         })
     }
@@ -123,6 +134,9 @@ impl KeyRing {
         if let Some((public, old)) = &self.old {
             data.push((OLD_PUBLIC, public.clone()));
             data.extend(old.replaced_since.map(|since| (OLD_SINCE, date(since))));
+        }
+        if !self.inherited.is_empty() {
+            data.push((INHERITED, self.inherited.join("\n")));
         }
         data.extend(self.asked.clone().map(|asked| (ASKED, asked)));
         data
@@ -157,12 +171,38 @@ impl KeyRing {
         let next = self.next.as_ref().map(|(next, _)| next.public());
         let old = self.old.as_ref().map(|(public, _)| public.clone());
         let with_group = self.is_borrowed || old.as_deref() == Some(GROUP);
-        let own = key.into_iter().chain(next).chain(old);
+        let own = key
+            .into_iter()
+            .chain(next)
+            .chain(old)
+            .chain(self.inherited.clone());
         let keys = TokenKeys {
-            own: own.filter(|public| public != GROUP).collect(),
+            own: own
+                .filter(|public| public != GROUP)
+                .take(TOKEN_KEYS_MAX)
+                .collect(),
             with_group,
         };
         (!keys.are_the_groups() && !self.is_lost()).then_some(keys)
+    }
+
+    /// Takes in the keys that a move has added to `trusted`: those of the former group. Returns whether the
+    /// ring has changed.
+    ///
+    /// INVARIANT: every token that was valid before the move stays valid until an overlap ends, also if the
+    /// group or the Database was in the middle of a rotation. Tested by
+    /// `tokens_of_the_former_group_stay_valid_until_the_overlap_ends`.
+    pub(super) fn inherit(&mut self, trusted: &TokenKeys) -> bool {
+        let old = self.old.as_ref().map(|(public, _)| public.as_str());
+        let relies_on_group = self.is_borrowed || old == Some(GROUP);
+        if !relies_on_group || !trusted.with_group {
+            return false;
+        }
+        let known = [self.public(), self.inherited.clone()].concat();
+        let added = trusted.own.iter().filter(|key| !known.contains(key));
+        let before = self.inherited.len();
+        self.inherited.extend(added.cloned());
+        self.inherited.len() > before
     }
 
     /// Takes a step. `asked` is the wish of now.
@@ -186,12 +226,13 @@ impl KeyRing {
             KeyStep::Replace => {
                 *self = KeyRing {
                     old: self.old.take(),
+                    inherited: std::mem::take(&mut self.inherited),
                     ..KeyRing::first(asked, now)?
                 };
             }
             KeyStep::Count => self.count(Some(now)),
             KeyStep::Recount => self.count(None),
-            KeyStep::Forget => self.old = None,
+            KeyStep::Forget => (self.old, self.inherited) = (None, Vec::new()),
         }
         Ok(())
     }
@@ -340,6 +381,52 @@ mod tests {
                 with_group: before == GROUP,
             };
             assert_eq!(ring.token_keys(), Some(expected), "{signed:?} {with_group}");
+        }
+    }
+
+    #[test]
+    fn tokens_of_the_former_group_stay_valid_until_the_overlap_ends() {
+        let [source, target] = [(); 2].map(|()| Key::generate().expect("a key"));
+        let (signer, retiring) = (source.public(), "the source's previous key".to_owned());
+        let (announce, sign) = (KeyStep::Announce, KeyStep::Sign);
+        let reread = |ring: &KeyRing, group: &Key, trusted: &TokenKeys| {
+            let data = ring.to_data().into_iter();
+            let data = data.map(|(name, text)| (name.to_owned(), text.into_bytes()));
+            KeyRing::of_database(Some(&data.collect()), group, trusted, Some(&signer)).expect("a ring")
+        };
+        // The steps of the Database's own rotation before the move, and those that remain after it.
+        for (before, after) in [
+            (vec![], vec![KeyStep::Replace]),
+            (vec![announce], vec![sign]),
+            (vec![announce, sign], vec![]),
+        ] {
+            let mut ring = KeyRing::of_database(None, &source, &TokenKeys::default(), None).expect("a ring");
+            for step in &before {
+                ring.take(*step, None, 1).expect("a key");
+            }
+            let mut trusted = ring.token_keys().unwrap_or_default();
+            trusted.own.extend([signer.clone(), retiring.clone()]);
+            trusted.with_group = true;
+            let mut ring = reread(&ring, &target, &trusted);
+            assert!(ring.inherit(&trusted) && !ring.inherit(&trusted), "{before:?}");
+            for step in after.into_iter().chain([KeyStep::Count]) {
+                ring.take(step, None, 2).expect("a key");
+                ring = reread(&ring, &target, &trusted);
+                trusted = ring.token_keys().expect("it has keys of its own");
+                for key in [&ring.key.public(), &signer, &retiring] {
+                    assert!(trusted.own.contains(key), "{before:?}, {step:?}: {trusted:?}");
+                }
+            }
+            ring.take(KeyStep::Forget, None, 3).expect("no key is made");
+            let alone = TokenKeys {
+                own: vec![ring.key.public()],
+                with_group: false,
+            };
+            assert_eq!(
+                reread(&ring, &target, &trusted).token_keys(),
+                Some(alone),
+                "{before:?}"
+            );
         }
     }
 

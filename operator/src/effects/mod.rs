@@ -7,16 +7,22 @@ mod certificates;
 mod clients;
 mod database;
 mod database_keys;
+mod database_moves;
+mod drain;
 mod error;
 mod events;
+mod forwarding;
 mod group;
 mod home;
 mod key_ring;
 mod keys;
+mod locate;
 mod machines;
+mod moves;
 mod nodes;
 mod objects;
 mod observe;
+mod placement_move;
 mod pulse;
 mod recent;
 mod refusals;
@@ -37,6 +43,7 @@ pub use database::reconcile_database;
 pub use error::Error;
 pub use events::Events;
 pub use group::reconcile_group;
+pub use placement_move::reconcile_move;
 
 use crate::cache::{Caches, ObjectKey, Wake};
 use crate::lease::Gate;
@@ -104,6 +111,8 @@ impl Shared {
             self.kept.catalogs.forget(key);
             self.kept.refusals.forget(key);
             self.kept.authorities.forget(key);
+            self.kept.drains.forget(key);
+            self.kept.departures.forget(key);
         }
     }
 }
@@ -149,6 +158,8 @@ pub(crate) struct Kept {
     /// Groups whose status got another number of databases.
     counted: recent::Recent<{ group::COUNTED_FOR.as_secs() }>,
     refusals: refusals::Refusals,
+    drains: drain::Refusals,
+    departures: forwarding::Departures,
 }
 
 /// Counts writes to the API server and to nodes, and lets none pass while the Gate is closed.

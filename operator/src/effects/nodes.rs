@@ -10,7 +10,7 @@ use crate::plan::{Membership, RaftMember, Seen, believed};
 use futures::future::join_all;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
-use orion_api::admin::{Group, RaftState, Role as WireRole, Trouble};
+use orion_api::admin::{Group, GroupPlacement, MOVE_FORMAT, RaftState, Role as WireRole, Trouble};
 use orion_api::client::Client;
 use orion_api::{DatabaseName, GroupName, Kind, NodeId};
 use orion_crds::ReplicationGroup;
@@ -55,6 +55,8 @@ pub(super) struct Said {
     pub(super) keys: BTreeMap<MemberName, Vec<String>>,
     /// Releases that they run.
     pub(super) versions: BTreeMap<MemberName, String>,
+    /// The leader's placement settings, if the group writes a format level with moves.
+    pub(super) placement: Option<GroupPlacement>,
     pub(super) pulse: Pulse,
 }
 
@@ -66,6 +68,7 @@ impl Said {
             troubles: BTreeMap::new(),
             keys: BTreeMap::new(),
             versions: BTreeMap::new(),
+            placement: None,
             pulse: Pulse::default(),
         }
     }
@@ -139,7 +142,14 @@ impl Nodes {
             pulse: Pulse::of(answers.iter().map(|(_, _, group)| group)),
             ..Said::nothing()
         };
-        for (member, _, group) in answers {
+        for (member, client, group) in answers {
+            let leads = said
+                .leader
+                .as_ref()
+                .is_some_and(|leader| leader.root() == client.root());
+            if leads && group.format_level >= MOVE_FORMAT {
+                said.placement = group.placement;
+            }
             said.troubles.insert(member.clone(), group.troubles);
             if let Some(keys) = group.token_keys {
                 said.keys.insert(member.clone(), keys);

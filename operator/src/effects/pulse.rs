@@ -26,6 +26,7 @@ struct Signs {
     reached: Vec<Option<bool>>,
     troubles: Vec<TroubleKind>,
     databases: u64,
+    is_draining: bool,
 }
 
 impl Pulse {
@@ -35,6 +36,7 @@ impl Pulse {
             reached: group.members.iter().map(|member| member.reachable).collect(),
             troubles: group.troubles.iter().map(|trouble| trouble.kind).collect(),
             databases: group.databases,
+            is_draining: group.drain.is_some(),
         });
         Pulse(signs.collect())
     }

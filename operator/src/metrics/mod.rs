@@ -21,6 +21,8 @@ pub enum Kind {
     Group,
     /// Databases.
     Database,
+    /// PlacementMoves.
+    Move,
 }
 
 impl Kind {
@@ -28,6 +30,7 @@ impl Kind {
         match self {
             Kind::Group => "ReplicationGroup",
             Kind::Database => "Database",
+            Kind::Move => "PlacementMove",
         }
     }
 }

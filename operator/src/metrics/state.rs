@@ -46,6 +46,10 @@ fn phases(caches: &Caches) -> Phases {
         let phase = database.status.as_ref().and_then(|status| status.phase);
         count(Kind::Database, phase.map(|phase| format!("{phase:?}")));
     });
+    caches.moves.for_each(|_, object| {
+        let phase = object.status.as_ref().and_then(|status| status.phase);
+        count(Kind::Move, phase.map(|phase| format!("{phase:?}")));
+    });
     phases
 }
 
@@ -63,7 +67,7 @@ impl Collector for State {
         }
         let help = "Objects whose time for a look has come";
         let mut depth = encoder.encode_descriptor("queue_depth", help, None, gauge.metric_type())?;
-        for kind in [Kind::Group, Kind::Database] {
+        for kind in [Kind::Group, Kind::Database, Kind::Move] {
             let count = i64::try_from(queues.depth(kind)).unwrap_or(i64::MAX);
             ConstGauge::new(count).encode(depth.encode_family(&[("kind", kind.name())])?)?;
         }

@@ -3,6 +3,8 @@
 
 use super::action::Action;
 use super::disks;
+use super::drain::{DrainPlan, plan_drain};
+use super::forwarding::Forwarding;
 use super::membership;
 use super::observed::{Observed, PodSeen};
 use super::roll::{self, Roll};
@@ -27,6 +29,8 @@ pub struct Plan {
     pub status: ReplicationGroupStatus,
     /// Whether the finalizer may go: nothing keeps the group.
     pub may_go: bool,
+    /// Changes of its placement settings, and moves that its drain starts. They follow the actions.
+    pub drain: DrainPlan,
 }
 
 /// Plans one step of a group. `context` renders its pods; `now` is the time that changed conditions get.
@@ -45,8 +49,12 @@ pub fn plan_group(observed: &Observed, context: &Context<'_>, now: &str) -> Plan
     };
     let is_deleting = observed.group.metadata.deletion_timestamp.is_some();
     let is_paused = annotation(observed, names::PAUSED) == Some("true");
+    let (drain, forwarding) = (
+        plan_drain(&observed.group, &observed.drain),
+        Forwarding::of(observed, now),
+    );
     let mut may_go = false;
-    match (is_deleting.then(|| planner.end(is_paused)), is_paused) {
+    match (is_deleting.then(|| planner.end(is_paused, forwarding)), is_paused) {
         (Some(End::Now), _) => may_go = true,
         (Some(End::Later), _) | (_, true) => {}
         // Also while it cannot go: it serves, and may have to for long.
@@ -62,12 +70,15 @@ pub fn plan_group(observed: &Observed, context: &Context<'_>, now: &str) -> Plan
         is_busy: planner.under_way().next().is_some(),
         refused: planner.refused(),
         next_member: planner.next_member,
+        drain: &drain,
+        forwarding,
         now,
     };
     Plan {
         status: status::of(&report, context),
         actions: planner.actions,
         may_go,
+        drain,
     }
 }
 
@@ -407,10 +418,13 @@ impl Planner<'_> {
     }
 
     /// Blocked while databases refer to it, or are in it and Delete would lose them. Objects go with their owner.
-    fn end(&mut self, is_paused: bool) -> End {
+    fn end(&mut self, is_paused: bool, forwarding: Forwarding) -> End {
         let is_abandoned = annotation(self.observed, names::ABANDON).is_some();
         if is_abandoned {
             return End::Now;
+        }
+        if forwarding != Forwarding::Over {
+            return End::Blocked;
         }
         let is_empty = match &self.observed.databases {
             Seen::Known(databases) => databases.total == 0,

@@ -16,11 +16,14 @@ mod action;
 mod belief;
 mod certificates;
 mod disks;
+mod drain;
+mod forwarding;
 mod group;
 mod health;
 mod keys;
 mod lint;
 mod membership;
+mod move_notices;
 mod notices;
 mod observed;
 mod recovery;
@@ -33,9 +36,11 @@ mod view;
 pub use action::{Action, Restart};
 pub use belief::believed;
 pub use certificates::{Lives, PeersSeen, Roots, Shown, Span, Step, plan_certificates};
+pub use drain::{Departure, DrainPlan, DrainRefusal, DrainSeen, Resident, plan_drain};
 pub use group::{Plan, configured, is_to_run, plan_group, voters_now};
 pub use keys::{Behind, KeyStep, KeyTimes, KeysSeen, NextKey, OldKey, plan_keys};
 pub use lint::lint;
+pub use move_notices::{move_notices, moved_key_notice, started_notice};
 pub use notices::{
     Notice, action_notice, database_action_notice, database_notices, group_notices, key_notice,
     retained_notice,
@@ -45,8 +50,10 @@ pub use observed::{
     PodTrouble, PodTroubleKind, RaftMember, Refusal,
 };
 pub use orion_plan::{
-    DatabaseAction, DatabaseObserved, DatabasePlan, GroupSeen, ObjectsSeen, Rotation, Seen, SourceSeen,
-    group_of, is_adopted, is_loaded, keys_secret_name, main_secret_name, name_in_group, note_limits,
-    plan_database, present_group, shared_secret, shown_size,
+    AfterCancel, DatabaseAction, DatabaseObserved, DatabasePlan, GroupSeen, MoveAction, MoveObserved,
+    MoveStep, ObjectsSeen, Obstacle, PlacementSeen, Rotation, Seen, SourceSeen, SubjectSeen, TargetSeen,
+    claims, group_of, is_adopted, is_finished, is_loaded, is_made_for, keys_secret_name, main_secret_name,
+    name_in_group, next_attempt, note_limits, operation_of, plan_database, plan_move, possible_names,
+    present_group, qualified, recorded_id, relocated, shared_secret, shown_size, target_of, wants_move,
 };
 pub use recovery::RecoverySeen;

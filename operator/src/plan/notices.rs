@@ -3,6 +3,7 @@
 
 use super::action::{Action, Restart};
 use super::keys::KeyStep;
+use super::move_notices::{drain_notice, placement_notices};
 use super::observed::Observed;
 use super::{DatabaseObserved, Seen};
 use crate::names::MemberName;
@@ -26,7 +27,7 @@ pub struct Notice {
     pub note: String,
 }
 
-fn normal(reason: impl Into<String>, action: &'static str, note: impl Into<String>) -> Notice {
+pub(super) fn normal(reason: impl Into<String>, action: &'static str, note: impl Into<String>) -> Notice {
     Notice {
         is_warning: false,
         reason: reason.into(),
@@ -35,7 +36,7 @@ fn normal(reason: impl Into<String>, action: &'static str, note: impl Into<Strin
     }
 }
 
-fn warning(reason: impl Into<String>, action: &'static str, note: impl Into<String>) -> Notice {
+pub(super) fn warning(reason: impl Into<String>, action: &'static str, note: impl Into<String>) -> Notice {
     Notice {
         is_warning: true,
         ..normal(reason, action, note)
@@ -70,6 +71,7 @@ pub fn group_notices(before: &ReplicationGroupStatus, now: &ReplicationGroupStat
     for (type_, good, well) in TOLD {
         notices.extend(turned(then, conditions, type_, good, well));
     }
+    notices.extend(drain_notice(then, conditions));
     notices.extend(roll(then, conditions));
     notices.extend(ready(then, conditions));
     notices.extend(led(before, now).filter(|_| has_begun));
@@ -316,6 +318,7 @@ pub fn database_notices(before: &DatabaseStatus, now: &DatabaseStatus) -> Vec<No
         }
         _ => {}
     }
+    notices.extend(placement_notices(before, now));
     // How far a wish is that is carried out, its steps tell.
     let refusal = |status: &DatabaseStatus, type_| {
         let wish = find(&status.conditions, type_);

@@ -1,6 +1,7 @@
 //! What was seen of a group: its objects, and what its nodes say of Raft.
 
 use super::action::Action;
+use super::drain::DrainSeen;
 use super::keys::KeysSeen;
 use super::recovery::RecoverySeen;
 use crate::names::MemberName;
@@ -32,6 +33,11 @@ pub struct Observed {
     pub recovery: Option<RecoverySeen>,
     /// Databases of the group.
     pub databases: Seen<DatabasesSeen>,
+    /// Its placement settings, and during a drain its databases and their possible targets.
+    pub drain: DrainSeen,
+    /// When the last database moved away, in Unix seconds. Observed only while the group is being deleted and
+    /// has a leader.
+    pub last_departure: Seen<Option<i64>>,
     /// Names of Database objects that refer to the group, as `namespace/name`.
     pub referring: Vec<String>,
     /// Whether it is being deleted, and its namespace too: then nothing new can be made there.

@@ -2,6 +2,8 @@
 //! the plan does not know.
 
 use super::action::Action;
+use super::drain::DrainPlan;
+use super::forwarding::Forwarding;
 use super::group::annotation;
 use super::health;
 use super::keys::KeysSeen;
@@ -38,6 +40,8 @@ pub(super) struct Report<'a> {
     /// Why the API server refused something that is still to be done.
     pub(super) refused: Option<&'a str>,
     pub(super) next_member: u32,
+    pub(super) drain: &'a DrainPlan,
+    pub(super) forwarding: Forwarding,
     pub(super) now: &'a str,
 }
 
@@ -53,7 +57,8 @@ pub(super) fn of(report: &Report<'_>, context: &Context<'_>) -> ReplicationGroup
         // It serves, but not for ever.
         Status::True => Some(health::object_store(report))
             .filter(|store| store.status == Status::False)
-            .map(|store| shortened(&store.message, 256)),
+            .or_else(|| report.drain.unfinished().cloned())
+            .map(|finding| shortened(&finding.message, 256)),
         _ => Some(shortened(&ready.message, 256)),
     };
     let is_new = is_young(report) && quorum(report).status != Status::True;
@@ -97,6 +102,8 @@ pub(super) fn of(report: &Report<'_>, context: &Context<'_>) -> ReplicationGroup
             Certificates::Unwanted => None,
             _ => before.certificate_expires,
         },
+        handled_drain: report.drain.settings.handled_drain,
+        forwards_until: report.forwarding.until().map(health::date),
     }
 }
 
@@ -133,6 +140,7 @@ fn findings(report: &Report<'_>, has_begun: bool) -> Vec<Finding> {
         update(report),
         deletion(report),
     ];
+    findings.extend(report.drain.finding.clone());
     findings.extend(unsupported(report));
     findings
 }
@@ -143,24 +151,23 @@ fn unsupported(report: &Report<'_>) -> Option<Finding> {
         return Some(store::refusal(condition::SPEC_SUPPORTED));
     }
     let spec = &report.observed.group.spec;
-    let GroupLimits {
-        concurrent_moves: moves,
-        databases,
-        ..
-    } = GroupLimits::default();
+    let databases = GroupLimits::default().databases;
+    // A drain uses the standby groups.
+    let failover = Failover {
+        standby_groups: Vec::new(),
+        ..spec.failover.clone()
+    };
     let status = report.observed.group.status.as_ref();
     let level = status.and_then(|status| status.format_version);
     let is_unknown_limit =
         spec.limits.databases != databases && level.is_some_and(|level| level < POLICY_FORMAT);
     let wishes = [
         (spec.mode == Mode::FollowTheTenant, "mode: FollowTheTenant"),
-        (spec.failover != Failover::default(), "failover"),
-        (spec.limits.concurrent_moves != moves, "limits.concurrentMoves"),
+        (failover != Failover::default(), "failover"),
         (
             is_unknown_limit,
             "limits.databases (the group writes an older format)",
         ),
-        (spec.drain, "drain"),
     ];
     let wishes = wishes.into_iter().filter(|(is_wished, _)| *is_wished);
     let names: Vec<&str> = wishes.map(|(_, name)| name).collect();
@@ -429,6 +436,9 @@ fn deletion(report: &Report<'_>) -> Finding {
             let message = "no node could be asked which databases remain".to_owned();
             finding(Status::True, reason::UNKNOWN, message)
         }
+        (true, None, _) if let Some((reason, message)) = report.forwarding.hindrance() => {
+            finding(Status::True, reason, message)
+        }
         (true, None, _) if super::group::awaits_store(observed) => {
             let message = "its newest commits may not be in the object store yet; mend that, or give them up by the annotation orion-db.dev/abandon";
             finding(Status::True, reason::OBJECT_STORE_UNAVAILABLE, message.to_owned())
@@ -457,6 +467,7 @@ fn phase(report: &Report<'_>, is_new: bool, ready: &Finding) -> Phase {
         (_, reason::DELETING) => Phase::Deleting,
         (_, reason::HIBERNATED) => Phase::Hibernated,
         (Status::True, _) if matches!(report.roll, Roll::Next(_) | Roll::Waiting) => Phase::Updating,
+        (Status::True, _) if report.drain.unfinished().is_some() => Phase::Draining,
         (Status::True, _) => Phase::Ready,
         (_, reason::RECOVERING | reason::RECOVERY_FAILED) => Phase::Recovering,
         (_, reason::QUORUM_LOST | reason::NOT_SUPPORTED) => Phase::Failed,

@@ -4,7 +4,6 @@ use super::{encoded, owner};
 use crate::names::{self, HTTP_PORT};
 use orion_crds::Database;
 use orion_crds::database::DatabaseService;
-use orion_crds::group::TlsPolicy;
 use orion_plan::keys_secret_name;
 use serde_json::{Value, json};
 
@@ -37,15 +36,37 @@ pub struct Home<'a> {
     pub domain: &'a str,
     /// Who signed the certificate of its nodes, as PEM, where they speak HTTPS.
     pub authority: Option<&'a str>,
+    /// The Database's own Service, if that exists and belongs to the Database.
+    pub own_service: Option<&'a str>,
 }
 
-/// URL that every libSQL client takes as it stands: the slash at its end matters to some.
-pub fn endpoint(tls: TlsPolicy, (group, namespace): (&str, &str), database: &str) -> String {
-    let scheme = match tls {
-        TlsPolicy::Required => "https",
-        TlsPolicy::Disabled => "http",
-    };
-    format!("{scheme}://{group}.{namespace}.svc:{HTTP_PORT}/{database}/")
+impl Home<'_> {
+    /// The host that applications connect to.
+    ///
+    /// The Database's own Service follows a move, so its name stays valid after the group is gone. The
+    /// certificate of an HTTPS group covers only the group's Services.
+    fn host(&self, database: &Database) -> String {
+        let own_namespace = database.metadata.namespace.as_deref().unwrap_or_default();
+        match self.own_service.filter(|_| self.authority.is_none()) {
+            Some(service) => format!("{service}.{own_namespace}.svc"),
+            None => format!("{}.{}.svc", self.group, self.namespace),
+        }
+    }
+
+    /// The URL of the database `name`, as every libSQL client takes it: the final slash matters to some.
+    pub fn endpoint(&self, database: &Database, name: &str) -> String {
+        format!("{}/{name}/", url(&self.host(database), self.authority))
+    }
+}
+
+/// The URL of a group's client Service, without a database.
+pub fn group_url((group, namespace): (&str, &str), authority: Option<&str>) -> String {
+    url(&format!("{group}.{namespace}.svc"), authority)
+}
+
+fn url(host: &str, authority: Option<&str>) -> String {
+    let scheme = authority.map_or("http", |_| "https");
+    format!("{scheme}://{host}:{HTTP_PORT}")
 }
 
 /// The objects of a database that the group at `home` serves as `name`.
@@ -60,13 +81,9 @@ pub fn database_objects(
         namespace,
         domain,
         authority,
+        ..
     } = home;
-    let tls = match authority {
-        Some(_) => TlsPolicy::Required,
-        None => TlsPolicy::Disabled,
-    };
-    let uri = endpoint(tls, (group, namespace), name);
-    let host = format!("{group}.{namespace}.svc");
+    let (uri, host) = (home.endpoint(database, name), home.host(database));
     let secrets = tokens.iter().map(|token| {
         // Keys of the Service Binding specification, and the variables that clients of libSQL read.
         let port = HTTP_PORT.to_string();
@@ -85,7 +102,8 @@ pub fn database_objects(
         let body = json!({ "type": "servicebinding.io/libsql", "data": data });
         object(database, "Secret", token.secret, body)
     });
-    let alias = json!({"spec": { "type": "ExternalName", "externalName": format!("{host}.{domain}") }});
+    let target = format!("{group}.{namespace}.svc.{domain}");
+    let alias = json!({"spec": { "type": "ExternalName", "externalName": target }});
     DatabaseObjects {
         secrets: secrets.collect(),
         service: service_name(database).map(|name| object(database, "Service", name, alias)),

@@ -14,7 +14,7 @@ mod statefulset;
 
 pub use config::{NodeConfig, config_text, restart_hash};
 pub use database::{
-    DatabaseObjects, Home, TokenSecret, database_keys_secret, database_object, database_objects, endpoint,
+    DatabaseObjects, Home, TokenSecret, database_keys_secret, database_object, database_objects, group_url,
     service_name,
 };
 pub use group::{GroupObjects, authority_secret, claim_growth, group_objects, keys_secret, peers_secret};

@@ -13,6 +13,8 @@ mod lease;
 mod machines;
 mod monitor;
 mod mortals;
+mod moves;
+mod node_moves;
 mod nodes;
 mod others;
 mod pause;

@@ -6,7 +6,8 @@ use axum::routing::{delete, get, post, put};
 use axum::{Json, Router};
 use orion_api::admin::{
     ChangeDatabase, ChangeLeader, ChangeMembers, CreateDatabase, Database, DatabaseList, DatabaseState,
-    Group, Member, Precondition, RaftState, Role, TOKEN_KEYS_FORMAT, TokenKeys, Trouble,
+    Group, ListDatabases, MOVE_FORMAT, Member, Precondition, RaftState, Role, TOKEN_KEYS_FORMAT, TokenKeys,
+    Trouble,
 };
 use orion_api::hrana::ReadPolicy;
 use orion_api::{Code, DatabaseId, Epoch, LogIndex, NodeId, Version};
@@ -54,6 +55,8 @@ pub struct Shared {
     pub dead: BTreeSet<String>,
     /// What keeps pods that do not run yet from running.
     pub mishap: Option<Mishap>,
+    /// Set for a group that writes a format level with moves.
+    pub moves: Option<crate::node_moves::Moves>,
 }
 
 /// What a kubelet or the scheduler says of a pod that does not run.
@@ -177,7 +180,7 @@ impl Shared {
         Some(made)
     }
 
-    fn group(&self, name: &str, own: NodeId) -> Group {
+    pub fn group(&self, name: &str, own: NodeId) -> Group {
         let state = match self.leader == Some(own) {
             true => RaftState::Leader,
             false => RaftState::Follower,
@@ -197,12 +200,12 @@ impl Shared {
             applied_index: index,
             snapshot_index: index,
             purged_index: index,
-            format_level: TOKEN_KEYS_FORMAT,
+            format_level: self.moves.as_ref().map_or(TOKEN_KEYS_FORMAT, |_| MOVE_FORMAT),
             databases: 0,
             troubles: self.troubles.clone(),
             token_keys: self.token_keys.get(&own).cloned(),
             ended: self.has_ended,
-            placement: None,
+            placement: self.moves.as_ref().map(|moves| moves.placement.clone()),
             drain: None,
         }
     }
@@ -222,19 +225,19 @@ impl Shared {
 }
 
 #[derive(Clone)]
-struct Node {
-    own: NodeId,
-    cluster: Cluster,
+pub struct Node {
+    pub own: NodeId,
+    pub cluster: Cluster,
 }
 
-type Own = State<Node>;
-type Answer = Result<Json<Value>, (StatusCode, Json<Value>)>;
+pub type Own = State<Node>;
+pub type Answer = Result<Json<Value>, (StatusCode, Json<Value>)>;
 
-fn ok<T: serde::Serialize>(value: &T) -> Answer {
+pub fn ok<T: serde::Serialize>(value: &T) -> Answer {
     Ok(Json(serde_json::to_value(value).expect("an answer is JSON")))
 }
 
-fn refuse(status: StatusCode, code: &str) -> Answer {
+pub fn refuse(status: StatusCode, code: &str) -> Answer {
     Err((status, Json(json!({ "error": code, "code": code }))))
 }
 
@@ -258,6 +261,7 @@ pub async fn serve(
             "/_orion/v1/databases/{name}",
             get(one).patch(change).delete(drop_one),
         )
+        .merge(crate::node_moves::routes())
         .with_state(Node { own, cluster });
     let task = tokio::spawn(async move { axum::serve(listener, routes).await.expect("it serves") });
     (url, task)
@@ -310,12 +314,11 @@ async fn lead(State(node): Own, Path(name): Path<String>, Json(change): Json<Cha
     ok(&cluster.group(&name, node.own))
 }
 
-async fn list(State(node): Own) -> Answer {
+async fn list(State(node): Own, Query(query): Query<ListDatabases>) -> Answer {
     let cluster = node.cluster.lock().expect("no panic");
-    let live = cluster
-        .databases
-        .values()
-        .filter(|database| database.state != DatabaseState::Dropped);
+    let live = cluster.databases.values().filter(|database| {
+        query.include_deleted || !matches!(database.state, DatabaseState::Dropped | DatabaseState::Released)
+    });
     ok(&DatabaseList {
         databases: live.cloned().collect(),
         next: None,

@@ -57,7 +57,7 @@ pub struct Stage {
     pub client: Client,
     pub namespace: String,
     pub cluster: Cluster,
-    urls: Urls,
+    pub urls: Urls,
     /// URLs below which operators read scripts.
     pub source_urls: Vec<url::Url>,
     /// `None` if the test uses the shared server.
@@ -302,7 +302,7 @@ impl Stage {
             "StatefulSet" => ("apps", "v1"),
             "NetworkPolicy" => ("networking.k8s.io", "v1"),
             "PodDisruptionBudget" => ("policy", "v1"),
-            "ReplicationGroup" | "Database" => ("orion-db.dev", "v1alpha1"),
+            "ReplicationGroup" | "Database" | "PlacementMove" => ("orion-db.dev", "v1alpha1"),
             _ => ("", "v1"),
         };
         let gvk = kube::core::GroupVersionKind::gvk(group, version, kind);

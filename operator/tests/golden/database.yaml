@@ -1,14 +1,14 @@
 apiVersion: v1
 data:
   LIBSQL_AUTH_TOKEN: "YS5iLmM="
-  LIBSQL_URL: "aHR0cDovL21haW4ucHJvZC5zdmM6ODA5MS93ZWIuYXBwLw=="
+  LIBSQL_URL: "aHR0cDovL2FwcC53ZWIuc3ZjOjgwOTEvd2ViLmFwcC8="
   database: "d2ViLmFwcA=="
-  host: "bWFpbi5wcm9kLnN2Yw=="
+  host: "YXBwLndlYi5zdmM="
   port: "ODA5MQ=="
   provider: "b3Jpb24="
   token: "YS5iLmM="
   type: bGlic3Fs
-  uri: "aHR0cDovL21haW4ucHJvZC5zdmM6ODA5MS93ZWIuYXBwLw=="
+  uri: "aHR0cDovL2FwcC53ZWIuc3ZjOjgwOTEvd2ViLmFwcC8="
 kind: Secret
 metadata:
   labels:

@@ -13,10 +13,10 @@ use orion_operator::plan::{
 };
 use serde_json::{Value, json};
 
-const ID: &str = "67e55044-10b1-426f-9247-bb680e5fe0c8";
+pub const ID: &str = "67e55044-10b1-426f-9247-bb680e5fe0c8";
 const OTHER: &str = "67e55044-10b1-426f-9247-bb680e5fe0c9";
 
-fn database(spec: Value) -> Database {
+pub fn database(spec: Value) -> Database {
     let mut wish = json!({"groupRef": {"name": "main"}});
     for (key, value) in spec.as_object().expect("a map") {
         wish[key] = value.clone();
@@ -46,6 +46,7 @@ pub fn made(id: &str) -> Made {
         read_policy: ReadPolicy::Strong,
         dropped_retention_ms: Some(7 * 24 * 3_600_000),
         endpoint: None,
+        operation: None,
     }
 }
 
@@ -70,6 +71,7 @@ pub fn observed(database: Database, made: Seen<Option<Made>>) -> DatabaseObserve
         namespace_goes: false,
         refused: None,
         is_adopted: false,
+        placement: Default::default(),
     }
 }
 
@@ -77,12 +79,12 @@ fn plan(observed: &DatabaseObserved) -> DatabasePlan {
     plan_database(observed, "2026-01-01T00:00:00Z")
 }
 
-fn with_id(mut database: Database, id: &str) -> Database {
+pub fn with_id(mut database: Database, id: &str) -> Database {
     database.status.get_or_insert_default().database_id = Some(id.into());
     database
 }
 
-fn deleting(mut database: Database) -> Database {
+pub fn deleting(mut database: Database) -> Database {
     let text = json!("2026-01-01T00:00:00Z");
     database.metadata.deletion_timestamp = serde_json::from_value(text).expect("a time");
     database
@@ -184,30 +186,6 @@ fn what_was_there_and_is_gone_is_not_made_anew() {
 }
 
 #[test]
-fn a_move_by_spec_stays_where_it_is_and_says_so() {
-    let mut database = with_id(database(json!({"groupRef": {"name": "other"}})), ID);
-    let handled = json!({"name": "main", "namespace": "prod"});
-    let status = database.status.get_or_insert_default();
-    status.handled_group_ref = serde_json::from_value(handled).expect("a reference");
-    let plan = plan(&observed(database, Seen::Known(Some(made(ID)))));
-    assert!(plan.actions.is_empty());
-    assert_eq!(
-        plan.status.group.as_ref().map(|group| group.name.as_str()),
-        Some("main")
-    );
-    assert_eq!(plan.status.phase, Some(Phase::Ready));
-    let placement = plan
-        .status
-        .conditions
-        .iter()
-        .find(|condition| condition.type_ == "PlacementMatchesSpec");
-    assert_eq!(
-        placement.map(|condition| condition.reason.as_str()),
-        Some(reason::NOT_SUPPORTED)
-    );
-}
-
-#[test]
 fn adoption_takes_only_the_named_one() {
     let adopts = || database(json!({"adopt": ID}));
     let taken = plan(&observed(adopts(), Seen::Known(Some(made(ID)))));
@@ -258,7 +236,7 @@ fn with_uid(mut database: Database, uid: &str) -> Database {
 }
 
 /// What a node creates for this object.
-fn made_for(database: Database) -> Made {
+pub fn made_for(database: Database) -> Made {
     let actions = plan(&observed(database, Seen::Known(None))).actions;
     let [DatabaseAction::Create(wish)] = &actions[..] else {
         panic!("{actions:?}")
@@ -273,7 +251,7 @@ fn made_for(database: Database) -> Made {
 #[test]
 fn a_tenant_adopts_only_what_was_made_for_its_namespace() {
     let retained = made_for(with_uid(tenant(json!({})), "earlier"));
-    let of_the_groups_namespace = made_for(database(json!({"name": "prod.app"})));
+    let of_the_groups_namespace = made_for(with_uid(database(json!({"name": "prod.app"})), "neighbor"));
     let of_the_api = Made {
         id: DatabaseId::random(),
         ..retained.clone()
@@ -604,12 +582,12 @@ fn a_wish_that_is_not_carried_out_is_said_and_the_database_serves() {
     for default in [
         json!({}),
         json!({"placement": "Sticky", "standbys": []}),
+        json!({"placement": "Enforce"}),
         json!({"failover": {"automatic": false}}),
     ] {
         assert_eq!(said(default.clone()), None, "{default}");
     }
     for (name, wish) in [
-        ("placement", json!("Enforce")),
         ("standbys", json!([{"groupRef": {"name": "b"}}])),
         ("failover", json!({"maxStaleness": "1s"})),
     ] {

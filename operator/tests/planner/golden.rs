@@ -269,6 +269,7 @@ fn databases_are_rendered_as_before() {
         namespace: "prod",
         domain: "cluster.local",
         authority: None,
+        own_service: Some("app"),
     };
     let objects = database_objects(&database, home, "web.app", &tokens);
     let all: Vec<Value> = objects.secrets.into_iter().chain(objects.service).collect();

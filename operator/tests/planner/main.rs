@@ -4,8 +4,11 @@
 mod convergence;
 mod database;
 mod databases;
+mod drain;
 mod golden;
 mod histories;
+mod moves;
 mod notices;
+mod placement;
 mod scenarios;
 mod world;

@@ -8,7 +8,7 @@ use orion_operator::names::{self, MemberName};
 use orion_operator::plan::{Action, Observed, Restart, Seen, configured, voters_now};
 use serde_json::{Value, json};
 
-fn settled(replicas: u32) -> World {
+pub fn settled(replicas: u32) -> World {
     let mut world = World::new(json!([voters("a", replicas)]));
     world.settle(40);
     world
@@ -307,7 +307,6 @@ fn a_wish_that_is_not_carried_out_is_said_and_the_group_serves() {
     for (name, wish) in [
         ("mode", json!("FollowTheTenant")),
         ("failover", json!({"promoteAfter": "5s"})),
-        ("limits", json!({"concurrentMoves": 9})),
     ] {
         let mut group = serde_json::to_value(&world.group).expect("JSON");
         let before = group["spec"][name].take();

@@ -293,6 +293,8 @@ impl World {
             certificates: Certificates::Unwanted,
             databases: Seen::Known(DatabasesSeen::default()),
             keys: None,
+            drain: Default::default(),
+            last_departure: Seen::Known(None),
             recovery: self.recovery.clone(),
             referring: self.referring.clone(),
             namespace_goes: self.namespace_goes,

@@ -1,0 +1,324 @@
+//! The plan of a PlacementMove.
+//!
+//! The leaders of the two groups carry out a move by themselves. The plan only starts it, cancels or repairs
+//! it, and copies the source's record into the status. A PlacementMove goes through three stages:
+//!
+//! 1. It waits until the database and the target allow a move, and then *binds* itself: the status records
+//!    the source group and the database's epoch, from which [`operation_of`] derives the operation id.
+//! 2. It starts the operation and follows the source's record.
+//! 3. It is finished, and its status does not change again. The object expires after `ttlAfterFinished`.
+//!
+//! INVARIANT: a move starts only under an id that the stored status yields, so a reconciler that crashes
+//! finds the move again. Tested by `a_move_is_bound_before_it_starts`.
+
+mod report;
+
+pub use report::REPAIR_STEP;
+
+use crate::Seen;
+use crate::attempt::operation_id;
+use crate::obstacle::{Obstacle, TargetSeen};
+use crate::place::qualified;
+use crate::time::{length_ms, unix_ms};
+use orion_api::DatabaseName;
+use orion_api::admin::{
+    Database as Made, DatabaseState, MovePhase, Operation, OperationId, OperationStatus, RepairOperation,
+    StartMove,
+};
+use orion_crds::placement_move::{Phase, RepairPhase, Type, reason};
+use orion_crds::reference::GroupRef;
+use orion_crds::{PlacementMove, PlacementMoveStatus};
+use report::Report;
+use std::time::Duration;
+
+/// How soon a move that has just started is observed again. Most moves end within a second.
+const POLL_FRESH: Duration = Duration::from_millis(200);
+
+/// For how long a running move counts as just started.
+const FRESH_MS: u64 = 10_000;
+
+/// How soon a move that waits, or that has run for long, is observed again.
+const POLL_WAITING: Duration = Duration::from_secs(2);
+
+/// The longest time between two reconciles of a finished move.
+const POLL_FINISHED: Duration = Duration::from_secs(3600);
+
+/// Everything that the plan of a move depends on.
+#[derive(Clone, Debug)]
+pub struct MoveObserved {
+    /// The object, with the status that was stored last.
+    pub object: PlacementMove,
+    /// The database: at the source that the status names, or else where its object says.
+    pub subject: SubjectSeen,
+    /// The target group.
+    pub target: TargetSeen,
+    /// The source's record under [`operation_of`]. `Known(None)` also if the move is not bound yet.
+    pub operation: Seen<Option<Operation>>,
+    /// Why the groups have just refused [`MoveAction::Start`].
+    pub refusal: Option<Obstacle>,
+    /// The outcome of [`MoveAction::Repair`], if it was just sent: the source's words if it refused.
+    pub repaired: Option<Result<(), String>>,
+    /// Whether a Database object has yet to follow this move. The move does not expire until then, because it
+    /// may be the only object that names the target's namespace.
+    pub is_awaited: bool,
+}
+
+/// What was seen of the database that a move is about.
+#[derive(Clone, Debug)]
+pub enum SubjectSeen {
+    /// The database could not be found, for this reason.
+    Unavailable(Obstacle),
+    /// This group answered with this database. The database may have left the group since.
+    Found(GroupRef, Box<Made>),
+}
+
+/// One request to the groups, or to the store of objects. Each may be repeated.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum MoveAction {
+    /// Start the move at the source.
+    Start(DatabaseName, OperationId, StartMove),
+    /// Cancel the move at the source.
+    Cancel(DatabaseName, OperationId),
+    /// Make the source retry its present step.
+    Repair(DatabaseName, OperationId, RepairOperation),
+    /// Cancel the target's record of a move that the source never started, if there is such a record.
+    Withdraw(DatabaseName, OperationId),
+    /// Delete the object.
+    Expire,
+}
+
+impl MoveAction {
+    /// The name in logs and metrics.
+    pub fn name(&self) -> &'static str {
+        match self {
+            MoveAction::Start(..) => "StartMove",
+            MoveAction::Cancel(..) => "CancelMove",
+            MoveAction::Repair(..) => "RepairMove",
+            MoveAction::Withdraw(..) => "WithdrawMove",
+            MoveAction::Expire => "Expire",
+        }
+    }
+}
+
+/// The next step of a move. A reconciler carries out the action, adds the answer to its [`MoveObserved`],
+/// plans again, and stores the status of that second plan.
+#[derive(Clone, Debug, PartialEq)]
+pub struct MoveStep {
+    /// What to do now.
+    pub action: Option<MoveAction>,
+    /// The status.
+    pub status: PlacementMoveStatus,
+    /// When to reconcile again at the latest.
+    pub again: Duration,
+}
+
+/// The target group, with its namespace filled in.
+pub fn target_of(object: &PlacementMove) -> GroupRef {
+    qualified(&object.spec.target, object.metadata.namespace.as_deref())
+}
+
+/// The database and the operation that the status has bound the move to.
+pub fn operation_of(object: &PlacementMove) -> Option<(DatabaseName, OperationId)> {
+    let status = object.status.as_ref()?;
+    let (id, epoch) = (status.database_id.as_ref()?, status.source_epoch?);
+    let uid = object.metadata.uid.as_deref().unwrap_or_default();
+    let name = status.database.as_ref()?.parse().ok()?;
+    Some((name, operation_id(&format!("move {uid} {id} {epoch}"))))
+}
+
+/// Whether the status is final. The plan of a finished move needs no answer from a group.
+pub fn is_finished(object: &PlacementMove) -> bool {
+    let phase = object.status.as_ref().and_then(|status| status.phase);
+    matches!(phase, Some(Phase::Completed | Phase::Cancelled | Phase::Failed))
+}
+
+/// Plans one step of a move.
+pub fn plan_move(observed: &MoveObserved, now: &str) -> MoveStep {
+    let object = &observed.object;
+    let mut report = Report::new(object, now);
+    if is_finished(object) {
+        return expire(observed, report.unchanged(), now);
+    }
+    let mut again = POLL_WAITING;
+    let action = match &observed.operation {
+        _ if object.spec.type_ == Type::Promote => {
+            let message = "this version does not support type Promote; recover the source group instead";
+            report.refuse(&Obstacle::lasting(reason::NOT_SUPPORTED, message));
+            None
+        }
+        Seen::Known(Some(record)) => {
+            if unix_ms(now) < record.created_at_ms.saturating_add(FRESH_MS) {
+                again = POLL_FRESH;
+            }
+            follow(observed, record, &mut report)
+        }
+        Seen::Known(None) => start(observed, &mut report, now),
+        // The move may be running, so it can be neither cancelled nor timed out from here.
+        Seen::Unknown => {
+            report.lose_contact();
+            None
+        }
+    };
+    MoveStep {
+        action,
+        status: report.finish(),
+        again,
+    }
+}
+
+fn expire(observed: &MoveObserved, status: PlacementMoveStatus, now: &str) -> MoveStep {
+    let finished = unix_ms(status.finished_at.as_deref().unwrap_or(now));
+    let end = finished.saturating_add(length_ms(&observed.object.spec.ttl_after_finished));
+    let left = Duration::from_millis(end.saturating_sub(unix_ms(now)));
+    MoveStep {
+        action: (left.is_zero() && !observed.is_awaited).then_some(MoveAction::Expire),
+        status,
+        again: left.clamp(POLL_WAITING, POLL_FINISHED),
+    }
+}
+
+/// The source has a record of the move.
+fn follow(observed: &MoveObserved, record: &Operation, report: &mut Report<'_>) -> Option<MoveAction> {
+    let spec = &observed.object.spec;
+    report.copy(record);
+    if let Some((repair, outcome)) = spec.repair.as_ref().zip(observed.repaired.as_ref()) {
+        report.note_repair(&repair.id, outcome, record);
+    }
+    if record.status != OperationStatus::Running {
+        return None;
+    }
+    if spec.cancel {
+        return Some(MoveAction::Cancel(record.database.clone(), record.id));
+    }
+    let repair = spec
+        .repair
+        .as_ref()
+        .filter(|repair| !report.has_handled(&repair.id))?;
+    let request = RepairOperation {
+        phase: Some(match repair.phase {
+            RepairPhase::Planned => MovePhase::Planned,
+            RepairPhase::Fenced => MovePhase::Fenced,
+            RepairPhase::Cloning => MovePhase::Cloning,
+            RepairPhase::CatchingUp => MovePhase::CatchingUp,
+            RepairPhase::Switching => MovePhase::Switching,
+        }),
+        reason: Some(format!("spec.repair {} of a PlacementMove", repair.id)),
+    };
+    Some(MoveAction::Repair(record.database.clone(), record.id, request))
+}
+
+/// The source has no record: the move has not started, or it ended so long ago that the record is gone.
+fn start(observed: &MoveObserved, report: &mut Report<'_>, now: &str) -> Option<MoveAction> {
+    let object = &observed.object;
+    let bound = operation_of(object);
+    let withdraw = bound.clone().map(|(name, id)| MoveAction::Withdraw(name, id));
+    if let SubjectSeen::Found(group, made) = &observed.subject
+        && is_at(&target_of(object), group, made)
+    {
+        report.find_at_target(made);
+        return withdraw;
+    }
+    if report.has_started() {
+        match &observed.subject {
+            SubjectSeen::Unavailable(why) if why.reason == reason::GROUP_NOT_READY => report.lose_contact(),
+            _ => {
+                report.give_up("the source has no record of the move, and the database is not in the target")
+            }
+        }
+        return None;
+    }
+    if object.spec.cancel {
+        report.cancel();
+        return withdraw;
+    }
+    let created = object.metadata.creation_timestamp.as_ref();
+    let created = unix_ms(&created.map_or_else(|| now.to_owned(), |time| time.0.to_string()));
+    let deadline = created.saturating_add(length_ms(&object.spec.timeout));
+    let left_ms = deadline.saturating_sub(unix_ms(now));
+    let (source, made, mut request) = match check(observed) {
+        Err(obstacle) if obstacle.is_final => {
+            report.refuse(&obstacle);
+            return withdraw;
+        }
+        checked if left_ms == 0 => {
+            report.time_out(checked.err());
+            return withdraw;
+        }
+        Err(obstacle) => {
+            report.wait(&obstacle);
+            // The database may come to rest in another group, which the next reconcile has to look up.
+            return match &observed.subject {
+                SubjectSeen::Found(group, made) if has_left(group, made) => {
+                    report.unbind();
+                    withdraw
+                }
+                _ => None,
+            };
+        }
+        Ok(checked) => checked,
+    };
+    if report.bind(source, made) {
+        return withdraw;
+    }
+    request.drain_timeout_ms = Some(length_ms(&object.spec.drain_timeout));
+    request.timeout_ms = Some(left_ms);
+    bound.map(|(name, id)| MoveAction::Start(name, id, request))
+}
+
+/// The source, the database and the request, if nothing is known to stand in the way.
+fn check(observed: &MoveObserved) -> Result<(&GroupRef, &Made, StartMove), Obstacle> {
+    let (source, made) = match &observed.subject {
+        SubjectSeen::Unavailable(obstacle) => return Err(obstacle.clone()),
+        SubjectSeen::Found(source, made) => (source, made),
+    };
+    if made.state == DatabaseState::Dropped {
+        let message = format!("the database {} was dropped", made.name);
+        return Err(Obstacle::lasting(reason::DATABASE_MISSING, message));
+    }
+    if has_left(source, made) {
+        let message = format!("another move has taken the database to {}", made.group);
+        // Only a Database object says where to find the database next.
+        return Err(match observed.object.spec.database_ref {
+            Some(_) => Obstacle::passing(reason::OTHER_MOVE, message),
+            None => Obstacle::lasting(reason::OTHER_MOVE, message),
+        });
+    }
+    if made.operation.is_some() {
+        return Err(Obstacle::passing(
+            reason::OTHER_MOVE,
+            "another move of the database is running",
+        ));
+    }
+    let target = target_of(&observed.object);
+    if let Some(obstacle) = observed
+        .target
+        .obstacle(source, &target)
+        .or(observed.refusal.clone())
+    {
+        return Err(obstacle);
+    }
+    let name = target.name.parse().map_err(|_| {
+        Obstacle::lasting(
+            reason::GROUP_MISSING,
+            format!("{} is not a name of a group", target.name),
+        )
+    })?;
+    let request = StartMove {
+        database_id: Some(made.id),
+        ..StartMove::to(name)
+    };
+    Ok((source, made, request))
+}
+
+/// Whether `made`, which `group` answered with, belongs to another group by now.
+fn has_left(group: &GroupRef, made: &Made) -> bool {
+    made.state == DatabaseState::Released || made.group.as_str() != group.name
+}
+
+/// Whether `target` owns the database, and no other move is taking it away.
+fn is_at(target: &GroupRef, group: &GroupRef, made: &Made) -> bool {
+    match has_left(group, made) {
+        true => made.group.as_str() == target.name,
+        false => group == target && made.operation.is_none() && made.state != DatabaseState::Dropped,
+    }
+}

@@ -1,0 +1,214 @@
+//! Observes a group's drain, and carries out its plan: sends the placement settings and starts the moves.
+
+use super::catalogs::Catalog;
+use super::group::Look;
+use super::moves::{Move, operations, see_target};
+use super::{Error, Shared, now};
+use crate::cache::ObjectKey;
+use crate::metrics::Kind;
+use crate::plan::{
+    AfterCancel, Departure, DrainPlan, DrainRefusal, DrainSeen, Obstacle, Resident, Seen, next_attempt,
+    qualified, recorded_id, started_notice,
+};
+use futures::future::try_join_all;
+use kube::{Resource, ResourceExt};
+use orion_api::admin::{GroupPlacement, StartMove};
+use orion_api::client::Client;
+use orion_crds::ReplicationGroup;
+use orion_crds::group::{DeletionPolicy, reason as group_reason};
+use orion_crds::placement_move::reason;
+use std::collections::{BTreeSet, HashMap};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+/// For how long a refused move is not tried again.
+const REFUSED_FOR: Duration = Duration::from_secs(15);
+
+/// When to reconcile the group again while databases are moving.
+const AGAIN_MOVING: Duration = Duration::from_millis(500);
+
+/// The same while the drain waits, or the group has not taken its settings.
+const AGAIN_WAITING: Duration = Duration::from_secs(2);
+
+/// Reasons for which a target refuses every database.
+const OF_THE_TARGET: [&str; 7] = [
+    reason::GROUP_MISSING,
+    reason::GROUP_CLOSED,
+    reason::GROUP_NOT_READY,
+    reason::NO_ROOM,
+    reason::OTHER_ROOT,
+    reason::OTHER_AUTH,
+    reason::FORMAT_PENDING,
+];
+
+type ByGroup = HashMap<ObjectKey, Vec<(Instant, DrainRefusal)>>;
+
+/// Moves that were refused, by source. The plan skips them for a while, and goes on to other targets and
+/// other databases.
+#[derive(Default)]
+pub(super) struct Refusals(Mutex<ByGroup>);
+
+impl Refusals {
+    fn lock(&self) -> MutexGuard<'_, ByGroup> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Replaces what is known about moves of this database to this target.
+    fn note(&self, group: ObjectKey, departure: &Departure, obstacle: Option<Obstacle>) {
+        let (mut all, id) = (self.lock(), departure.made.id);
+        let refusals = all.entry(group).or_default();
+        refusals.retain(|(_, refusal)| {
+            refusal.target != departure.target || refusal.database.is_some_and(|other| other != id)
+        });
+        let refusal = obstacle.map(|obstacle| DrainRefusal {
+            target: departure.target.clone(),
+            database: (!OF_THE_TARGET.contains(&obstacle.reason)).then_some(id),
+            message: obstacle.message,
+            is_due: false,
+        });
+        refusals.extend(refusal.map(|refusal| (Instant::now(), refusal)));
+    }
+
+    fn of(&self, group: &ObjectKey) -> Vec<DrainRefusal> {
+        let all = self.lock();
+        let refusals = all
+            .get(group)
+            .into_iter()
+            .flatten()
+            .map(|(at, refusal)| DrainRefusal {
+                is_due: at.elapsed() >= REFUSED_FOR,
+                ..refusal.clone()
+            });
+        refusals.collect()
+    }
+
+    pub(super) fn forget(&self, group: &ObjectKey) {
+        self.lock().remove(group);
+    }
+}
+
+/// `catalog` is the list that the leader has just answered with.
+pub(super) async fn observe(
+    shared: &Shared,
+    group: &ReplicationGroup,
+    settings: Option<GroupPlacement>,
+    catalog: Option<&Catalog>,
+) -> Result<DrainSeen, Error> {
+    let key = ObjectKey::of(&group.metadata);
+    let is_draining = group.spec.drain || settings.as_ref().is_some_and(|settings| settings.drain);
+    let mut seen = DrainSeen {
+        settings,
+        ..DrainSeen::default()
+    };
+    let Some(catalog) = catalog.filter(|_| is_draining) else {
+        shared.kept.drains.forget(&key);
+        return Ok(seen);
+    };
+    let residents = residents(shared, &key, catalog);
+    for namespace in BTreeSet::from_iter(residents.iter().map(|resident| &resident.namespace)) {
+        let mut standbys = Vec::new();
+        for standby in &group.spec.failover.standby_groups {
+            let standby = qualified(standby, Some(&key.namespace));
+            let state = see_target(shared, &standby, namespace).await?;
+            standbys.push((standby, state));
+        }
+        seen.standbys.insert(namespace.clone(), standbys);
+    }
+    seen.refusals = shared.kept.drains.of(&key);
+    seen.residents = Some(residents);
+    Ok(seen)
+}
+
+fn residents(shared: &Shared, group: &ObjectKey, catalog: &Catalog) -> Vec<Resident> {
+    // Of all groups, because a database may have arrived before its object has followed.
+    let mut objects = HashMap::new();
+    shared.caches.databases.for_each(|key, database| {
+        let is_being_dropped = database.metadata.deletion_timestamp.is_some()
+            && database.spec.deletion_policy == DeletionPolicy::Delete;
+        objects.extend(recorded_id(database).map(|id| (id, (key.namespace.clone(), is_being_dropped))));
+    });
+    let residents = catalog.all().into_iter().map(|made| {
+        let object = objects.remove(&made.id);
+        let (namespace, is_being_dropped) = object.unwrap_or_else(|| (group.namespace.clone(), false));
+        Resident {
+            made,
+            namespace,
+            is_being_dropped,
+        }
+    });
+    let mut residents: Vec<Resident> = residents.collect();
+    residents.sort_by(|one, other| one.made.name.cmp(&other.made.name));
+    residents
+}
+
+impl Look<'_> {
+    /// Returns when the drain needs the next reconcile, if it needs one.
+    pub(super) async fn carry_out_drain(&self, plan: &DrainPlan) -> Result<Option<Duration>, Error> {
+        let leader = self.leader.as_ref().filter(|_| self.may_write());
+        let (Some(leader), Ok(name)) = (leader, self.group.name_any().parse()) else {
+            return Ok(None);
+        };
+        if let Some(change) = &plan.settings.change {
+            self.shared.metrics.acts(Kind::Group, "ChangePlacement");
+            self.shared.writes.next()?;
+            if let Err(error) = leader.change_placement(&name, change).await {
+                tracing::warn!(%error, group = %name, "the group did not take its placement settings");
+                return Ok(Some(AGAIN_WAITING));
+            }
+        }
+        try_join_all(
+            plan.departures
+                .iter()
+                .map(|departure| self.depart(leader, departure)),
+        )
+        .await?;
+        Ok(plan.unfinished().map(|finding| match finding.reason {
+            group_reason::DRAINING => AGAIN_MOVING,
+            _ => AGAIN_WAITING,
+        }))
+    }
+
+    async fn depart(&self, source: &Client, departure: &Departure) -> Result<(), Error> {
+        let obstacle = self.start(source, departure).await?.err();
+        self.shared
+            .kept
+            .drains
+            .note(ObjectKey::of(&self.group.metadata), departure, obstacle);
+        Ok(())
+    }
+
+    async fn start(
+        &self,
+        source: &Client,
+        Departure { made, target }: &Departure,
+    ) -> Result<Result<(), Obstacle>, Error> {
+        let Ok(target_name) = target.name.parse() else {
+            let message = format!("{} is not a name of a group", target.name);
+            return Ok(Err(Obstacle::lasting(reason::GROUP_MISSING, message)));
+        };
+        let Seen::Known(records) = operations(source, &made.name).await else {
+            return Ok(Err(Obstacle::unanswered(made.group.as_str())));
+        };
+        let request = format!("drain {}", target.name);
+        let operation = match next_attempt(&request, made, &records, AfterCancel::Retry, &now()) {
+            Ok(operation) => operation,
+            Err(obstacle) => return Ok(Err(obstacle)),
+        };
+        let the_move = Move {
+            shared: self.shared,
+            name: &made.name,
+            operation,
+        };
+        let request = StartMove {
+            database_id: Some(made.id),
+            ..StartMove::to(target_name)
+        };
+        self.shared.metrics.acts(Kind::Group, "StartMove");
+        let started = the_move.start(source, target, request).await?;
+        Ok(started.map(|record| {
+            self.shared
+                .events
+                .tell(&self.group.object_ref(&()), [started_notice(&record)]);
+        }))
+    }
+}

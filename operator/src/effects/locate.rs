@@ -1,0 +1,152 @@
+//! Finds a database that is not in the group that its object's status names.
+//!
+//! The source of a move says only the *name* of the new owner. Any namespace can hold a ReplicationGroup of
+//! that name, and the Secret sends the application's token to whichever group is chosen here. So the owner is
+//! sought only among groups that the Database, its PlacementMoves or its present group refer to, and in the
+//! namespaces of the Database and of that group.
+//!
+//! INVARIANT: the status, the Secret and the Service change only after the new owner has answered with the
+//! database. Tested by `a_database_is_followed_only_when_its_new_group_has_it`.
+
+use super::database::found;
+use super::home::admits_namespace;
+use super::moves::client_of;
+use super::{Error, Shared};
+use crate::cache::{group_ref, key_of_group};
+use crate::plan::{
+    DatabaseObserved, Seen, claims, group_of, is_made_for, name_in_group, possible_names, present_group,
+    qualified, recorded_id, relocated, target_of,
+};
+use futures::future::try_join_all;
+use kube::ResourceExt;
+use orion_api::DatabaseId;
+use orion_api::admin::{Database as Made, DatabaseState};
+use orion_crds::Database;
+use orion_crds::reference::GroupRef;
+
+/// The object with its new location, and the database as its new group has it. None if the database is where
+/// the status says, or cannot be found elsewhere.
+pub(super) async fn follow(
+    shared: &Shared,
+    observed: &DatabaseObserved,
+) -> Result<Option<(Database, Made)>, Error> {
+    let database = &observed.database;
+    let (id, here) = (
+        recorded_id(database),
+        observed.made.known().and_then(Option::as_ref),
+    );
+    let is_own = |made: &&Made| {
+        id.map_or_else(
+            || claims(database, made) && !observed.is_adopted,
+            |id| made.id == id,
+        )
+    };
+    let present = present_group(database);
+    let owner = match (here.filter(is_own), id) {
+        (Some(made), _) if made.state == DatabaseState::Released => {
+            let mut groups = candidates(shared, database, made.id);
+            let namespaces = [&present.namespace, &database.metadata.namespace];
+            groups.extend(namespaces.map(|namespace| GroupRef {
+                name: made.group.to_string(),
+                namespace: namespace.clone(),
+            }));
+            groups.retain(|group| group.name == made.group.as_str() && *group != present);
+            first_with(shared, &groups, made.name.as_str(), |there| there.id == made.id).await?
+        }
+        (Some(_), _) => None,
+        // The group is gone or does not answer, or has forgotten the move.
+        (None, Some(id)) => {
+            let status = database.status.as_ref();
+            let epoch = status.and_then(|status| u64::try_from(status.epoch?).ok());
+            let mut groups = candidates(shared, database, id);
+            groups.retain(|group| *group != present && shares_store(shared, group, &present));
+            let is_newer = |there: &Made| there.id == id && Some(there.epoch.0) > epoch;
+            first_with(shared, &groups, &name_in_group(database), is_newer).await?
+        }
+        // The spec has changed since the object was created, so its group may never have had the database.
+        (None, None) if observed.made == Seen::Known(None) && database.metadata.generation > Some(1) => {
+            let owner = search(shared, database).await?;
+            return Ok(owner.map(|(group, made)| (relocated(database, group.clone(), &made, group), made)));
+        }
+        (None, None) => None,
+    };
+    Ok(owner.map(|(group, made)| (relocated(database, group, &made, present), made)))
+}
+
+/// The groups that the database can have been moved to through an object.
+fn candidates(shared: &Shared, database: &Database, id: DatabaseId) -> Vec<GroupRef> {
+    let (present, id) = (present_group(database), id.to_string());
+    let mut groups = vec![group_of(database)];
+    groups.extend(
+        database
+            .status
+            .as_ref()
+            .and_then(|status| status.moving_to.clone()),
+    );
+    shared.caches.moves.for_each(|_, object| {
+        let namespace = &object.metadata.namespace;
+        let is_trusted = *namespace == database.metadata.namespace || *namespace == present.namespace;
+        let status = object.status.as_ref();
+        if is_trusted && status.is_some_and(|status| status.database_id.as_ref() == Some(&id)) {
+            groups.push(target_of(object));
+        }
+    });
+    if let Some(source) = shared.caches.groups.get(&key_of_group(&present)) {
+        let standbys = source.spec.failover.standby_groups.iter();
+        groups.extend(standbys.map(|standby| qualified(standby, present.namespace.as_deref())));
+    }
+    groups
+}
+
+/// False if the two groups name different stores. One of them may then hold a restored copy of the database.
+fn shares_store(shared: &Shared, one: &GroupRef, other: &GroupRef) -> bool {
+    let [one, other] = [one, other].map(|group| shared.caches.groups.get(&key_of_group(group)));
+    one.zip(other).is_none_or(|(one, other)| {
+        one.spec.object_store.url.trim_end_matches('/') == other.spec.object_store.url.trim_end_matches('/')
+    })
+}
+
+/// Asks every group that admits the namespace for a database that this very object has created.
+async fn search(shared: &Shared, database: &Database) -> Result<Option<(GroupRef, Made)>, Error> {
+    let namespace = database.namespace().unwrap_or_default();
+    let mut groups = Vec::new();
+    for (key, group) in shared.caches.groups.all(|_, _| true) {
+        if admits_namespace(shared, &group, &namespace).await? {
+            groups.push(group_ref(&key));
+        }
+    }
+    for name in possible_names(database) {
+        let owner = first_with(shared, &groups, &name, |made| is_made_for(made, database)).await?;
+        if owner.is_some() {
+            return Ok(owner);
+        }
+    }
+    Ok(None)
+}
+
+/// The first of `groups` that holds a database with this name for which `is_wanted` holds.
+async fn first_with(
+    shared: &Shared,
+    groups: &[GroupRef],
+    name: &str,
+    is_wanted: impl Fn(&Made) -> bool,
+) -> Result<Option<(GroupRef, Made)>, Error> {
+    let mut asked = Vec::new();
+    for (number, group) in groups.iter().enumerate() {
+        if !groups[..number].contains(group) {
+            asked.push(ask(shared, group, name));
+        }
+    }
+    let mut answers = try_join_all(asked).await?.into_iter().flatten();
+    Ok(answers.find(|(_, made)| made.state != DatabaseState::Released && is_wanted(made)))
+}
+
+async fn ask(shared: &Shared, group: &GroupRef, name: &str) -> Result<Option<(GroupRef, Made)>, Error> {
+    let Some(client) = client_of(shared, group).await? else {
+        return Ok(None);
+    };
+    Ok(match found(&client, name).await {
+        Seen::Known(made) => made.map(|made| (group.clone(), made)),
+        Seen::Unknown => None,
+    })
+}

@@ -1,0 +1,151 @@
+//! Requests to the two groups of a move, shared by PlacementMoves, Databases and drains.
+
+use super::clients::Speech;
+use super::home::{admits_namespace, has_quorum, node_of};
+use super::{Error, Shared, secrets};
+use crate::cache::key_of_group;
+use crate::plan::{Obstacle, Seen, TargetSeen};
+use crate::render::group_url;
+use orion_api::admin::{CancelOperation, Operation, OperationId, StartMove};
+use orion_api::client::{Client, Error as NodeError, Started};
+use orion_api::{Code, DatabaseName, Kind};
+use orion_crds::placement_move::reason;
+use orion_crds::reference::GroupRef;
+
+/// A client of one of the group's ready nodes. None if the group or such a node does not exist.
+pub(super) async fn client_of(shared: &Shared, group: &GroupRef) -> Result<Option<Client>, Error> {
+    Ok(connect(shared, group).await?.map(|(client, _)| client))
+}
+
+async fn connect(shared: &Shared, group: &GroupRef) -> Result<Option<(Client, Speech)>, Error> {
+    let group_key = key_of_group(group);
+    let Some(object) = shared.caches.groups.get(&group_key) else {
+        return Ok(None);
+    };
+    let key = match secrets::key_of(shared, &object).await {
+        // The group's own status reports its damaged Secret.
+        Err(Error::Keys(_)) => return Ok(None),
+        key => key?,
+    };
+    let speech = secrets::speech(shared, &object).await?;
+    let client = node_of(shared, &group_key, (key.as_ref(), &speech))?;
+    Ok(client.map(|client| (client, speech)))
+}
+
+/// What the object of `target` says about a database of `namespace`.
+pub(super) async fn see_target(
+    shared: &Shared,
+    target: &GroupRef,
+    namespace: &str,
+) -> Result<TargetSeen, Error> {
+    let Some(group) = shared.caches.groups.get(&key_of_group(target)) else {
+        return Ok(TargetSeen::Missing);
+    };
+    Ok(match admits_namespace(shared, &group, namespace).await? {
+        false => TargetSeen::Refuses,
+        true if group.metadata.deletion_timestamp.is_some() => TargetSeen::Deleting,
+        true if group.spec.drain => TargetSeen::Draining,
+        true if !group.spec.schedulable => TargetSeen::Unschedulable,
+        true if !has_quorum(&group) => TargetSeen::NotReady,
+        true => TargetSeen::Open,
+    })
+}
+
+/// One move, as its source and its target know it.
+#[derive(Clone, Copy)]
+pub(super) struct Move<'a> {
+    pub(super) shared: &'a Shared,
+    pub(super) name: &'a DatabaseName,
+    pub(super) operation: OperationId,
+}
+
+impl Move<'_> {
+    /// Starts the move. The inner error says why it has not started; if a reply was lost, it may have.
+    pub(super) async fn start(
+        self,
+        source: &Client,
+        target: &GroupRef,
+        request: StartMove,
+    ) -> Result<Result<Operation, Obstacle>, Error> {
+        let Some((client, speech)) = connect(self.shared, target).await? else {
+            return Ok(Err(Obstacle::unanswered(&target.name)));
+        };
+        let key = key_of_group(target);
+        let request = StartMove {
+            target_url: Some(group_url((&key.name, &key.namespace), speech.authority())),
+            target_ca: speech.authority().map(str::to_owned),
+            ..request
+        };
+        self.shared.writes.next()?;
+        Ok(
+            match source
+                .start_move(Some(&client), self.name, self.operation, &request)
+                .await
+            {
+                Ok(Started::Recorded(operation)) => Ok(*operation),
+                Ok(Started::Refused(refusals)) => Err(Obstacle::refused(&refusals)),
+                Err(error) => Err(obstacle_of(&error)),
+            },
+        )
+    }
+
+    /// Cancels the move at a group. Returns the group's record, or None if the group has none or will not
+    /// cancel the move any more.
+    pub(super) async fn cancel(self, group: &Client, why: &str) -> Result<Option<Operation>, Error> {
+        let request = CancelOperation {
+            reason: Some(why.to_owned()),
+        };
+        self.shared.writes.next()?;
+        match group.cancel_operation(self.name, self.operation, &request).await {
+            Err(error) if matches!(error.kind(), Kind::NotFound | Kind::Conflict) => Ok(None),
+            answer => Ok(Some(answer?)),
+        }
+    }
+
+    /// Frees the room that the target may have reserved for a move that the source never started. A failure
+    /// is only logged, because the reservation also ends with the move's timeout.
+    pub(super) async fn withdraw(self, target: &GroupRef) -> Result<(), Error> {
+        let Some(client) = client_of(self.shared, target).await? else {
+            return Ok(());
+        };
+        match self.cancel(&client, "the source did not start the move").await {
+            Err(Error::Node(error)) => {
+                tracing::info!(%error, operation = %self.operation, "the target's record was not cancelled");
+                Ok(())
+            }
+            answer => answer.map(drop),
+        }
+    }
+}
+
+/// The records that a group keeps of a database's moves.
+pub(super) async fn operations(group: &Client, name: &DatabaseName) -> Seen<Vec<Operation>> {
+    match group.list_operations(name).await {
+        Ok(list) => Seen::Known(list.operations),
+        // Also a release without moves, which `Move::start` then reports.
+        Err(error) if error.kind() == Kind::NotFound => Seen::Known(Vec::new()),
+        Err(error) => {
+            tracing::info!(%error, %name, "the moves of a database could not be listed");
+            Seen::Unknown
+        }
+    }
+}
+
+/// Errors that pass get a fixed message, because every change of a status causes another reconcile.
+fn obstacle_of(error: &NodeError) -> Obstacle {
+    match (error.code(), error.kind()) {
+        (Some(Code::NotFound), _) => Obstacle::passing(
+            reason::FORMAT_PENDING,
+            "the source group runs a release without moves; upgrade it",
+        ),
+        (Some(Code::FormatPending), _) => Obstacle::passing(reason::FORMAT_PENDING, error.to_string()),
+        (_, Kind::Conflict | Kind::Invalid | Kind::Forbidden | Kind::Quota | Kind::NotFound) => {
+            Obstacle::passing(reason::REFUSED, error.to_string())
+        }
+        _ => {
+            tracing::info!(%error, "a move could not be started");
+            let message = "the source or the target does not answer, or cannot reach the object store";
+            Obstacle::passing(reason::GROUP_NOT_READY, message)
+        }
+    }
+}
