@@ -46,7 +46,7 @@ pub(super) struct Apply {
 /// Options of `orion get`.
 #[derive(Debug, clap::Args)]
 pub(super) struct Get {
-    /// `databases` (`db`) or `replicationgroups` (`rg`).
+    /// `databases` (`db`), `replicationgroups` (`rg`) or `placementmoves` (`pm`).
     kind: String,
     /// One of them.
     name: Option<String>,
@@ -60,7 +60,7 @@ pub(super) struct Get {
 /// Options of `orion describe`.
 #[derive(Debug, clap::Args)]
 pub(super) struct Describe {
-    /// `database` (`db`) or `replicationgroup` (`rg`).
+    /// `database` (`db`), `replicationgroup` (`rg`) or `placementmove` (`pm`).
     kind: String,
     /// Which one.
     name: String,
@@ -71,7 +71,7 @@ pub(super) struct Describe {
 /// Options of `orion delete`.
 #[derive(Debug, clap::Args)]
 pub(super) struct Delete {
-    /// `database` (`db`) or `replicationgroup` (`rg`).
+    /// `database` (`db`), `replicationgroup` (`rg`) or `placementmove` (`pm`).
     #[arg(required_unless_present = "files", requires = "names")]
     kind: Option<String>,
     /// Which ones.
@@ -263,7 +263,7 @@ async fn each(
     }
 }
 
-/// All manifests of files and folders. Groups come first: databases refer to them.
+/// All manifests of files and folders. Groups come first and moves last: each kind refers to those before it.
 fn manifests(files: &[PathBuf]) -> anyhow::Result<Vec<Manifest>> {
     let mut all = Vec::new();
     for file in files {
@@ -283,7 +283,11 @@ fn manifests(files: &[PathBuf]) -> anyhow::Result<Vec<Manifest>> {
     if all.is_empty() {
         bail!("there are no manifests in what was given");
     }
-    all.sort_by_key(|manifest| manifest.object["kind"] != "ReplicationGroup");
+    all.sort_by_key(|manifest| match manifest.object["kind"].as_str() {
+        Some("ReplicationGroup") => 0,
+        Some("PlacementMove") => 2,
+        _ => 1,
+    });
     Ok(all)
 }
 

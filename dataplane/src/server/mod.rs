@@ -217,6 +217,7 @@ impl Server {
         let reconciler = Arc::new(Reconciler {
             manifests,
             admin: Arc::clone(&admin),
+            placement,
             // What is written down must not change with the leader.
             url: match (&config.public_url, node.peers()) {
                 (None, Some(_)) => String::new(),

@@ -20,7 +20,7 @@ pub fn second() -> GroupName {
 }
 
 /// Three nodes of two groups.
-async fn of_two(dir: &Path) -> Cluster {
+pub async fn of_two(dir: &Path) -> Cluster {
     let ground = Ground {
         more: format!("more_groups: [{SECOND}]\n"),
         ..Ground::default()
@@ -67,7 +67,7 @@ async fn ids(cluster: &Cluster) -> Vec<NodeId> {
 }
 
 /// Lets a node that does not lead the default group lead the second one. Answers both leaders' numbers.
-async fn lead_apart(cluster: &Cluster) -> (usize, usize) {
+pub async fn lead_apart(cluster: &Cluster) -> (usize, usize) {
     let ids = ids(cluster).await;
     let first = cluster.wait_for_leader().await;
     let wanted = (first + 1) % 3;

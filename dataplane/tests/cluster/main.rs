@@ -25,6 +25,7 @@ mod laws;
 mod links;
 #[path = "../support/lists.rs"]
 mod lists;
+mod manifest_moves;
 mod manifests;
 mod members;
 mod moves;

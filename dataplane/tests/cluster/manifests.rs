@@ -21,7 +21,7 @@ pub async fn apply(client: &Client, name: &str) {
     apply_object(client, DATABASES, name, &wish(name)).await;
 }
 
-async fn apply_object(client: &Client, kind: &str, name: &str, object: &Value) {
+pub async fn apply_object(client: &Client, kind: &str, name: &str, object: &Value) {
     let until = Instant::now() + PATIENCE;
     while let Err(error) = client.apply_object(kind, name, object).await {
         assert_eq!(error.code(), Some(Code::CommitUnknown), "{error}");
@@ -34,7 +34,7 @@ pub async fn until_ready(client: &Client, name: &str) -> Value {
     until_status(client, DATABASES, name, |status| status["phase"] == "Ready").await
 }
 
-async fn until_status(client: &Client, kind: &str, name: &str, is_so: impl Fn(&Value) -> bool) -> Value {
+pub async fn until_status(client: &Client, kind: &str, name: &str, is_so: impl Fn(&Value) -> bool) -> Value {
     let until = Instant::now() + PATIENCE;
     loop {
         let object = client

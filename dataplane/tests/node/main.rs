@@ -24,6 +24,7 @@ mod flips;
 mod formats;
 mod fuzz;
 mod idle;
+mod manifest_moves;
 mod manifests;
 mod moves;
 mod observed;

@@ -17,7 +17,7 @@ use tokio::sync::{Notify, Semaphore};
 const DATABASES: &str = "databases";
 const GROUPS: &str = "replicationgroups";
 
-fn database(name: &str, spec: Value) -> Value {
+pub fn database(name: &str, spec: Value) -> Value {
     let mut wish = json!({"groupRef": {"name": "default"}});
     for (key, value) in spec.as_object().expect("a map") {
         wish[key] = value.clone();
@@ -27,7 +27,7 @@ fn database(name: &str, spec: Value) -> Value {
     })
 }
 
-fn group(voters: u32) -> Value {
+pub fn group(voters: u32) -> Value {
     json!({
         "apiVersion": "orion-db.dev/v1alpha1", "kind": "ReplicationGroup", "metadata": {"name": "default"},
         "spec": {
@@ -38,13 +38,14 @@ fn group(voters: u32) -> Value {
 }
 
 impl Running {
-    async fn apply(&self, object: &Value) -> Outcome {
+    pub async fn apply(&self, object: &Value) -> Outcome {
         self.try_apply(object).await.expect("it is taken")
     }
 
     async fn try_apply(&self, object: &Value) -> Result<Outcome, orion_api::client::Error> {
         let kind = match object["kind"].as_str() {
             Some("Database") => DATABASES,
+            Some("PlacementMove") => "placementmoves",
             _ => GROUPS,
         };
         let name = object["metadata"]["name"].as_str().expect("a name");
@@ -52,14 +53,14 @@ impl Running {
         Ok(applied.outcome)
     }
 
-    async fn refusal(&self, object: &Value) -> String {
+    pub async fn refusal(&self, object: &Value) -> String {
         let error = self.try_apply(object).await.expect_err("it is refused");
         assert_eq!(error.kind(), Kind::Invalid, "{error}");
         error.to_string()
     }
 
     /// Waits until an object is as wished.
-    async fn until(&self, kind: &str, name: &str, what: &str, wished: impl Fn(&Value) -> bool) -> Value {
+    pub async fn until(&self, kind: &str, name: &str, what: &str, wished: impl Fn(&Value) -> bool) -> Value {
         let end = Instant::now() + PATIENCE;
         loop {
             let object = self.client.get_object(kind, name).await.expect("it is there");
@@ -71,7 +72,7 @@ impl Running {
         }
     }
 
-    async fn until_phase(&self, name: &str, phase: &str) -> Value {
+    pub async fn until_phase(&self, name: &str, phase: &str) -> Value {
         let is_so = |object: &Value| {
             object["status"]["phase"] == phase
                 && object["status"]["observedGeneration"] == object["metadata"]["generation"]
@@ -79,7 +80,7 @@ impl Running {
         self.until(DATABASES, name, phase, is_so).await
     }
 
-    async fn until_gone(&self, kind: &str, name: &str) {
+    pub async fn until_gone(&self, kind: &str, name: &str) {
         let end = Instant::now() + PATIENCE;
         while self.client.get_object(kind, name).await.is_ok() {
             assert!(Instant::now() < end, "{kind}/{name} is not gone");
@@ -588,16 +589,6 @@ async fn objects_outlive_a_restart_in_the_group_that_they_are_about() {
     assert_eq!(names, ["one", "two"]);
     let again = server.until_phase("two", "Ready").await;
     assert_eq!(again["status"]["databaseId"], two["status"]["databaseId"]);
-    // To move is not carried out yet: it says so and stays.
-    server
-        .apply(&database("two", json!({"groupRef": {"name": "default"}})))
-        .await;
-    let stays = |object: &Value| {
-        let conditions = object["status"]["conditions"].as_array().into_iter().flatten();
-        let mut placed = conditions.filter(|condition| condition["type"] == "PlacementMatchesSpec");
-        placed.any(|condition| condition["status"] == "False")
-    };
-    server.until(DATABASES, "two", "it stays", stays).await;
 
     // One that is not made yet would be made where its object lies, and stay there.
     let mut closed = group(1);
@@ -718,7 +709,7 @@ async fn the_command_line_does_what_kubectl_does() {
 }
 
 /// A line of the command line, in a folder.
-async fn run(url: &str, dir: &Path, line: &str) -> Output {
+pub async fn run(url: &str, dir: &Path, line: &str) -> Output {
     let mut command = Command::new(env!("CARGO_BIN_EXE_orion"));
     command
         .args(line.split(' '))
@@ -727,7 +718,7 @@ async fn run(url: &str, dir: &Path, line: &str) -> Output {
     output_of(command).await
 }
 
-fn printed(output: &Output) -> String {
+pub fn printed(output: &Output) -> String {
     let told = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success(), "{told}");
     String::from_utf8_lossy(&output.stdout).into_owned()

@@ -2,11 +2,11 @@
 //! processes that people start, so nothing is done about it.
 
 use orion_api::NodeId;
-use orion_api::admin::{Group, Role as MemberRole};
+use orion_api::admin::{DrainStatus, Group, MOVE_FORMAT, Role as MemberRole};
 use orion_crds::condition::Status;
 use orion_crds::group::{Databases, Leader, Member, Phase, ReplicationGroupStatus, Role, condition, reason};
 use orion_crds::{ReplicationGroup, group::MemberState};
-use orion_plan::{Finding, timed};
+use orion_plan::{Finding, SettingsPlan, drain_finding, timed};
 use std::collections::BTreeSet;
 
 /// Most names of unmanaged databases that a status holds.
@@ -22,6 +22,8 @@ pub(super) struct Observed<'a> {
     pub(super) databases: usize,
     /// The names of those that no object manages.
     pub(super) unmanaged: &'a BTreeSet<String>,
+    /// How its placement settings differ from the spec.
+    pub(super) settings: &'a SettingsPlan,
 }
 
 /// The status.
@@ -31,6 +33,7 @@ pub(super) fn status(object: &ReplicationGroup, observed: Observed<'_>, now: &st
         reached,
         databases,
         unmanaged,
+        settings,
     } = observed;
     let before = object.status.clone().unwrap_or_default();
     let generation = object.metadata.generation;
@@ -77,23 +80,27 @@ pub(super) fn status(object: &ReplicationGroup, observed: Observed<'_>, now: &st
             ),
         ),
     };
+    let drained = settings.is_draining.then(|| drain(group, databases));
+    let is_draining = drained
+        .as_ref()
+        .is_some_and(|drained| drained.status != Status::True);
     let phase = match (
         group.leader,
         differences.is_empty() && ready.status == Status::True,
     ) {
         (None, _) => Phase::Failed,
+        (Some(_), true) if is_draining => Phase::Draining,
         (Some(_), true) => Phase::Ready,
         (Some(_), false) => Phase::Degraded,
     };
-    let failing = [&ready, &placed]
-        .into_iter()
-        .find(|finding| finding.status != Status::True);
+    let findings: Vec<Finding> = [ready, placed].into_iter().chain(drained).collect();
+    let failing = findings.iter().find(|finding| finding.status != Status::True);
     let message = failing.map(|finding| orion_plan::shortened(&finding.message, 256));
     ReplicationGroupStatus {
         phase: Some(phase),
         observed_generation: generation,
         message,
-        conditions: timed(vec![ready, placed], &before.conditions, generation, now),
+        conditions: timed(findings, &before.conditions, generation, now),
         ready: Some(format!("{voters_ready}/{}", wished(Role::Voter))),
         leader: group.leader.map(|leader| Leader {
             pod: None,
@@ -108,8 +115,19 @@ pub(super) fn status(object: &ReplicationGroup, observed: Observed<'_>, now: &st
         }),
         version: Some(env!("CARGO_PKG_VERSION").to_owned()),
         format_version: Some(group.format_level),
+        handled_drain: settings.handled_drain,
         ..before
     }
+}
+
+/// The condition Drained. The group reports no progress until it has taken the setting.
+fn drain(group: &Group, databases: usize) -> Finding {
+    let is_too_old = group.format_level < MOVE_FORMAT;
+    drain_finding(&group.drain.clone().unwrap_or_else(|| DrainStatus {
+        remaining: databases as u64,
+        moving: 0,
+        waiting: is_too_old.then(|| "the group writes a format level without moves".to_owned()),
+    }))
 }
 
 fn readiness(group: &Group, members: &[Member]) -> Finding {

@@ -1,19 +1,26 @@
 //! Manifests without a cluster: the kinds that the operator reconciles on Kubernetes, kept in their group's catalog and
 //! carried out by the node that leads it.
 //!
-//! An object lies in the group that it is about: a ReplicationGroup in itself, a Database in its `groupRef`. So whoever leads
-//! the group can carry it out, and where that is, is agreed by Raft. Databases go by the operator's own plans
-//! (`orion_plan`), and what the API server refuses is refused here ([`Admission`]).
+//! An object lies in the group that it is about: a ReplicationGroup in itself, a Database in the group that
+//! holds its database, and a PlacementMove in the group that the database leaves. The leader of that group
+//! carries it out, by the operator's own plans (`orion_plan`). What the API server refuses is refused here
+//! ([`Admission`]).
+//!
+//! A Database object travels with its database. During the hand-over the source's copy is frozen, and for a
+//! moment both groups, or neither, may have a copy.
 //!
 //! Not here, because nothing stands for it without a cluster: namespaces, Secrets, Services, pods. Groups are made by the
 //! configuration; an object of a group says what it is.
 
 mod group_status;
+mod moves;
 mod object;
+mod placement;
 mod reconcile;
 mod scripts;
 
 use crate::entry::{Kind as Command, SetObject};
+use crate::group::moves::Side;
 use crate::group::{self, Change, Group, Object, ObjectKey};
 use crate::http::admin::Error;
 use crate::node::{Hosted, LifecycleError, Node};
@@ -23,6 +30,7 @@ use orion_api::admin::{AppliedObject, ObjectList, Outcome};
 use orion_api::{Code, GroupName};
 use orion_crds::admission::{Admission, Kind};
 use serde_json::Value;
+use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
 pub(crate) use object::check_is_for_here;
@@ -34,6 +42,9 @@ const GROUPS: &str = "replicationgroups";
 
 /// Kind of databases, in the plural.
 const DATABASES: &str = "databases";
+
+/// Kind of moves, in the plural.
+const MOVES: &str = "placementmoves";
 
 /// LIMIT: bytes of a group's objects, because all of them are in memory and in each local snapshot. A Database has 1 to 2
 /// KiB with its status.
@@ -57,18 +68,26 @@ impl Manifests {
     /// Objects of a kind, of all groups, by name.
     pub(super) async fn list(&self, kind: &str) -> Result<ObjectList, Error> {
         let kind = self.kind(kind)?;
-        let mut items = Vec::new();
+        self.catch_up_all().await?;
+        let (arriving, mut by_name) = (self.arriving(), BTreeMap::new());
         for hosted in self.node.hosted() {
-            catch_up(&hosted.group).await?;
-            let all = hosted.group.catalog.objects.all();
-            items.extend(
-                all.iter()
-                    .filter(|object| object.key.kind == kind.plural)
-                    .map(shown),
-            );
+            for object in hosted.group.catalog.objects.of_kind(&kind.plural) {
+                let copies: &mut Vec<_> = by_name.entry(object.key.name.clone()).or_default();
+                copies.push((is_frozen(&hosted, &object.key), object));
+            }
         }
-        let name = |object: &Value| object["metadata"]["name"].as_str().map(str::to_owned);
-        items.sort_by_key(name);
+        let is_missed = |key: &ObjectKey| key.kind == kind.plural && !by_name.contains_key(&key.name);
+        if arriving.iter().any(is_missed) {
+            return Err(Error::moving());
+        }
+        let mut items = Vec::new();
+        for copies in by_name.into_values() {
+            let are_all_frozen = copies.iter().all(|(is_frozen, _)| *is_frozen);
+            let current = copies
+                .iter()
+                .filter(|(is_frozen, _)| are_all_frozen || !is_frozen);
+            items.extend(current.map(|(_, object)| shown(object)));
+        }
         Ok(ObjectList { items })
     }
 
@@ -92,9 +111,10 @@ impl Manifests {
             name: name.to_owned(),
         };
         let manifest = Manifest::read(manifest, kind, name).map_err(invalid)?;
-        let hosted = match self.find_newest(&key).await? {
-            Some((hosted, _)) => hosted,
-            None => self.group_for(&manifest, kind)?,
+        let found = self.find_newest(&key).await?;
+        let hosted = match &found {
+            Some((hosted, _)) => Arc::clone(hosted),
+            None => self.group_for(&manifest, kind).await?,
         };
         let group = &hosted.group;
         group.check_leads().map_err(|why| refused(group, why))?;
@@ -102,6 +122,10 @@ impl Manifests {
         // What an earlier leader acknowledged is here, and nobody leads beside this one.
         catch_up(group).await?;
         let before = group.catalog.objects.get(&key);
+        if found.is_some() && before.is_none() {
+            // It may have left with its database. The request is retried, and finds out.
+            return Err(Error::moving());
+        }
         let old = before.as_deref().map(value);
         let new = manifest.object(old.as_ref());
         let new = kind
@@ -173,7 +197,7 @@ impl Manifests {
         group.check_leads().map_err(|why| refused(group, why))?;
         let one = hosted.changing_objects.begin().await;
         catch_up(group).await?;
-        let before = group.catalog.objects.get(&key).ok_or_else(|| missing(&key))?;
+        let before = group.catalog.objects.get(&key).ok_or_else(Error::moving)?;
         if key.kind == GROUPS {
             let refers = |object: &&Arc<Object>| object.key.kind == DATABASES;
             if let Some(database) = group.catalog.objects.all().iter().find(refers) {
@@ -219,9 +243,14 @@ impl Manifests {
             .await
         {
             Ok(_) => Ok(()),
+            // It has left with its database since it was read.
+            Err(group::Error::Refused(Refused::Object)) if group.catalog.objects.get(key).is_none() => {
+                Err(Error::moving())
+            }
             Err(group::Error::Refused(why @ Refused::Object)) => {
                 Err(Error::new(Code::ObjectConflict, format!("{}: {why}", title(key))))
             }
+            Err(group::Error::Refused(Refused::Fenced)) => Err(Error::moving()),
             Err(why) => Err(refused(group, why)),
         }
     }
@@ -233,37 +262,80 @@ impl Manifests {
     async fn find_newest(&self, key: &ObjectKey) -> Result<Option<(Arc<Hosted>, Arc<Object>)>, Error> {
         if let Some((hosted, _)) = self.find(key) {
             catch_up(&hosted.group).await?;
-            if let Some(object) = hosted.group.catalog.objects.get(key) {
+            let object = hosted.group.catalog.objects.get(key);
+            if let Some(object) = object.filter(|_| !is_frozen(&hosted, key)) {
                 return Ok(Some((hosted, object)));
             }
         }
-        for hosted in self.node.hosted() {
-            catch_up(&hosted.group).await?;
+        self.catch_up_all().await?;
+        let is_arriving = self.arriving().contains(key);
+        match self.find(key) {
+            None if is_arriving => Err(Error::moving()),
+            found => Ok(found),
         }
-        Ok(self.find(key))
     }
 
+    /// The Database objects that one of this node's groups is about to get from another.
+    ///
+    /// INVARIANT: such an object is never taken for absent. The source may log the end of the move before the
+    /// target logs the arrival, and for that moment neither has a copy. Tested by
+    /// `an_object_can_be_changed_while_its_database_moves`.
+    fn arriving(&self) -> Vec<ObjectKey> {
+        let all = self.node.hosted();
+        let running = all.iter().flat_map(|hosted| hosted.group.catalog.moves.running());
+        let arrivals = running.filter(|record| record.side == Side::Target);
+        let objects = arrivals.filter_map(|arrival| {
+            let source = self.node.hosted_named(&arrival.peer)?;
+            let departure = source.group.catalog.moves.get(arrival.id)?;
+            departure.object.as_deref().map(database_key)
+        });
+        objects.collect()
+    }
+
+    /// Catches up with every group. An object can move from a group that comes late in the order to one that
+    /// came early, so the groups before the last are asked a second time.
+    async fn catch_up_all(&self) -> Result<(), Error> {
+        let all = self.node.hosted();
+        for hosted in all.iter().chain(all.iter().rev().skip(1)) {
+            catch_up(&hosted.group).await?;
+        }
+        Ok(())
+    }
+
+    /// The object in this node's replicas. Of two copies during a move, the target's counts.
     fn find(&self, key: &ObjectKey) -> Option<(Arc<Hosted>, Arc<Object>)> {
-        self.node.hosted().iter().find_map(|hosted| {
+        let copies = self.node.hosted().into_iter().filter_map(|hosted| {
             let object = hosted.group.catalog.objects.get(key)?;
-            Some((Arc::clone(hosted), object))
-        })
+            Some((hosted, object))
+        });
+        copies.min_by_key(|(hosted, _)| is_frozen(hosted, key))
     }
 
     /// The group that an object which is new belongs to. Where that does not say, what else is wrong comes first.
-    fn group_for(&self, manifest: &Manifest, kind: &Kind) -> Result<Arc<Hosted>, Error> {
+    async fn group_for(&self, manifest: &Manifest, kind: &Kind) -> Result<Arc<Hosted>, Error> {
         let hosted = self.node.hosted();
-        let found = hosted
-            .iter()
-            .find(|hosted| hosted.group.name.as_str() == manifest.group());
+        let database = manifest.moved_database().map(database_key);
+        let found = match &database {
+            Some(key) => self.find_newest(key).await?.map(|(hosted, _)| hosted),
+            None => hosted
+                .iter()
+                .find(|hosted| hosted.group.name.as_str() == manifest.group())
+                .cloned(),
+        };
         if let Some(found) = found {
-            return Ok(Arc::clone(found));
+            return Ok(found);
         }
         let new = manifest.clone().object(None);
         kind.admit(&new, None).map_err(|why| invalid(why.to_string()))?;
+        if let Some(key) = database {
+            return Err(invalid(format!(
+                "spec.databaseRef: there is no {}; apply it first, or name a database without an object in spec.unmanaged",
+                title(&key)
+            )));
+        }
         let names: Vec<&str> = hosted.iter().map(|hosted| hosted.group.name.as_str()).collect();
         Err(invalid(format!(
-            "there is no group {:?}; groups are made by the server's configuration (`group`, `more_groups`), which has: {}",
+            "there is no group {:?}; create it with `orion db groups create`, or name one of: {}",
             manifest.group(),
             names.join(", ")
         )))
@@ -277,10 +349,11 @@ impl Manifests {
                 self.admission.get_or_init(|| made)
             }
         };
-        let is_kept = |kind: &&Kind| [GROUPS, DATABASES].contains(&kind.plural.as_str());
+        let is_kept = |kind: &&Kind| [GROUPS, DATABASES, MOVES].contains(&kind.plural.as_str());
         admission.kind(name).filter(is_kept).ok_or_else(|| {
-            let message =
-                format!("there are no objects of a kind {name:?} here; there are {GROUPS} and {DATABASES}");
+            let message = format!(
+                "there are no objects of a kind {name:?} here; there are {GROUPS}, {DATABASES} and {MOVES}"
+            );
             Error::new(Code::NotFound, message)
         })
     }
@@ -291,6 +364,18 @@ impl Manifests {
             name: name.to_owned(),
         })
     }
+}
+
+fn database_key(name: &str) -> ObjectKey {
+    ObjectKey {
+        kind: DATABASES.to_owned(),
+        name: name.to_owned(),
+    }
+}
+
+/// Whether the object is leaving this group with its database, so that the group refuses to change it.
+fn is_frozen(hosted: &Hosted, key: &ObjectKey) -> bool {
+    hosted.group.catalog.moves.freezes(key)
 }
 
 /// Whether an object may take so many bytes in the place of so many.

@@ -71,12 +71,11 @@ impl Manifest {
             }
         }
         let mut spec = manifest["spec"].take();
-        if let Some(group) = spec.get_mut("groupRef").and_then(Value::as_object_mut) {
-            check_namespace(
-                "spec.groupRef.namespace",
-                group.get("namespace").unwrap_or(&Value::Null),
-            )?;
-            group.remove("namespace");
+        for field in ["groupRef", "target"] {
+            if let Some(group) = spec.get_mut(field).and_then(Value::as_object_mut) {
+                let namespace = group.remove("namespace").unwrap_or_default();
+                check_namespace(&format!("spec.{field}.namespace"), &namespace)?;
+            }
         }
         Ok(Manifest {
             kind: kind.name.clone(),
@@ -89,10 +88,14 @@ impl Manifest {
 
     /// Name of the group that it is about.
     pub(super) fn group(&self) -> &str {
-        match self.spec["groupRef"]["name"].as_str() {
-            Some(group) => group,
-            None => &self.name,
-        }
+        let of_database = self.spec["groupRef"]["name"].as_str();
+        let of_move = self.spec["unmanaged"]["group"].as_str();
+        of_database.or(of_move).unwrap_or(&self.name)
+    }
+
+    /// The name of the Database object that a PlacementMove is about.
+    pub(super) fn moved_database(&self) -> Option<&str> {
+        self.spec["databaseRef"]["name"].as_str()
     }
 
     /// The object, with what was kept of the one before it.

@@ -2,22 +2,24 @@
 //! off anywhere is begun anew by whoever leads next; each act may be repeated.
 
 use super::object::{finalizers, is_deleting, with_finalizer, with_finalizers};
-use super::{DATABASES, GROUPS, Manifests, Scripts, broken, group_status, title, value};
+use super::{DATABASES, GROUPS, MOVES, Manifests, Scripts, broken, group_status, is_frozen, title, value};
 use crate::group::{Object, ObjectKey};
 use crate::http::admin::{Admin, Created, Error};
 use crate::node::Hosted;
-use orion_api::admin::{Database as Made, DatabaseState};
+use crate::placement::Placement;
+use orion_api::admin::{Database as Made, DatabaseState, MOVE_FORMAT};
 use orion_api::{Code, DatabaseName, Kind, NodeId};
 use orion_crds::condition::{Status, find};
+use orion_crds::database::Phase;
 use orion_crds::database::condition::READY;
 use orion_crds::reference::GroupRef;
 use orion_crds::{Database, ReplicationGroup};
 use orion_plan::{
     DatabaseAction, DatabaseObserved, FINALIZER, GroupSeen, Rotation, Seen, is_adopted, is_made_for,
-    name_in_group, note_limits, now, plan_database, shortened,
+    name_in_group, note_limits, now, plan_database, plan_settings, recorded_id, shortened, wants_move,
 };
 use serde_json::Value;
-use std::collections::{BTreeSet, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -32,13 +34,31 @@ const AGAIN_WAITING: Duration = Duration::from_secs(2);
 /// LIMIT: of them in each such time, on the average; more when a script has ended, and all with all others. A look may cost requests to the object store.
 const WAITING_AT_ONCE: usize = 20;
 
+/// When an object is reconciled again while a move or a drain changes its status.
+const AGAIN_MOVING: Duration = Duration::from_millis(500);
+
 /// Acts that lead to further ones, in one look: to make, or to drop and let go.
 const ROUNDS: usize = 4;
+
+/// When an object needs its next reconcile, apart from changes to it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Next {
+    /// With all others.
+    Settled,
+    /// Soon, at the pace that [`WAITING_AT_ONCE`] allows.
+    Waiting,
+    /// After this time.
+    After(Duration),
+}
+
+/// The times that objects have asked for with [`Next::After`].
+type Timers = BTreeMap<ObjectKey, Instant>;
 
 /// Carries out the objects of groups.
 pub(in crate::server) struct Reconciler {
     pub(in crate::server) manifests: Arc<Manifests>,
     pub(in crate::server) admin: Arc<dyn Admin>,
+    pub(in crate::server) placement: Arc<Placement>,
     /// Base URL for clients; empty where each node has another one.
     pub(in crate::server) url: String,
     pub(in crate::server) scripts: Arc<Scripts>,
@@ -49,7 +69,7 @@ impl Reconciler {
     pub(in crate::server) async fn run(self: Arc<Reconciler>, hosted: Arc<Hosted>, stop: CancellationToken) {
         let objects = &hosted.group.catalog.objects;
         let mut leadership = hosted.group.leadership_changes();
-        let mut waiting = BTreeSet::new();
+        let (mut waiting, mut timers) = (BTreeSet::new(), Timers::new());
         let (mut all_at, mut waiting_at) = (None, Instant::now());
         let group = group_key(&hosted);
         let mut reached = BTreeSet::new();
@@ -71,12 +91,16 @@ impl Reconciler {
                 if before != reached {
                     due.insert(group.clone());
                 }
+                let elapsed = timers.iter().filter(|(_, at)| **at <= Instant::now());
+                due.extend(elapsed.map(|(key, _)| key.clone()));
+                timers.retain(|key, _| !due.contains(key));
                 waiting.retain(|key| !due.contains(key));
-                waiting.append(&mut self.look_at(&hosted, due, &reached).await);
+                waiting.append(&mut self.look_at(&hosted, due, &reached, &mut timers).await);
                 let at = Instant::now() + AGAIN_WAITING * (waiting.len() / WAITING_AT_ONCE) as u32;
                 waiting_at = if looks_at_waiting { at } else { at.min(waiting_at) };
             } else {
                 waiting.clear();
+                timers.clear();
                 all_at = None;
             }
             // No event tells of a member that falls silent.
@@ -85,6 +109,7 @@ impl Reconciler {
                 true => all_at.unwrap_or_else(|| Instant::now() + AGAIN_ALL),
                 false => Instant::now() + AGAIN_WAITING,
             };
+            let again = timers.values().copied().fold(again, Instant::min);
             tokio::select! {
                 biased;
                 () = script_ended => waiting_at = Instant::now(),
@@ -102,6 +127,7 @@ impl Reconciler {
         hosted: &Hosted,
         mut due: BTreeSet<ObjectKey>,
         reached: &BTreeSet<NodeId>,
+        timers: &mut Timers,
     ) -> BTreeSet<ObjectKey> {
         let mut waiting = BTreeSet::new();
         // What becomes of databases is told of their group too.
@@ -115,8 +141,13 @@ impl Reconciler {
             // An object that is as it is to be waits for nothing, and this thread takes connections too.
             tokio::task::yield_now().await;
             match self.reconcile(hosted, &key, reached).await {
-                Ok(true) => {}
-                Ok(false) => drop(waiting.insert(key)),
+                Ok(Next::Settled) => {}
+                Ok(Next::Waiting) => drop(waiting.insert(key)),
+                Ok(Next::After(time)) => _ = timers.insert(key, Instant::now() + time),
+                // A move of its database got in the way, and ends within moments.
+                Err(error) if error.code == Code::Fenced => {
+                    _ = timers.insert(key, Instant::now() + AGAIN_MOVING);
+                }
                 // It was changed meanwhile, and is looked at again for that.
                 Err(error) if error.code == Code::ObjectConflict => {}
                 Err(error) => {
@@ -128,20 +159,21 @@ impl Reconciler {
         waiting
     }
 
-    /// True if all is as it is to be.
     async fn reconcile(
         &self,
         hosted: &Hosted,
         key: &ObjectKey,
         reached: &BTreeSet<NodeId>,
-    ) -> Result<bool, Error> {
+    ) -> Result<Next, Error> {
         let Some(object) = hosted.group.catalog.objects.get(key) else {
-            return Ok(true);
+            return Ok(Next::Settled);
         };
         match key.kind.as_str() {
+            DATABASES if is_frozen(hosted, key) => Ok(Next::After(AGAIN_MOVING)),
             DATABASES => self.database(hosted, &object).await,
             GROUPS => self.group(hosted, &object, reached).await,
-            _ => Ok(true),
+            MOVES => self.placement_move(hosted, &object).await,
+            _ => Ok(Next::Settled),
         }
     }
 
@@ -150,7 +182,7 @@ impl Reconciler {
         hosted: &Hosted,
         object: &Object,
         reached: &BTreeSet<NodeId>,
-    ) -> Result<bool, Error> {
+    ) -> Result<Next, Error> {
         let old = value(object);
         let wish: ReplicationGroup = read(&old)?;
         let group = self.admin.get_group(hosted.group.name.clone()).await?;
@@ -162,7 +194,13 @@ impl Reconciler {
             .iter()
             .filter(|database| !had.contains(&database.id.to_string()))
             .map(|database| database.name.to_string());
+        let reported = group
+            .placement
+            .as_ref()
+            .filter(|_| group.format_level >= MOVE_FORMAT);
+        let settings = plan_settings(&wish, reported);
         let observed = group_status::Observed {
+            settings: &settings,
             group: &group,
             reached,
             databases: databases.len(),
@@ -170,10 +208,19 @@ impl Reconciler {
         };
         let status = group_status::status(&wish, observed, &now());
         self.write_status(hosted, object, old, &status).await?;
-        Ok(true)
+        if let Some(change) = &settings.change {
+            self.placement
+                .change_placement(&hosted.group.name, change)
+                .await?;
+        }
+        let is_emptying = settings.is_draining && !databases.is_empty();
+        Ok(match settings.change.is_some() || is_emptying {
+            true => Next::After(AGAIN_MOVING),
+            false => Next::Settled,
+        })
     }
 
-    async fn database(&self, hosted: &Hosted, object: &Object) -> Result<bool, Error> {
+    async fn database(&self, hosted: &Hosted, object: &Object) -> Result<Next, Error> {
         let old = value(object);
         let mut observed = self.observe(hosted, read(&old)?).await?;
         for _ in 0..ROUNDS {
@@ -185,7 +232,10 @@ impl Reconciler {
                 match action {
                     DatabaseAction::AddFinalizer => {
                         let new = with_finalizer(old);
-                        return self.write(hosted, object, Some(&new)).await.map(|()| true);
+                        return self
+                            .write(hosted, object, Some(&new))
+                            .await
+                            .map(|()| Next::Settled);
                     }
                     DatabaseAction::RemoveFinalizer => {
                         let mut wanted = finalizers(&old);
@@ -193,7 +243,7 @@ impl Reconciler {
                         let is_over = wanted.is_empty() && is_deleting(&old);
                         let new = with_finalizers(old, &wanted);
                         let new = (!is_over).then_some(&new);
-                        return self.write(hosted, object, new).await.map(|()| true);
+                        return self.write(hosted, object, new).await.map(|()| Next::Settled);
                     }
                     other => {
                         if let Err(error) = self.carry_out(hosted, object, &mut observed, other).await {
@@ -209,17 +259,20 @@ impl Reconciler {
         let status = plan_database(&observed, &now()).status;
         let ready = find(&status.conditions, READY);
         let is_ready = ready.is_some_and(|ready| ready.status == Status::True);
+        let next = match status.phase {
+            Some(Phase::Moving) if is_ready => Next::After(AGAIN_MOVING),
+            _ if is_ready && !wants_move(&observed.database) => Next::Settled,
+            _ => Next::Waiting,
+        };
         self.write_status(hosted, object, old, &status).await?;
-        Ok(is_ready)
+        Ok(next)
     }
 
     async fn observe(&self, hosted: &Hosted, mut database: Database) -> Result<DatabaseObserved, Error> {
         // It is here, wherever its spec would have it by now.
         let status = database.status.get_or_insert_default();
-        status.handled_group_ref.get_or_insert_with(|| GroupRef {
-            name: hosted.group.name.to_string(),
-            namespace: None,
-        });
+        status.handled_group_ref.get_or_insert_with(|| reference(hosted));
+        status.group = Some(reference(hosted));
         let group = group_key(hosted);
         let group = hosted
             .group
@@ -228,12 +281,13 @@ impl Reconciler {
             .get(&group)
             .map(|object| value(&object));
         let name = name_in_group(&database);
-        let made = self.find(hosted, &name).await?;
+        let made = self.find(hosted, &database, &name).await?;
         // Made for this object, and not written down: its server died, or somebody changed the object meanwhile.
         if let Some(made) = made.as_ref().filter(|made| is_made_for(made, &database)) {
             let status = database.status.get_or_insert_default();
             status.database_id.get_or_insert_with(|| made.id.to_string());
         }
+        let placement = self.see_placement(hosted, &database, made.as_ref());
         let made = Seen::Known(made);
         // A rival has the same name or the same id. To parse all for each took minutes with thousands.
         let id = database
@@ -247,9 +301,10 @@ impl Reconciler {
         Ok(DatabaseObserved {
             group: GroupSeen::There {
                 is_ready: hosted.group.serves(),
-                is_schedulable: group
-                    .as_ref()
-                    .is_none_or(|group| group["spec"]["schedulable"] != false),
+                is_schedulable: !hosted.placement().drain
+                    && group.as_ref().is_none_or(|group| {
+                        group["spec"]["schedulable"] != false && group["spec"]["drain"] != true
+                    }),
                 is_deleting: group.as_ref().is_some_and(is_deleting),
             },
             made,
@@ -261,12 +316,14 @@ impl Reconciler {
             namespace_goes: false,
             refused: None,
             is_adopted,
+            placement,
             database,
         })
     }
 
-    /// What the group has under a name.
-    async fn find(&self, hosted: &Hosted, name: &str) -> Result<Option<Made>, Error> {
+    /// What the group has under a name. The object's own database is `Released` if it has left without the
+    /// object, as it does when it moves before the status has recorded its id.
+    async fn find(&self, hosted: &Hosted, database: &Database, name: &str) -> Result<Option<Made>, Error> {
         let Ok(name) = name.parse::<DatabaseName>() else {
             return Ok(None);
         };
@@ -274,9 +331,31 @@ impl Reconciler {
         if hosted.group.catalog.named(name.as_str()).is_empty() {
             return Ok(None);
         }
+        let Some(made) = self.get_database(hosted, name).await? else {
+            return Ok(None);
+        };
+        if made.group == hosted.group.name {
+            return Ok(Some(made));
+        }
+        // Another group's is in the way when it is to be made, and is neither adopted nor dropped from here.
+        let is_own = recorded_id(database) == Some(made.id) || is_made_for(&made, database);
+        Ok((is_own && made.state != DatabaseState::Dropped).then_some(Made {
+            state: DatabaseState::Released,
+            ..made
+        }))
+    }
+
+    /// The database with this name, in whichever group it is.
+    pub(super) async fn get_database(
+        &self,
+        hosted: &Hosted,
+        name: DatabaseName,
+    ) -> Result<Option<Made>, Error> {
+        let is_here = |name: &DatabaseName| hosted.group.catalog.find(name.as_str()).is_some();
         match self.admin.get_database(name).await {
-            // Another group's is in the way when it is to be made, and is neither adopted nor dropped from here.
-            Ok(made) => Ok(Some(made).filter(|made| made.group == hosted.group.name)),
+            // The answer came from the other group of a move that this node has not seen to its end.
+            Ok(made) if made.group != hosted.group.name && is_here(&made.name) => Err(Error::moving()),
+            Ok(made) => Ok(Some(made)),
             Err(error) if error.code.kind() == Kind::NotFound => Ok(None),
             Err(error) => Err(error),
         }
@@ -334,6 +413,12 @@ impl Reconciler {
                 }
                 return Ok(());
             }
+            DatabaseAction::StartMove(name, operation, request) => {
+                return self.start_for(observed, &name, operation, &request).await;
+            }
+            DatabaseAction::CancelMove(name, operation, why) => {
+                return self.cancel(&name, operation, why).await.map(drop);
+            }
             DatabaseAction::AddFinalizer | DatabaseAction::RemoveFinalizer | DatabaseAction::ApplyObjects => {
                 return Ok(());
             }
@@ -359,7 +444,7 @@ impl Reconciler {
         }
     }
 
-    async fn write_status<T: serde::Serialize>(
+    pub(super) async fn write_status<T: serde::Serialize>(
         &self,
         hosted: &Hosted,
         object: &Object,
@@ -374,7 +459,12 @@ impl Reconciler {
         self.write(hosted, object, Some(&old)).await
     }
 
-    async fn write(&self, hosted: &Hosted, before: &Object, object: Option<&Value>) -> Result<(), Error> {
+    pub(super) async fn write(
+        &self,
+        hosted: &Hosted,
+        before: &Object,
+        object: Option<&Value>,
+    ) -> Result<(), Error> {
         let one = hosted.changing_objects.begin().await;
         let key = &before.key;
         self.manifests
@@ -383,14 +473,22 @@ impl Reconciler {
     }
 }
 
-fn group_key(hosted: &Hosted) -> ObjectKey {
+/// The group, as a status names it.
+pub(super) fn reference(hosted: &Hosted) -> GroupRef {
+    GroupRef {
+        name: hosted.group.name.to_string(),
+        namespace: None,
+    }
+}
+
+pub(super) fn group_key(hosted: &Hosted) -> ObjectKey {
     ObjectKey {
         kind: GROUPS.to_owned(),
         name: hosted.group.name.to_string(),
     }
 }
 
-fn read<T: serde::de::DeserializeOwned>(object: &Value) -> Result<T, Error> {
+pub(super) fn read<T: serde::de::DeserializeOwned>(object: &Value) -> Result<T, Error> {
     serde_json::from_value(object.clone()).map_err(broken)
 }
 
