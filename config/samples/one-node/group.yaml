@@ -10,6 +10,6 @@ spec:
     storage:
       size: 10Gi
   objectStore:
-    url: s3://bucket/main
+    url: s3://bucket/orion
     credentialsSecret:
       name: bucket

@@ -22,6 +22,6 @@ spec:
           matchLabels:
             orion-db.dev/group: main
   objectStore:
-    url: s3://bucket/main
+    url: s3://bucket/orion
     credentialsSecret:
       name: bucket

@@ -38,6 +38,8 @@ const SCENARIOS: &[Scenario] = scenarios![
     group::columns_tell_what_there_is,
     group::rw_leads_to_the_leader_and_ro_to_the_others,
     group::an_application_elsewhere_uses_secret_and_service,
+    moves::a_database_moves_and_no_request_fails,
+    moves::an_application_outlasts_moves_a_drain_and_its_group,
     group::the_readme_holds,
     secrets::tokens_are_renewed_and_no_request_fails,
     secrets::the_tokens_of_one_database_are_revoked_alone,
@@ -73,6 +75,7 @@ const SHORT: &[Scenario] = scenarios![
     group::columns_tell_what_there_is,
     group::rw_leads_to_the_leader_and_ro_to_the_others,
     group::an_application_elsewhere_uses_secret_and_service,
+    moves::a_database_moves_and_no_request_fails,
     install::the_operator_was_refused_nothing,
 ];
 
@@ -130,7 +133,7 @@ fn chosen() -> Result<Vec<Scenario>> {
 /// What people would look at first.
 fn state(stage: &Stage) -> String {
     let looks = [
-        "get rg,db,pods,pvc -A -o wide",
+        "get rg,db,pm,pods,pvc -A -o wide",
         "-n data get rg main -o jsonpath={.status.conditions}",
         "-n orion-system logs -l app.kubernetes.io/name=orion-operator --tail=20 --prefix",
         "-n data logs -l orion-db.dev/group=main --tail=5 --prefix",

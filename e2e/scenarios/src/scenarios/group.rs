@@ -44,7 +44,7 @@ pub async fn columns_tell_what_there_is(stage: &Stage) -> Result<String> {
         "{groups}"
     );
     let database = row(&databases, "ledger")?;
-    let expected = ["ledger", "Ready", "main", "http://main.data.svc:8091/ledger/"];
+    let expected = ["ledger", "Ready", "main", "http://ledger.data.svc:8091/ledger/"];
     ensure!(database[..4] == expected, "{databases}");
     Ok(format!("{} · {}", group[..4].join(" "), database[..4].join(" ")))
 }

@@ -5,6 +5,7 @@ pub mod deletion;
 pub mod group;
 pub mod install;
 pub mod members;
+pub mod moves;
 pub mod secrets;
 pub mod trouble;
 pub mod wrong;

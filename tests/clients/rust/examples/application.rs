@@ -1,18 +1,25 @@
 //! An application as people write it: the crate `libsql`, and the two variables that a Database's Secret gives. The tests on a
 //! Kubernetes cluster run it in a pod (e2e/scenarios). It prints what it read and ends with an error where anything is not
-//! as it wrote it.
+//! as it wrote it. With the argument `keep-writing` it writes until the table `stop` has a row.
 
 use anyhow::{Context, Result, ensure};
 use hyper::client::HttpConnector;
 use libsql::{Builder, Connection, TransactionBehavior, params};
+use std::time::{Duration, Instant};
 
 #[tokio::main]
 async fn main() -> Result<()> {
     let token = std::env::var("LIBSQL_AUTH_TOKEN").context("LIBSQL_AUTH_TOKEN is not set")?;
     let url = std::env::var("LIBSQL_URL").context("LIBSQL_URL is not set")?;
+    if std::env::args().nth(1).as_deref() == Some("keep-writing") {
+        return keep_writing(&url, &token).await;
+    }
     let through_secret = connect(&url, &token).await?;
     through_secret
-        .execute("CREATE TABLE IF NOT EXISTS note (id INTEGER PRIMARY KEY, text TEXT NOT NULL)", ())
+        .execute(
+            "CREATE TABLE IF NOT EXISTS note (id INTEGER PRIMARY KEY, text TEXT NOT NULL)",
+            (),
+        )
         .await?;
     let before = count(&through_secret).await?;
     let transaction = through_secret
@@ -40,6 +47,45 @@ async fn main() -> Result<()> {
     Ok(())
 }
 
+/// Inserts numbered rows without retrying any request, and checks that each row is there exactly once. Every
+/// other insert uses a new connection, which resolves the host again.
+async fn keep_writing(url: &str, token: &str) -> Result<()> {
+    let lasting = connect(url, token).await?;
+    let (mut written, mut longest) = (0_i64, Duration::ZERO);
+    while integer(&lasting, "SELECT count(*) FROM stop")
+        .await
+        .context("a read failed")?
+        == 0
+    {
+        let connection = match written % 2 {
+            0 => lasting.clone(),
+            _ => connect(url, token).await?,
+        };
+        let began = Instant::now();
+        let inserted = connection
+            .execute("INSERT INTO written VALUES (?1)", params![written])
+            .await;
+        inserted.with_context(|| format!("write {written} failed"))?;
+        (written, longest) = (written + 1, longest.max(began.elapsed()));
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+    for sql in [
+        "SELECT count(*) FROM written",
+        "SELECT count(DISTINCT number) FROM written",
+    ] {
+        let found = integer(&lasting, sql).await?;
+        ensure!(
+            found == written,
+            "{written} writes were acknowledged, and {sql} is {found}"
+        );
+    }
+    println!(
+        "{written} writes, none failed, the longest took {} ms",
+        longest.as_millis()
+    );
+    Ok(())
+}
+
 async fn connect(url: &str, token: &str) -> Result<Connection> {
     let database = Builder::new_remote(url.to_owned(), token.to_owned())
         .connector(HttpConnector::new())
@@ -49,6 +95,10 @@ async fn connect(url: &str, token: &str) -> Result<Connection> {
 }
 
 async fn count(connection: &Connection) -> Result<i64> {
-    let mut rows = connection.query("SELECT count(*) FROM note", ()).await?;
+    integer(connection, "SELECT count(*) FROM note").await
+}
+
+async fn integer(connection: &Connection, sql: &str) -> Result<i64> {
+    let mut rows = connection.query(sql, ()).await?;
     Ok(rows.next().await?.context("no row")?.get(0)?)
 }
