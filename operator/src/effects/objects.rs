@@ -158,7 +158,11 @@ impl<'a> Objects<'a> {
                 self.note(wanted, &made)?;
                 Ok(None)
             }
-            Err(kube::Error::Api(status)) if status.is_already_exists() => self.get(wanted).await,
+            // If the object in the way is gone by now, nothing exists, and the caller has to try again.
+            Err(kube::Error::Api(status)) if status.is_already_exists() => match self.get(wanted).await? {
+                Some(found) => Ok(Some(found)),
+                None => Err(kube::Error::Api(status).into()),
+            },
             Err(error) => Err(error.into()),
         }
     }
