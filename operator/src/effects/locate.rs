@@ -43,22 +43,13 @@ pub(super) async fn follow(
     };
     let present = present_group(database);
     let owner = match (here.filter(is_own), id) {
-        (Some(made), _) if made.state == DatabaseState::Released => {
-            let mut groups = candidates(shared, database, made.id);
-            let namespaces = [&present.namespace, &database.metadata.namespace];
-            groups.extend(namespaces.map(|namespace| GroupRef {
-                name: made.group.to_string(),
-                namespace: namespace.clone(),
-            }));
-            groups.retain(|group| group.name == made.group.as_str() && *group != present);
-            first_with(shared, &groups, made.name.as_str(), |there| there.id == made.id).await?
-        }
+        (Some(made), _) if is_released(made) => trace(shared, database, made).await?,
         (Some(_), _) => None,
         // The group is gone or does not answer, or has forgotten the move.
         (None, Some(id)) => {
             let status = database.status.as_ref();
             let epoch = status.and_then(|status| u64::try_from(status.epoch?).ok());
-            let mut groups = candidates(shared, database, id);
+            let mut groups = candidates(shared, database, &present, id);
             groups.retain(|group| *group != present && shares_store(shared, group, &present));
             let is_newer = |there: &Made| there.id == id && Some(there.epoch.0) > epoch;
             first_with(shared, &groups, &name_in_group(database), is_newer).await?
@@ -73,9 +64,40 @@ pub(super) async fn follow(
     Ok(owner.map(|(group, made)| (relocated(database, group, &made, present), made)))
 }
 
-/// The groups that the database can have been moved to through an object.
-fn candidates(shared: &Shared, database: &Database, id: DatabaseId) -> Vec<GroupRef> {
-    let (present, id) = (present_group(database), id.to_string());
+/// Goes from each group that has released the database to the group that it names, and ends at the owner.
+/// There is more than one step if the database has moved again before the operator has followed it.
+async fn trace(
+    shared: &Shared,
+    database: &Database,
+    released: &Made,
+) -> Result<Option<(GroupRef, Made)>, Error> {
+    let (mut source, mut released) = (present_group(database), released.clone());
+    let mut visited = Vec::new();
+    loop {
+        let mut groups = candidates(shared, database, &source, released.id);
+        let namespaces = [&source.namespace, &database.metadata.namespace];
+        groups.extend(namespaces.map(|namespace| GroupRef {
+            name: released.group.to_string(),
+            namespace: namespace.clone(),
+        }));
+        visited.push(source);
+        groups.retain(|group| group.name == released.group.as_str() && !visited.contains(group));
+        let mut answers = ask_all(shared, &groups, released.name.as_str()).await?;
+        answers.retain(|(_, there)| there.id == released.id);
+        match answers.into_iter().min_by_key(|(_, there)| is_released(there)) {
+            Some((group, there)) if is_released(&there) => (source, released) = (group, there),
+            owner => return Ok(owner),
+        }
+    }
+}
+
+fn is_released(made: &Made) -> bool {
+    made.state == DatabaseState::Released
+}
+
+/// The groups that the database can have been moved to from `present` through an object.
+fn candidates(shared: &Shared, database: &Database, present: &GroupRef, id: DatabaseId) -> Vec<GroupRef> {
+    let id = id.to_string();
     let mut groups = vec![group_of(database)];
     groups.extend(
         database
@@ -91,7 +113,7 @@ fn candidates(shared: &Shared, database: &Database, id: DatabaseId) -> Vec<Group
             groups.push(target_of(object));
         }
     });
-    if let Some(source) = shared.caches.groups.get(&key_of_group(&present)) {
+    if let Some(source) = shared.caches.groups.get(&key_of_group(present)) {
         let standbys = source.spec.failover.standby_groups.iter();
         groups.extend(standbys.map(|standby| qualified(standby, present.namespace.as_deref())));
     }
@@ -131,14 +153,19 @@ async fn first_with(
     name: &str,
     is_wanted: impl Fn(&Made) -> bool,
 ) -> Result<Option<(GroupRef, Made)>, Error> {
+    let mut answers = ask_all(shared, groups, name).await?.into_iter();
+    Ok(answers.find(|(_, made)| !is_released(made) && is_wanted(made)))
+}
+
+/// The groups that know a database with this name, each with its answer.
+async fn ask_all(shared: &Shared, groups: &[GroupRef], name: &str) -> Result<Vec<(GroupRef, Made)>, Error> {
     let mut asked = Vec::new();
     for (number, group) in groups.iter().enumerate() {
         if !groups[..number].contains(group) {
             asked.push(ask(shared, group, name));
         }
     }
-    let mut answers = try_join_all(asked).await?.into_iter().flatten();
-    Ok(answers.find(|(_, made)| made.state != DatabaseState::Released && is_wanted(made)))
+    Ok(try_join_all(asked).await?.into_iter().flatten().collect())
 }
 
 async fn ask(shared: &Shared, group: &GroupRef, name: &str) -> Result<Option<(GroupRef, Made)>, Error> {

@@ -36,30 +36,9 @@ impl Two {
     async fn new() -> Two {
         let stage = Stage::isolated().await;
         let operator = stage.operator(Writes::limited(0));
-        let (eu, namespace) = (
-            Cluster::default(),
-            stage.own_server().namespace(&stage.client).await,
-        );
-        let namespace = namespace.expect("a namespace");
-        for cluster in [&stage.cluster, &eu] {
-            cluster.lock().expect("no panic").moves = Some(Moves::default());
-        }
-        tokio::spawn(kubelet::run(Machine {
-            pods: Api::namespaced(stage.client.clone(), &namespace),
-            namespace: namespace.clone(),
-            cluster: Arc::clone(&eu),
-            urls: Arc::clone(&stage.urls),
-            network: None,
-            pause: Duration::from_millis(50),
-        }));
+        stage.cluster.lock().expect("no panic").moves = Some(Moves::default());
         stage.make_group(1).await;
-        let mut second = ReplicationGroup::new("eu", stage.group_is_ready(1).await.spec);
-        second.spec.allowed_namespaces.from = group::From::All;
-        let groups: Api<ReplicationGroup> = Api::namespaced(stage.client.clone(), &namespace);
-        groups
-            .create(&PostParams::default(), &second)
-            .await
-            .expect("it is taken");
+        let (eu, target) = other_group(&stage, "eu").await;
         stage
             .make_database("app", json!({"deletionPolicy": "Delete"}))
             .await;
@@ -67,7 +46,7 @@ impl Two {
             stage,
             operator,
             eu,
-            target: json!({"name": "eu", "namespace": namespace}),
+            target,
             key: String::new(),
         };
         let status = two
@@ -158,6 +137,29 @@ impl Two {
         })
         .await;
     }
+}
+
+/// Creates a group like `main` in a new namespace. Returns its nodes and a reference to it.
+async fn other_group(stage: &Stage, name: &str) -> (Cluster, Value) {
+    let namespace = stage.own_server().namespace(&stage.client).await;
+    let (cluster, namespace) = (Cluster::default(), namespace.expect("a namespace"));
+    cluster.lock().expect("no panic").moves = Some(Moves::default());
+    tokio::spawn(kubelet::run(Machine {
+        pods: Api::namespaced(stage.client.clone(), &namespace),
+        namespace: namespace.clone(),
+        cluster: Arc::clone(&cluster),
+        urls: Arc::clone(&stage.urls),
+        network: None,
+        pause: Duration::from_millis(50),
+    }));
+    let mut group = ReplicationGroup::new(name, stage.group_is_ready(1).await.spec);
+    group.spec.allowed_namespaces.from = group::From::All;
+    let groups: Api<ReplicationGroup> = Api::namespaced(stage.client.clone(), &namespace);
+    groups
+        .create(&PostParams::default(), &group)
+        .await
+        .expect("it is taken");
+    (cluster, json!({"name": name, "namespace": namespace}))
 }
 
 /// One entry of the Secret of `app`.
@@ -441,4 +443,37 @@ async fn a_secret_names_the_own_service_only_if_that_belongs_to_the_database() {
         secret(&stage, "host").await,
         format!("app.{}.svc", stage.namespace)
     );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_database_that_has_moved_twice_is_followed_to_its_owner() {
+    let mut two = Two::new().await;
+    let (far, standby) = other_group(&two.stage, "far").await;
+    let groups: Api<ReplicationGroup> = Api::namespaced(
+        two.stage.client.clone(),
+        two.target["namespace"].as_str().expect("text"),
+    );
+    let change = Patch::Merge(json!({"spec": {"failover": {"standbyGroups": [standby]}}}));
+    groups
+        .patch("eu", &PatchParams::default(), &change)
+        .await
+        .expect("it is taken");
+    two.make_move("to-eu").await;
+    Two::running(&two.stage.cluster, 1).await;
+
+    two.operator.stop.cancel();
+    (&mut two.operator.task).await.expect("no panic");
+    let mut arrives = two.release(&two.stage.cluster).await;
+    arrives.group = "far".parse().expect("a name");
+    let released = Made {
+        state: DatabaseState::Released,
+        ..arrives.clone()
+    };
+    attach(&two.eu, released);
+    arrives.epoch.0 += 1;
+    attach(&far, arrives);
+    two.operator = two.stage.operator(Writes::limited(0));
+
+    two.app_is_in("far").await;
+    assert_eq!(two.served_by().await, "far");
 }
