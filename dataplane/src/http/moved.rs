@@ -42,9 +42,12 @@ const HOPS_MAX: u8 = 8;
 /// LIMIT: targets to which connections are kept.
 const RELAYS_MAX: usize = 64;
 
-/// Connection pools to the groups that databases have moved to, by URL and CA.
+/// The URL of a group, and its CA.
+type Destination = (String, Option<String>);
+
+/// Connection pools to the groups that databases have moved to.
 #[derive(Default)]
-pub(super) struct Relays(Mutex<HashMap<(String, Option<String>), Relay<Body>>>);
+pub(super) struct Relays(Mutex<HashMap<Destination, Relay<Body>>>);
 
 impl Relays {
     fn to(&self, redirect: &Redirect) -> Result<Relay<Body>, client::Error> {
