@@ -1,5 +1,5 @@
-//! PlacementMove: one move of a database to another group, or the promotion of a standby. The two groups keep the
-//! durable record of a move, and the status shows it.
+//! PlacementMove: one move of a database to another group, or the promotion of a standby. The two groups keep
+//! the durable record of a move, and the status shows it.
 
 mod status;
 

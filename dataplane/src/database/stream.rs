@@ -165,7 +165,8 @@ impl Stream {
         let goes_on = session
             .as_ref()
             .is_some_and(|session| goes_on(&session.connection));
-        // A client takes a failed close for a failure of its COMMIT, so a move does not refuse a unit without SQL.
+        // A client takes a failed close for a failure of its COMMIT, so a move does not refuse a unit without
+        // SQL.
         let is_harmless = unconfirmed
             .as_ref()
             .is_some_and(|error| error.code == Code::Fenced)

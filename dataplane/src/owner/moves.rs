@@ -2,7 +2,7 @@
 //!
 //! | below `db/<id>/moves/<epoch>-<operation>/` | writer | meaning |
 //! |---|---|---|
-//! | `answer` | target | It expects the database, or refuses it. Reading this proves that the root is shared. |
+//! | `answer` | target | It expects or refuses the database. Reading this proves a shared root. |
 //! | `offer` | source | It has released the database. This is the state that the next owner starts from. |
 //! | `withdrawn` | either | It has given up, so the other group need not wait for its own deadline. |
 //!

@@ -239,7 +239,7 @@ impl Driver {
         }
     }
 
-    /// Claims the epoch after the offer's for this group. Returns the owner of that epoch, whoever won.
+    /// Claims the epoch after the offer's for this group. Returns the group that owns that epoch.
     pub(super) async fn claim(
         &self,
         record: &MoveRecord,
@@ -280,7 +280,8 @@ pub(super) async fn withdraw(hosted: &Hosted, record: &MoveRecord) {
         return;
     };
     let tell = async {
-        // Once the database has another epoch the other group sees that, and after a purge nothing may be left.
+        // Once the database has another epoch the other group sees that, and after a purge nothing may be
+        // left.
         let owner = hosted.chains.current(record.database).await?;
         if owner.is_some_and(|owner| owner.epoch == record.epoch) {
             let mailbox = hosted.chains.mailbox(record.database, record.epoch, record.id);

@@ -43,7 +43,8 @@ pub(crate) struct SuiteOptions {
     /// Program that serves S3 for cold reads and moves, and says where (the example `s3-server`).
     #[arg(long)]
     s3_server: Option<PathBuf>,
-    /// Parts to measure: speed, databases, cold, start, memory, nodes, idle-nodes, new-member, moves; all if not given.
+    /// Parts to measure: speed, databases, cold, start, memory, nodes, idle-nodes, new-member, moves; all if
+    /// not given.
     #[arg(long, value_delimiter = ',')]
     only: Vec<Part>,
 }

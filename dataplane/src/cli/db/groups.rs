@@ -27,8 +27,8 @@ pub(super) enum Command {
         /// The layout that it is meant to have; the view database_placement shows it.
         #[arg(long, value_parser = mode, default_value = "manual")]
         mode: PlacementMode,
-        /// A node with its role and leader priority; the other nodes become read replicas. Without this option
-        /// each node has the role of its configuration.
+        /// A node with its role and leader priority; the other nodes become read replicas. Without this
+        /// option each node has the role of its configuration.
         #[arg(long = "member", value_parser = member, value_name = "NODE[:ROLE[:PRIORITY]]")]
         members: Vec<(NodeId, MemberSettings)>,
         /// The groups that a drain moves its databases to, in order of preference.

@@ -41,7 +41,8 @@ pub(super) struct Options {
 enum Command {
     /// List databases.
     List {
-        /// Also list databases that have moved to other servers, and dropped ones until a week after their purge.
+        /// Also list databases that have moved to other servers, and dropped ones until a week after their
+        /// purge.
         #[arg(long)]
         include_deleted: bool,
     },

@@ -129,7 +129,8 @@ impl Target {
     }
 }
 
-/// Only the certificates of a PEM file. The file may hold a private key too, which must not leave this machine.
+/// Only the certificates of a PEM file. The file may hold a private key too, which must not leave this
+/// machine.
 fn certificates_in(pem: &str) -> String {
     const BEGIN: &str = "-----BEGIN CERTIFICATE-----";
     const END: &str = "-----END CERTIFICATE-----";

@@ -104,7 +104,8 @@ impl PlacementAdmin for NodeAdmin {
     }
 
     async fn check_arrival(&self, group: GroupName, arrival: Arrival) -> Result<ArrivalCheck, Error> {
-        // A group without a leader could not take the database, and one that lags may be wrong about its room.
+        // A group without a leader could not take the database, and one that lags may be wrong about its
+        // room.
         if let Some(group) = self.node.groups.get(&group) {
             Databases::catch_up_with(&group).await?;
         }

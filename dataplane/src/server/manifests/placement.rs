@@ -34,8 +34,8 @@ impl Reconciler {
         }
     }
 
-    /// Whether the group with this name takes databases. Its object counts too, because the group's leader may
-    /// not have carried that out yet.
+    /// Whether the group with this name takes databases. Its object counts too, because the group's leader
+    /// may not have carried that out yet.
     pub(super) fn see_target(&self, name: &str) -> TargetSeen {
         let target = name
             .parse()
