@@ -15,8 +15,11 @@ use hyper_util::rt::TokioIo;
 use orion::store::{Config, Credentials, Retry, Secret};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
+use s3s::access::S3Access;
 use s3s::auth::SimpleAuth;
+use s3s::dto::ListObjectsV2Input;
 use s3s::service::{S3Service, S3ServiceBuilder};
+use s3s::{S3Request, S3Result};
 use std::io;
 use std::net::SocketAddr;
 use std::path::Path;
@@ -92,6 +95,7 @@ impl S3Server {
             s3s_fs::FileSystem::new(directory).map_err(|error| io::Error::other(format!("{error:?}")))?;
         let mut builder = S3ServiceBuilder::new(files);
         builder.set_auth(SimpleAuth::from_single(KEY_ID, SECRET));
+        builder.set_access(PrunedListing);
         S3Server::in_front_of(builder.build(), Arc::default(), seed, listener)
     }
 
@@ -166,6 +170,21 @@ impl S3Server {
 impl Drop for S3Server {
     fn drop(&mut self) {
         self.accepting.abort();
+    }
+}
+
+/// Makes the cost of a listing depend on its prefix, as in S3, and not on the size of the bucket.
+///
+/// `s3s-fs` walks the whole bucket unless the request has a delimiter. A delimiter that no key contains does
+/// not change the result.
+struct PrunedListing;
+
+#[async_trait::async_trait]
+impl S3Access for PrunedListing {
+    async fn list_objects_v2(&self, request: &mut S3Request<ListObjectsV2Input>) -> S3Result<()> {
+        let delimiter = &mut request.input.delimiter;
+        delimiter.get_or_insert_with(|| "[in no key]".to_owned());
+        Ok(())
     }
 }
 
