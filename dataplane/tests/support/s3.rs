@@ -260,10 +260,18 @@ impl Front {
         let request = http::Request::from_parts(parts, s3s::Body::from(body));
         let answer = self.service.call(request).await;
         let answer = answer.map_err(|error| io::Error::other(format!("{error:?}")))?;
-        let (parts, body) = answer.into_parts();
-        let body = body.collect().await.map_err(io::Error::other)?.to_bytes();
+        let (parts, mut body) = answer.into_parts();
+        // After the end of a range, `s3s-fs` goes on reading to the end of the file.
+        let length = parts.headers.get(header::CONTENT_LENGTH);
+        let length = length.and_then(|length| length.to_str().ok()?.parse().ok());
+        let mut bytes = Vec::new();
+        while Some(bytes.len()) != length
+            && let Some(frame) = body.frame().await
+        {
+            bytes.extend_from_slice(&frame.map_err(io::Error::other)?.into_data().unwrap_or_default());
+        }
         drop(guard);
-        Ok(Response::from_parts(parts, body))
+        Ok(Response::from_parts(parts, bytes.into()))
     }
 
     fn fate(&self, line: &str) -> Fate {
