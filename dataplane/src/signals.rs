@@ -46,10 +46,10 @@ impl Signals {
     }
 
     /// Fails if one comes before the work is done.
-    pub(crate) async fn unless(
-        mut self,
-        work: impl Future<Output = anyhow::Result<()>>,
-    ) -> anyhow::Result<()> {
+    pub(crate) async fn unless<T>(
+        &mut self,
+        work: impl Future<Output = anyhow::Result<T>>,
+    ) -> anyhow::Result<T> {
         tokio::select! {
             done = work => done,
             name = self.first() => anyhow::bail!("interrupted by {name}"),

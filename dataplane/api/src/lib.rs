@@ -7,9 +7,11 @@ pub mod error;
 pub mod exit;
 pub mod hrana;
 mod id;
+pub mod json;
 mod number;
 pub mod pem;
 mod public_key;
+pub mod text;
 mod value;
 
 pub use error::{Code, Kind};

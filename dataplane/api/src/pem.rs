@@ -13,6 +13,25 @@ pub fn read(text: &str, label: &str) -> Option<Vec<u8>> {
     STANDARD.decode(body).ok()
 }
 
+/// Each block of armor in a text, without the comments around it. A block without an end reaches to the end
+/// of the text. A block that is commented out with `#` is skipped.
+pub fn blocks(text: &str) -> impl Iterator<Item = &str> {
+    let is_comment = |at: usize| {
+        text[..at]
+            .rsplit('\n')
+            .next()
+            .is_some_and(|line| line.contains('#'))
+    };
+    let starts = text.match_indices("-----BEGIN ");
+    starts.filter(move |(at, _)| !is_comment(*at)).map(|(at, _)| {
+        let block = &text[at..];
+        let end = block
+            .find("-----END ")
+            .and_then(|end| Some(end + 10 + block[end + 5..].find("-----")?));
+        &block[..end.unwrap_or(block.len())]
+    })
+}
+
 /// Armor of this label.
 pub fn write(der: &[u8], label: &str) -> String {
     let body = STANDARD.encode(der);
@@ -25,6 +44,13 @@ pub fn write(der: &[u8], label: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_block_that_is_commented_out_is_skipped() {
+        let (old, new) = (write(&[1], "PUBLIC KEY"), write(&[2], "PUBLIC KEY"));
+        let text = format!("# {}# the new one\n{new}", old.replace('\n', "\n# "));
+        assert_eq!(Vec::from_iter(blocks(&text)), [new.trim()]);
+    }
 
     #[test]
     fn what_is_written_is_read_under_its_label_only() {

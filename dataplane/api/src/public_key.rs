@@ -51,6 +51,19 @@ impl PublicKey {
         }
     }
 
+    /// All keys of a file: any number of PEM blocks with comments between them, or one base64 key a line.
+    pub fn parse_all(text: &str) -> Result<Vec<PublicKey>, InvalidPublicKey> {
+        let mut parts = Vec::from_iter(pem::blocks(text));
+        if parts.is_empty() {
+            parts.extend(text.split_whitespace());
+        }
+        let keys = parts
+            .into_iter()
+            .map(PublicKey::parse)
+            .collect::<Result<Vec<_>, _>>()?;
+        Some(keys).filter(|keys| !keys.is_empty()).ok_or(InvalidPublicKey)
+    }
+
     /// From the 32 bytes.
     pub fn from_bytes(bytes: &[u8]) -> Result<PublicKey, InvalidPublicKey> {
         bytes.try_into().map(PublicKey).map_err(|_| InvalidPublicKey)

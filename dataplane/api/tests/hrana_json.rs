@@ -32,8 +32,11 @@ fn values_have_one_form_on_the_way_out() {
         (Value::Real(-0.0), r#"{"type":"float","value":-0.0}"#),
         (Value::Real(1.0), r#"{"type":"float","value":1.0}"#),
         (Value::Real(f64::NAN), r#"{"type":"null"}"#),
-        (Value::Real(f64::INFINITY), r#"{"type":"null"}"#),
-        (Value::Real(f64::NEG_INFINITY), r#"{"type":"null"}"#),
+        (Value::Real(f64::INFINITY), r#"{"type":"float","value":1e999}"#),
+        (
+            Value::Real(f64::NEG_INFINITY),
+            r#"{"type":"float","value":-1e999}"#,
+        ),
         (
             Value::Text("a\"\u{0}\u{1f600}".into()),
             "{\"type\":\"text\",\"value\":\"a\\\"\\u0000\u{1f600}\"}",
@@ -95,6 +98,7 @@ fn wrong_values_are_errors() {
         r#"{"type":"date","value":"1"}"#,
         r#"{"type":"integer"}"#,
         r#"{"type":"integer","value":"9223372036854775808"}"#,
+        r#"{"type":"integer","value":"1e3"}"#,
         r#"{"type":"integer","value":9223372036854775808}"#,
         r#"{"type":"integer","value":1.5}"#,
         r#"{"type":"integer","value":"1.5"}"#,

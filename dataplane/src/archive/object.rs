@@ -256,6 +256,7 @@ fn place(entry: &Entry) -> (Option<DatabaseId>, Option<(Epoch, Version)>) {
         },
         Some(Kind::Pages(pages)) => (id(&pages.database), None),
         Some(Kind::Create(create)) => (id(&create.database), None),
+        Some(Kind::Import(import)) => (id(&import.create.database), None),
         Some(Kind::Drop(drop)) => (id(&drop.database), None),
         Some(Kind::Purged(purged)) => (id(&purged.database), None),
         Some(Kind::Materialized(materialized)) => (id(&materialized.database), None),

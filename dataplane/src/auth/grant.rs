@@ -59,6 +59,12 @@ impl Grant {
         })
     }
 
+    /// The name or id of its database, if it is for exactly one.
+    pub(super) fn into_only_database(self) -> Option<String> {
+        let is_single = self.everywhere.is_none() && self.databases.len() == 1;
+        self.databases.into_keys().next().filter(|_| is_single)
+    }
+
     /// Without the admin API.
     pub(super) fn without_admin(self) -> Grant {
         Grant { admin: None, ..self }

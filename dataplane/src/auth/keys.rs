@@ -1,6 +1,7 @@
 //! Ed25519 keys that sign, in the forms in which people keep them, and what public ones check.
 
-use aws_lc_rs::signature::{ED25519, Ed25519KeyPair, KeyPair, UnparsedPublicKey};
+use aws_lc_rs::signature::{Ed25519KeyPair, KeyPair};
+use jsonwebtoken::{Algorithm, DecodingKey, EncodingKey};
 use orion_api::{PublicKey, pem};
 use std::fmt;
 
@@ -18,10 +19,9 @@ pub enum KeyError {
 }
 
 /// Whether this key has signed the message.
-pub(super) fn has_signed(key: &PublicKey, message: &[u8], signature: &[u8]) -> bool {
-    UnparsedPublicKey::new(&ED25519, key.as_bytes())
-        .verify(message, signature)
-        .is_ok()
+pub(super) fn has_signed(key: &PublicKey, message: &str, signature: &str) -> bool {
+    let key = DecodingKey::from_ed_der(key.as_bytes());
+    jsonwebtoken::crypto::verify(signature, message.as_bytes(), &key, Algorithm::EdDSA).unwrap_or(false)
 }
 
 /// A key that signs.
@@ -40,7 +40,8 @@ impl SigningKey {
 
     /// From PEM (`-----BEGIN PRIVATE KEY-----`), as openssl writes it too.
     pub fn parse(text: &str) -> Result<SigningKey, KeyError> {
-        pem::read(text, PRIVATE_LABEL)
+        pem::blocks(text)
+            .find_map(|block| pem::read(block, PRIVATE_LABEL))
             .and_then(|der| SigningKey::from_pkcs8(&der))
             .ok_or(KeyError::Private)
     }
@@ -55,6 +56,11 @@ impl SigningKey {
         PublicKey::from_bytes(self.pair.public_key().as_ref()).expect("Ed25519 has keys of 32 bytes")
     }
 
+    pub(super) fn encoding_key(&self) -> EncodingKey {
+        EncodingKey::from_ed_der(&self.pkcs8)
+    }
+
+    #[cfg(test)]
     pub(super) fn sign(&self, message: &[u8]) -> Vec<u8> {
         self.pair.sign(message).as_ref().to_vec()
     }

@@ -19,7 +19,7 @@ mod shared;
 mod signer;
 
 pub use grant::Grant;
-pub use jwt::{Claims, Right, Rights};
+pub use jwt::{Audience, Claims, Right, Rights};
 pub use keys::{KeyError, SigningKey};
 pub use orion_api::PublicKey;
 pub use shared::{NeedsRestart, SharedAuth};
@@ -48,6 +48,8 @@ pub struct Verifier {
     pub keys: Vec<PublicKey>,
     /// Tokens that are good as they stand.
     pub tokens: Vec<StaticToken>,
+    /// The accepted values of the claim `aud`. A JWT without that claim is accepted too.
+    pub audience: Vec<String>,
 }
 
 /// A token that is good as it stands. Only its hash is kept.
@@ -139,10 +141,16 @@ impl Verifier {
         }
         let seconds = now.duration_since(UNIX_EPOCH).map_or(0, |age| age.as_secs());
         let signer =
-            |message: &[u8], signature: &[u8]| Signer::find(&self.keys, keys, hash, message, signature);
-        let (claims, signer) = jwt::verify(token, signer, seconds)?;
+            |message: &str, signature: &str| Signer::find(&self.keys, keys, hash, message, signature);
+        let (claims, signer) = jwt::verify(token, signer, &self.audience, seconds)?;
         signer.limit(claims.grant())
     }
+}
+
+/// The name or id of the database that a JWT is for, if it is for exactly one. The token is not checked, so
+/// this only tells which database to check it for.
+pub(crate) fn only_database_of(token: &str) -> Option<String> {
+    jwt::unverified(token)?.grant().into_only_database()
 }
 
 #[cfg(test)]

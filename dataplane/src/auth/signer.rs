@@ -32,8 +32,8 @@ impl Signer {
         group: &[PublicKey],
         database: Option<&TokenKeys>,
         token: TokenHash,
-        message: &[u8],
-        signature: &[u8],
+        message: &str,
+        signature: &str,
     ) -> Option<Signer> {
         let has_signed = |key: &PublicKey| {
             let pair = (token, *key.as_bytes());

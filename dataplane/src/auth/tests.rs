@@ -22,6 +22,7 @@ fn verifier(keys: &[&SigningKey]) -> Verifier {
     Verifier {
         keys: keys.iter().map(|key| key.public()).collect(),
         tokens: Vec::new(),
+        audience: Vec::new(),
     }
 }
 
@@ -58,11 +59,12 @@ fn claims_allow_what_they_say() {
         (r#"{"p":{"ro":{"ns":["app"]}}}"#, &read),
         (r#"{"p":{"rw":{"ns":["x","app"]}}}"#, &write),
         (r#"{"p":{"rwa":{"ns":["app"]},"ro":{"ns":["app"]}}}"#, &write),
-        (r#"{"p":{"ddl":{"ns":["app"]}}}"#, &read),
+        (r#"{"p":{"ddl":{"ns":["app"]}}}"#, &write),
+        (r#"{"id":"app","a":"rw","p":{"ro":{"ns":["app"]}}}"#, &read),
         (r#"{"p":{"rw":{"ns":["x"]}}}"#, &nothing),
         (r#"{"a":"ro","p":{"rw":{"ns":["app"]}}}"#, &write),
         (r#"{"a":"rw","p":{"rw":{"ns":["x"]}}}"#, &nothing),
-        (r#"{"a":"rw","id":"app","p":{"roa":{"ns":["x"]}}}"#, &write),
+        (r#"{"a":"rw","id":"app","p":{"roa":{"ns":["x"]}}}"#, &nothing),
         (
             r#"{"p":{"rw":{"ns":["app"]},"ro":{"ns":null}},"perm":null}"#,
             &write,
@@ -79,14 +81,53 @@ fn a_token_for_some_tables_is_not_one_for_all() {
 }
 
 #[test]
+fn a_token_for_another_service_is_refused() {
+    let key = key();
+    let ours = Verifier {
+        audience: vec!["orion".to_owned()],
+        ..verifier(&[&key])
+    };
+    for (claims, by_default, by_ours) in [
+        (r#"{}"#, true, true),
+        (r#"{"aud":"orion"}"#, false, true),
+        (r#"{"aud":["billing","orion"]}"#, false, true),
+        (r#"{"aud":"billing"}"#, false, false),
+        (r#"{"aud":[]}"#, false, false),
+        (r#"{"aud":7}"#, false, false),
+    ] {
+        let token = signed(claims, &key);
+        assert_eq!(
+            verifier(&[&key]).verify(&token, at(0)).is_ok(),
+            by_default,
+            "{claims}"
+        );
+        assert_eq!(ours.verify(&token, at(0)).is_ok(), by_ours, "{claims}");
+    }
+}
+
+#[test]
+fn a_file_may_have_several_keys() {
+    let keys = [key().public(), key().public()];
+    let pem = format!("# old\n{}\nthe new one:\n{}", keys[0].to_pem(), keys[1].to_pem());
+    let lines = format!("{}\n{}\n", keys[0].to_base64(), keys[1].to_base64());
+    for file in [&pem, &lines] {
+        assert_eq!(PublicKey::parse_all(file), Ok(keys.to_vec()));
+    }
+    for file in [&pem[..pem.len() - 40], &(pem.clone() + &key().to_pem()), ""] {
+        assert!(PublicKey::parse_all(file).is_err(), "{file}");
+    }
+}
+
+#[test]
 fn times_are_kept() {
     assert!(access(r#"{"exp":1001}"#).is_ok());
     assert_eq!(
         access(r#"{"exp":1000}"#),
         Err(AuthError::Invalid("it has expired"))
     );
+    assert!(access(r#"{"nbf":1060}"#).is_ok());
     assert_eq!(
-        access(r#"{"nbf":1001}"#),
+        access(r#"{"nbf":1061}"#),
         Err(AuthError::Invalid("it is not good yet"))
     );
 }
@@ -173,6 +214,7 @@ fn static_tokens_are_good_as_they_stand() {
             StaticToken::new("one", Grant::all()),
             StaticToken::new("two", Grant::everywhere(Access::Read)),
         ],
+        audience: Vec::new(),
     };
     let two = verifier.verify("two", at(0)).expect("known");
     assert_eq!(two.access(ID, "app"), Ok(Access::Read));
@@ -288,6 +330,7 @@ fn static_tokens_are_good_whoever_signs_a_databases_tokens() {
     let verifier = Verifier {
         keys: Vec::new(),
         tokens: vec![StaticToken::new("one", Grant::all())],
+        audience: Vec::new(),
     };
     let grant = verifier.verify_on("one", Some(&keys(&[&key()], false)), at(0));
     assert_eq!(grant, Ok(Grant::all()));

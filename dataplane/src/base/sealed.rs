@@ -51,6 +51,18 @@ impl Sealed {
     pub(super) fn is_closed(&self) -> bool {
         self.is_closed.load(Ordering::Relaxed)
     }
+
+    /// INVARIANT: a closed writer uploads no table. Without a WAL, SlateDB repeats a failed upload for ever and
+    /// keeps its memtables, unless the error is of this kind. Tested by
+    /// `a_writer_that_was_given_up_stops_uploading`.
+    fn check_open(&self) -> Result<()> {
+        match self.is_closed() {
+            true => Err(object_store::Error::NotSupported {
+                source: "the writer is closed".into(),
+            }),
+            false => Ok(()),
+        }
+    }
 }
 
 fn is_sealed(path: &Path) -> bool {
@@ -110,7 +122,7 @@ impl ObjectStore for Sealed {
                 });
             }
             true => seal(path, payload),
-            false => payload,
+            false => self.check_open().map(|()| payload)?,
         };
         self.objects.put_opts(path, payload, options).await
     }
@@ -120,6 +132,7 @@ impl ObjectStore for Sealed {
         path: &Path,
         options: PutMultipartOptions,
     ) -> Result<Box<dyn MultipartUpload>> {
+        self.check_open()?;
         self.objects.put_multipart_opts(path, options).await
     }
 

@@ -45,8 +45,13 @@ pub(crate) fn provider() -> Arc<CryptoProvider> {
     Arc::new(aws_lc_rs::default_provider())
 }
 
+/// Reads a PEM file as UTF-8. Comments between its blocks may be in any code page.
+pub(crate) fn read_pem(path: &Path) -> std::io::Result<Vec<u8>> {
+    Ok(orion_api::text::transcode(&std::fs::read(path)?)?)
+}
+
 pub(crate) fn read(path: &Path) -> Result<Vec<u8>, FileError> {
-    std::fs::read(path).map_err(|source| FileError::Read {
+    read_pem(path).map_err(|source| FileError::Read {
         path: path.to_owned(),
         source,
     })

@@ -2,9 +2,11 @@
 //! does. Results go to standard output, everything else to standard error; the exit code is 0 only if all
 //! worked, 1 after an error, 2 for a line that cannot be understood.
 
+mod csv_file;
 mod db;
 mod hint;
 mod init_config;
+mod input;
 mod objects;
 mod output;
 mod recover;
@@ -18,7 +20,7 @@ mod transfer;
 use std::io::Write;
 use std::process::ExitCode;
 
-use clap::Parser;
+use clap::{CommandFactory, Parser};
 
 use terminal::Harmless;
 
@@ -55,6 +57,11 @@ enum Command {
     Token(token::Options),
     /// Measure a server.
     Bench(crate::bench::Options),
+    /// Print a script that lets a shell complete these commands.
+    Completions {
+        /// The shell.
+        shell: clap_complete::Shell,
+    },
 }
 
 /// Runs the command line.
@@ -73,6 +80,12 @@ pub fn main() -> ExitCode {
         Command::Recover(options) => recover::run(options, &mut out),
         Command::Token(options) => token::run(&options, &mut out),
         Command::Bench(options) => crate::bench::run(&options, &mut out),
+        Command::Completions { shell } => {
+            // The generator panics if a write fails.
+            let mut script = Vec::new();
+            clap_complete::generate(shell, &mut Line::command(), "orion", &mut script);
+            out.write_all(&script).map_err(Into::into)
+        }
     };
     match result.and_then(|()| Ok(out.flush()?)) {
         Ok(()) => ExitCode::SUCCESS,

@@ -268,15 +268,16 @@ fn manifests(files: &[PathBuf]) -> anyhow::Result<Vec<Manifest>> {
     let mut all = Vec::new();
     for file in files {
         if file == Path::new("-") {
-            let mut text = String::new();
+            let mut bytes = Vec::new();
             std::io::stdin()
-                .read_to_string(&mut text)
+                .read_to_end(&mut bytes)
                 .context("standard input")?;
+            let text = orion_api::text::decode(&bytes).context("standard input")?;
             all.extend(documents(&text, "standard input")?);
             continue;
         }
         for file in below(file)? {
-            let text = std::fs::read_to_string(&file).with_context(|| file.display().to_string())?;
+            let text = orion_api::text::read(&file).with_context(|| file.display().to_string())?;
             all.extend(documents(&text, &file.display().to_string())?);
         }
     }

@@ -10,6 +10,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use dns_lookup::LookupErrorKind;
 use orion_api::client::Client;
 use orion_api::{DatabaseName, GroupName, NodeId};
 use serde::Serialize;
@@ -256,7 +257,7 @@ async fn must_be_gone(
         let Ok(known) = peers.links.greet(&address).await else {
             // It may have certificates that this one does not believe, or be kept from those who ask.
             let is_there = match gone_from_dns {
-                true => still_resolves(&address).await,
+                true => still_resolves(&address, resolves).await?,
                 false => answers(&address, patience).await,
             };
             anyhow::ensure!(
@@ -287,19 +288,34 @@ async fn answers(address: &str, patience: Duration) -> bool {
     matches!(tokio::time::timeout(patience, asked).await, Ok(Ok(_)))
 }
 
-/// Whether the name resolves, also after a while: of pods that are gone it is remembered for some seconds.
-async fn still_resolves(address: &str) -> bool {
+/// Whether the name still resolves after a while: DNS remembers a deleted pod for some seconds.
+///
+/// INVARIANT: only the answer "no such name" shows that a member is gone. A resolver that fails shows nothing.
+/// Tested by `a_resolver_that_fails_shows_no_member_to_be_gone`.
+async fn still_resolves(address: &str, resolves: fn(&str) -> std::io::Result<bool>) -> anyhow::Result<bool> {
     let until = tokio::time::Instant::now() + FORGOTTEN;
-    while tokio::net::lookup_host(address)
-        .await
-        .is_ok_and(|mut found| found.next().is_some())
-    {
-        if tokio::time::Instant::now() > until {
-            return true;
+    loop {
+        let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
+        let host = host.trim_matches(['[', ']']).to_owned();
+        let answer = tokio::task::spawn_blocking(move || resolves(&host)).await?;
+        if matches!(answer, Ok(false)) || tokio::time::Instant::now() > until {
+            return answer.map_err(|error| {
+                anyhow::anyhow!(
+                    "DNS cannot tell whether the old member {address} is gone: {error}; nothing was changed, so \
+                     run the recovery again when DNS answers"
+                )
+            });
         }
         tokio::time::sleep(CONNECT).await;
     }
-    false
+}
+
+fn resolves(host: &str) -> std::io::Result<bool> {
+    match dns_lookup::getaddrinfo(Some(host), None, None) {
+        Ok(_) => Ok(true),
+        Err(error) if matches!(error.kind(), LookupErrorKind::NoName | LookupErrorKind::NoData) => Ok(false),
+        Err(error) => Err(error.into()),
+    }
 }
 
 async fn report(
@@ -418,6 +434,18 @@ mod tests {
             accepted.expect_err("it is not TLS that comes");
         });
         assert!(answers(&address, CONNECT).await);
-        assert!(!still_resolves("no-such-pod.invalid:1").await);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_resolver_that_fails_shows_no_member_to_be_gone() {
+        assert!(!still_resolves("pod:1", |_| Ok(false)).await.expect("an answer"));
+        assert!(still_resolves("127.0.0.1:1", resolves).await.expect("an answer"));
+        let failed = still_resolves("pod:1", |_| Err(std::io::ErrorKind::TimedOut.into())).await;
+        assert!(
+            failed
+                .expect_err("no answer")
+                .to_string()
+                .contains("DNS cannot tell")
+        );
     }
 }

@@ -147,7 +147,7 @@ fn write_new(path: &Path, text: &str, mode: u32) -> anyhow::Result<()> {
 }
 
 fn read_key(path: &Path) -> anyhow::Result<SigningKey> {
-    let text = std::fs::read_to_string(path)
+    let text = orion_api::text::read(path)
         .with_context(|| format!("cannot read the key {path:?}; `orion token keys` makes one"))?;
     SigningKey::parse(&text).with_context(|| format!("{path:?} cannot be used"))
 }
@@ -191,6 +191,7 @@ mod tests {
         let verifier = Verifier {
             keys: vec![PublicKey::parse(&public).expect("a key")],
             tokens: Vec::new(),
+            audience: Vec::new(),
         };
         let now = SystemTime::now();
         let grant = verifier.verify(token.trim(), now).expect("accepted");

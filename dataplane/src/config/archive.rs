@@ -11,6 +11,7 @@ use std::time::Duration;
 pub(super) struct RawArchive {
     enabled: Option<bool>,
     interval_ms: Option<u64>,
+    #[serde(deserialize_with = "super::size::size")]
     log_bytes_max: Option<u64>,
     retention_hours: Option<u64>,
 }

@@ -7,7 +7,7 @@ use serde::{Deserialize, Deserializer};
 
 use super::Error;
 use super::raw::written;
-use crate::auth::{Auth, Grant, PublicKey, StaticToken, Verifier};
+use crate::auth::{Audience, Auth, Grant, PublicKey, StaticToken, Verifier};
 use crate::database;
 
 #[derive(Debug, Default, Deserialize)]
@@ -19,6 +19,7 @@ pub(super) struct RawAuth {
     public_key_files: Option<Vec<PathBuf>>,
     #[serde(deserialize_with = "tokens")]
     tokens: Option<Vec<RawToken>>,
+    audience: Option<Audience>,
     metrics_public: Option<bool>,
 }
 
@@ -75,8 +76,8 @@ impl RawAuth {
     /// INVARIANT: in a server that runs, a key that is deleted is revoked, and keeps no other change from being taken. Tested by
     /// `a_key_whose_file_is_gone_is_none`.
     pub(super) fn take_missing_files(&mut self) -> Vec<PathBuf> {
-        let is_missing = |path: &mut PathBuf| match std::fs::read(path) {
-            Ok(text) => text.trim_ascii().is_empty(),
+        let is_missing = |path: &mut PathBuf| match orion_api::text::read(path) {
+            Ok(text) => text.trim().is_empty(),
             Err(error) => error.kind() == std::io::ErrorKind::NotFound,
         };
         let files = self.public_key_files.iter_mut();
@@ -87,20 +88,29 @@ impl RawAuth {
     /// last key away to revoke it. Tested by `an_empty_list_of_keys_lets_nobody_in`.
     pub(super) fn check(self) -> Result<Auth, Error> {
         if self.public_keys.is_none() && self.public_key_files.is_none() && self.tokens.is_none() {
-            return Ok(Auth::Disabled);
+            return match self.audience {
+                Some(_) => Err(Error::value(
+                    "auth.audience",
+                    "needs `public_keys` or `public_key_files`",
+                )),
+                None => Ok(Auth::Disabled),
+            };
         }
-        let mut verifier = Verifier::default();
+        let mut verifier = Verifier {
+            audience: self.audience.iter().flat_map(Audience::names).cloned().collect(),
+            ..Verifier::default()
+        };
         for text in self.public_keys.iter().flatten() {
-            let key = PublicKey::parse(text).map_err(|error| Error::value("auth.public_keys", error))?;
-            verifier.keys.push(key);
+            let keys = PublicKey::parse_all(text).map_err(|error| Error::value("auth.public_keys", error))?;
+            verifier.keys.extend(keys);
         }
         for path in self.public_key_files.iter().flatten() {
             let refuse =
                 |reason: String| Error::value("auth.public_key_files", format!("{path:?}: {reason}"));
-            let text = std::fs::read_to_string(path).map_err(|error| refuse(error.to_string()))?;
+            let text = orion_api::text::read(path).map_err(|error| refuse(error.to_string()))?;
             verifier
                 .keys
-                .push(PublicKey::parse(&text).map_err(|error| refuse(error.to_string()))?);
+                .extend(PublicKey::parse_all(&text).map_err(|error| refuse(error.to_string()))?);
         }
         let mut seen = HashSet::new();
         for token in self.tokens.iter().flatten() {

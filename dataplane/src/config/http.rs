@@ -64,6 +64,7 @@ pub(super) struct RawHttp {
     head_timeout_ms: Option<u64>,
     stall_timeout_ms: Option<u64>,
     tick_ms: Option<u64>,
+    #[serde(deserialize_with = "super::size::size")]
     bytes_per_second_min: Option<u64>,
     #[serde(deserialize_with = "written")]
     tls: Option<RawTls>,

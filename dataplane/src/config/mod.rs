@@ -13,6 +13,7 @@ mod error;
 mod http;
 mod memory;
 mod raw;
+mod size;
 mod template;
 #[cfg(test)]
 mod tests;
@@ -32,6 +33,7 @@ use crate::vfs::Quota;
 
 pub use error::Error;
 pub use http::Http;
+pub(crate) use size::parse_size;
 pub use template::template;
 
 /// A checked configuration.
@@ -265,7 +267,7 @@ fn text(path: Option<&Path>) -> Result<String, Error> {
     let Some(path) = path else {
         return Ok(String::new());
     };
-    std::fs::read_to_string(path).map_err(|source| Error::Read {
+    orion_api::text::read(path).map_err(|source| Error::Read {
         path: path.to_owned(),
         source,
     })

@@ -36,8 +36,11 @@ pub(super) struct Config {
     topology: RawTopology,
     source_urls: Vec<String>,
     object_store: ObjectStore,
+    #[serde(deserialize_with = "super::size::size")]
     page_cache_bytes: Option<u64>,
+    #[serde(deserialize_with = "super::size::size")]
     disk_cache_bytes: Option<u64>,
+    #[serde(deserialize_with = "super::size::size")]
     waking_bytes: Option<u32>,
     limits: RawLimits,
     http: super::http::RawHttp,
@@ -111,15 +114,21 @@ enum Finalize {
 #[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 struct RawLimits {
+    #[serde(deserialize_with = "super::size::size")]
     size_bytes: Option<u64>,
+    #[serde(deserialize_with = "super::size::size")]
     transaction_bytes: Option<u64>,
     statement_time_ms: Option<u64>,
+    #[serde(deserialize_with = "super::size::size")]
     result_bytes: Option<u64>,
     streams: Option<usize>,
     connections_max: Option<usize>,
     streams_total: Option<usize>,
+    #[serde(deserialize_with = "super::size::size")]
     body_bytes_total: Option<u64>,
+    #[serde(deserialize_with = "super::size::size")]
     reply_bytes_total: Option<u64>,
+    #[serde(deserialize_with = "super::size::size")]
     heap_bytes_total: Option<u64>,
     databases: Option<usize>,
 }
@@ -135,10 +144,14 @@ struct RawTransactions {
 #[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 struct RawMaterialize {
+    #[serde(deserialize_with = "super::size::size")]
     flush_bytes: Option<u64>,
+    #[serde(deserialize_with = "super::size::size")]
     database_overlay_bytes: Option<u64>,
+    #[serde(deserialize_with = "super::size::size")]
     node_overlay_bytes: Option<u64>,
     age_seconds: Option<u64>,
+    #[serde(deserialize_with = "super::size::size")]
     snapshot_log_bytes: Option<u64>,
     dropped_retention_seconds: Option<u64>,
 }
@@ -154,7 +167,7 @@ impl Config {
     pub(super) fn parse(text: &str) -> Result<Config, Error> {
         // An empty file, or one with comments only, is no document: all defaults.
         let is_empty = text
-            .lines()
+            .split(['\n', '\r'])
             .all(|line| line.trim().is_empty() || line.trim_start().starts_with('#'));
         if is_empty {
             return Ok(Config::default());

@@ -13,7 +13,7 @@ pub fn template() -> String {
     let retry = store::Retry::default();
     format!(
         r#"# Configuration of `orion server`. Every key is optional; the values here are the defaults.
-# Unknown keys are refused.
+# Unknown keys are refused. A size in bytes may have a unit, such as 1GiB or 500MB.
 
 # Log, snapshots and temporary files of this process alone. One process a directory.
 data_dir: {data_dir}
@@ -116,7 +116,8 @@ archive:
 # Who may do what. Without keys and tokens everybody may do everything. Keys and tokens are read again every few seconds.
 auth:
   # public_keys: []                      # PEM or base64, as `orion token keys` makes them; an empty list lets nobody in
-  # public_key_files: []                 # paths of such files
+  # public_key_files: []                 # paths of such files; a file may have several PEM blocks
+  # audience: []                         # accepted values of a token's `aud`; a token with another one is refused
   metrics_public: true                   # /metrics asks for no token; false: for an admin's
   # tokens: []                           # - {{token: …, access: ro or rw, admin: true or false}}
 

@@ -10,6 +10,42 @@ fn the_template_is_the_defaults() {
 }
 
 #[test]
+fn a_file_keeps_its_tokens_with_every_usual_encoding_and_line_end() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let path = dir.path().join("orion.yaml");
+    for end in ["\n", "\r\n", "\r"] {
+        let text = [
+            "# A comment",
+            "auth:",
+            "  tokens: [{token: 0123456789abcdef}]",
+            "",
+        ]
+        .join(end);
+        let marked = format!("\u{feff}{text}");
+        let wide = Vec::from_iter(marked.encode_utf16().flat_map(u16::to_le_bytes));
+        for bytes in [text.as_bytes(), marked.as_bytes(), &wide] {
+            std::fs::write(&path, bytes).expect("written");
+            let config = Config::load(Some(&path), Overrides::default()).expect("valid");
+            assert!(matches!(config.auth, Auth::Enabled(_)), "{bytes:?}");
+        }
+    }
+}
+
+#[test]
+fn sizes_may_have_units() {
+    let parsed = |size: &str| {
+        Config::parse(&format!("materialize: {{flush_bytes: {size}}}")).map(|it| format!("{it:?}"))
+    };
+    assert_eq!(parsed("2MiB").expect("valid"), parsed("2097152").expect("valid"));
+    assert_eq!(
+        parsed("1.5 MB").expect("valid"),
+        parsed("1500000").expect("valid")
+    );
+    let error = parsed("2 pages").expect_err("no size").to_string();
+    assert!(error.contains("2 pages"), "{error}");
+}
+
+#[test]
 fn ticks_are_longer_in_a_cluster_unless_they_are_set() {
     let cluster = "cluster: {listen: '127.0.0.1:1'}";
     for (text, millis) in [

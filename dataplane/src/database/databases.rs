@@ -187,6 +187,23 @@ impl Databases {
         self.views.get().is_some_and(|views| views.name() == name) || self.groups.find(name).is_some()
     }
 
+    /// The name of the database with this id, unless it was dropped.
+    pub(crate) fn name_of(&self, id: DatabaseId) -> Option<String> {
+        let groups = self.groups.all();
+        let mut found = groups.iter().filter_map(|group| group.catalog.get(id));
+        Some(found.find(|database| !database.is_dropped())?.name.to_string())
+    }
+
+    /// Whether the node's groups have more than one database.
+    pub(crate) fn has_several(&self) -> bool {
+        self.groups
+            .all()
+            .iter()
+            .map(|group| group.catalog.served())
+            .sum::<usize>()
+            > 1
+    }
+
     /// What all databases count.
     pub fn counters(&self) -> &Arc<Counters> {
         &self.counters

@@ -9,7 +9,7 @@ pub struct Command {
     /// What to do.
     #[prost(
         oneof = "Kind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18"
     )]
     pub kind: Option<Kind>,
 }
@@ -68,6 +68,9 @@ pub enum Kind {
     /// A step of a move between groups. Since level 5.
     #[prost(message, tag = "17")]
     Move(Move),
+    /// A new database whose pages are in its base already. Since level 5.
+    #[prost(message, boxed, tag = "18")]
+    Import(Box<Import>),
 }
 
 impl Kind {
@@ -91,6 +94,7 @@ impl Kind {
             Kind::End(_) => "end",
             Kind::Forget(_) => "forget",
             Kind::Move(_) => "move",
+            Kind::Import(_) => "import",
         }
     }
 }
@@ -136,6 +140,26 @@ pub struct Create {
     /// Position in the name chain that the name was claimed at.
     #[prost(uint64, tag = "6")]
     pub name_position: u64,
+}
+
+/// A database comes into being at version 1, with the pages of a checkpoint.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct Import {
+    /// Id, name and limits.
+    #[prost(message, required, tag = "1")]
+    pub create: Create,
+    /// The version of the import's marker. The entry is refused unless the marker is unchanged, and removes it.
+    #[prost(uint64, tag = "2")]
+    pub marker: u64,
+    /// Checkpoint id, 16 bytes.
+    #[prost(bytes = "bytes", tag = "3")]
+    pub checkpoint: Bytes,
+    /// Pages in the database.
+    #[prost(uint32, tag = "4")]
+    pub page_count: u32,
+    /// Bytes in a page.
+    #[prost(uint32, tag = "5")]
+    pub page_size: u32,
 }
 
 /// A database is not served any more; its objects stay until retention is over.

@@ -20,7 +20,7 @@ use std::fmt;
 use std::sync::{Arc, Weak};
 
 pub use command::{
-    Archived, Command, Create, Drop, End, Forget, Kind, Materialized, Pages, Purged, SetFormatLevel,
+    Archived, Command, Create, Drop, End, Forget, Import, Kind, Materialized, Pages, Purged, SetFormatLevel,
     SetLimits, SetObject, SetPolicy, SetSigningKey, SetTokenKeys, Unpin,
 };
 pub use commit::{Commit, CommitBody, PageChange, PageContent, Record};
@@ -34,7 +34,7 @@ use crate::page::{Image, PageNo};
 /// The newest format level that this release proposes. It reads all earlier ones too.
 ///
 /// Level 2 added token keys of databases, level 3 their policies and the end of groups, level 4 the removal
-/// of old tombstones, and level 5 moves between groups.
+/// of old tombstones, and level 5 imports and moves between groups.
 pub const FORMAT_LEVEL: u32 = orion_api::admin::MOVE_FORMAT;
 
 /// The level since which tombstones leave the catalog.

@@ -185,6 +185,12 @@ impl Machine {
             Kind::Commit(commit) => self.commit(commit, proposal).map(Some),
             Kind::Pages(pages) => self.pages_part(pages).map(|()| None),
             Kind::Create(create) => self.create(create).map(|()| None),
+            Kind::Import(import) => {
+                let database = self.new_database(&import.create)?;
+                self.catalog
+                    .apply_import(database, import, self.index())
+                    .map(|()| None)
+            }
             Kind::Drop(drop) => self.drop_database(drop).map(|()| None),
             Kind::Purged(purged) => self.purged(purged).map(|()| None),
             Kind::Forget(forget) => self.forget(forget).map(|()| None),
@@ -308,6 +314,14 @@ impl Machine {
     }
 
     fn create(&self, create: &entry::Create) -> Result<(), Refused> {
+        let database = self.new_database(create)?;
+        let is_imported = self.catalog.import_marker(database.id).is_some();
+        (!is_imported && self.catalog.insert(database))
+            .then_some(())
+            .ok_or(Refused::Taken)
+    }
+
+    fn new_database(&self, create: &entry::Create) -> Result<Arc<Database>, Refused> {
         if self.catalog.has_ended() {
             return Err(Refused::Ended);
         }
@@ -315,7 +329,7 @@ impl Machine {
         let name = create.name.parse().map_err(|_| Refused::Malformed)?;
         let database = Arc::new(Database::new(create, id, name));
         self.note_stored(&database);
-        self.catalog.insert(database).then_some(()).ok_or(Refused::Taken)
+        Ok(database)
     }
 
     fn drop_database(&self, drop: &entry::Drop) -> Result<(), Refused> {

@@ -19,6 +19,7 @@ const TIME: Duration = Duration::from_secs(300);
 #[derive(Debug)]
 pub struct Dump {
     text: Text,
+    patterns: Vec<String>,
     error: Option<DumpError>,
 }
 
@@ -59,8 +60,14 @@ impl Dump {
     pub fn new(share: Share) -> Dump {
         Dump {
             text: Text::new(share),
+            patterns: Vec::new(),
             error: None,
         }
+    }
+
+    /// Limits the dump to the tables whose names match one of these LIKE patterns.
+    pub fn of_tables(self, patterns: Vec<String>) -> Dump {
+        Dump { patterns, ..self }
     }
 
     /// The text and what holds its bytes, or why there is none.
@@ -104,7 +111,7 @@ impl Work for Dump {
         // Not of the database's half, which the largest text fills: rows are kept only while they are written.
         let rows = Share::of(self.text.share.room());
         let budget = Budget::lasting(TIME, connection.options().limits.result_bytes).out_of(rows);
-        self.error = sql::dump(connection, &budget, &mut self.text).err();
+        self.error = sql::dump_tables(connection, &self.patterns, &budget, &mut self.text).err();
         if connection.take_wants_patience() {
             // It only read, and its transaction is over: it begins anew where it may take its time.
             self.restart();
@@ -114,6 +121,6 @@ impl Work for Dump {
     }
 
     fn restart(&mut self) {
-        *self = Dump::new(self.text.share.another());
+        *self = Dump::new(self.text.share.another()).of_tables(std::mem::take(&mut self.patterns));
     }
 }

@@ -13,7 +13,6 @@ mod baton;
 mod dump;
 #[cfg(test)]
 pub(crate) mod fake;
-mod foreign_keys;
 mod look;
 mod plan;
 mod request_hash;

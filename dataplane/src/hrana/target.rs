@@ -5,7 +5,7 @@ use crate::entry::TokenKeys;
 use crate::secret::Secret;
 use futures::future::BoxFuture;
 use orion_api::hrana::ReadPolicy;
-use orion_api::{Code, DatabaseId, NodeId};
+use orion_api::{Code, DatabaseId, NodeId, Version};
 use std::future::Future;
 use std::sync::Arc;
 
@@ -28,6 +28,11 @@ pub trait Target: Clone + Send + Sync + 'static {
 
     /// Who knows the newest of its keys, if that is not this node.
     fn leader_elsewhere(&self) -> Option<Elsewhere>;
+
+    /// The newest version that this node has applied.
+    fn version(&self) -> Option<Version> {
+        None
+    }
 
     /// Whether a node is a member of its group.
     fn is_in_group(&self, _node: NodeId) -> bool {
@@ -62,6 +67,16 @@ pub trait Databases: Send + Sync + 'static {
 
     /// The database with this name, if there is one.
     fn find(&self, name: &str) -> impl Future<Output = Result<Option<Self::Database>, Error>> + Send;
+
+    /// The name of the database with this id, unless it was dropped.
+    fn name_of(&self, _id: DatabaseId) -> Option<String> {
+        None
+    }
+
+    /// Whether there is more than one database.
+    fn has_several(&self) -> bool {
+        false
+    }
 
     /// An error until the node can know all databases and their keys.
     fn check_joined(&self) -> Result<(), Error>;
@@ -104,6 +119,10 @@ impl Target for Arc<database::Database> {
         database::Database::leader_elsewhere(self)
     }
 
+    fn version(&self) -> Option<Version> {
+        Some(self.position().version)
+    }
+
     fn is_in_group(&self, node: NodeId) -> bool {
         database::Database::is_in_group(self, node)
     }
@@ -144,6 +163,14 @@ impl Databases for Arc<database::Databases> {
             Err(error) if error.code == Code::DatabaseNotFound => Ok(None),
             Err(error) => Err(error),
         }
+    }
+
+    fn name_of(&self, id: DatabaseId) -> Option<String> {
+        database::Databases::name_of(self, id)
+    }
+
+    fn has_several(&self) -> bool {
+        database::Databases::has_several(self)
     }
 
     fn check_joined(&self) -> Result<(), Error> {

@@ -16,10 +16,10 @@
 //! each result, however little it says. The latter before anything runs: a COMMIT that worked must have room to say so.
 
 use super::plan::{BatchStep, Call, Plan, Task};
-use super::{foreign_keys, result};
+use super::result;
 use crate::database::{self, Access, Progress, Work};
 use crate::room::{Room, Share};
-use crate::sql::{Args, Budget, Connection, Role, reply_bytes};
+use crate::sql::{Budget, Connection, Role, reply_bytes};
 use bytes::Bytes;
 use orion_api::Code;
 use orion_api::hrana::{
@@ -47,8 +47,6 @@ pub enum Placement {
 /// The work of one pipeline.
 pub struct Unit {
     plan: Plan,
-    /// See [`foreign_keys`].
-    is_in_vain: bool,
     access: Access,
     placement: Placement,
     budget: Option<Budget>,
@@ -82,7 +80,6 @@ impl Unit {
     pub fn new(plan: Plan, access: Access, share: Share) -> Unit {
         let outcomes = Vec::with_capacity(plan.tasks.len());
         Unit {
-            is_in_vain: access == Access::Write && foreign_keys::are_turned_off_in_vain(&plan),
             plan,
             access,
             placement: Placement::Shared,
@@ -209,9 +206,6 @@ impl Unit {
         call: &Call,
         connection: &mut Connection,
     ) -> Result<Result<StatementResult, Error>, Stop> {
-        if let Some(error) = self.misleads(connection)? {
-            return Ok(Err(error));
-        }
         if let Err(error) = self.admit(&call.sql, connection)? {
             return Ok(Err(error));
         }
@@ -275,9 +269,6 @@ impl Unit {
         if self.stays_open() {
             return Err(Stop(Progress::NeedsOwnConnection));
         }
-        if let Some(error) = self.misleads(connection)? {
-            return Ok(Err(error));
-        }
         let (mut ran, access) = (self.ran, self.access);
         let budget = self.budget(connection);
         let result = connection.sequence_from(&mut ran, sql, access, budget);
@@ -292,18 +283,6 @@ impl Unit {
         };
         self.ran = 0;
         Ok(outcome)
-    }
-
-    /// Why its one statement is not to succeed, if that turns [`foreign_keys`] off for nobody.
-    fn misleads(&mut self, connection: &mut Connection) -> Result<Option<Error>, Stop> {
-        if !self.is_in_vain {
-            return Ok(None);
-        }
-        let budget = self.budget(connection);
-        match connection.execute(foreign_keys::ACTION, &Args::NONE, true, budget) {
-            Ok(actions) => Ok((!actions.rows.is_empty()).then(foreign_keys::refusal)),
-            Err(error) => self.turn_or(&error, connection).map(Some),
-        }
     }
 
     /// Whether a statement may run here. SQLite says what it is; nothing is asked for the common case of a

@@ -39,6 +39,7 @@ pub(super) async fn run<D: Databases>(
     let (database, baton) = (&admitted.database, request.baton.as_deref());
     let _seat = http.seat(database, baton)?;
     let answer = cohort::stage(pin!(http.service.cursor(database, baton, request.batch, options))).await?;
+    http.warn_of_default(&admitted, &answer);
     let head = CursorReply {
         base_url: http.base_url(&answer, &admitted.name),
         orion: Some(http.envelope(&answer, &admitted)),

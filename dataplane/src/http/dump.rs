@@ -1,4 +1,4 @@
-//! `GET /dump`: a database as SQL text.
+//! `GET /dump`: a database as SQL text. Each parameter `table` is a LIKE pattern for the tables to dump.
 //!
 //! All of it comes from one read transaction and is held in memory until it is sent, so it is limited;
 //! past the limit the answer is an error, never half a dump.
@@ -20,10 +20,16 @@ pub(super) async fn run<D: Databases>(
     let (parts, _) = request.into_parts();
     let admitted = http.admit(&parts, path.as_deref()).await?;
     fair::line_up(admitted.database.id()).await;
+    let query = url::form_urlencoded::parse(parts.uri.query().unwrap_or_default().as_bytes());
+    let patterns = Vec::from_iter(
+        query
+            .filter(|(key, _)| key == "table")
+            .map(|(_, value)| value.into_owned()),
+    );
     let finished = admitted
         .database
         .run(
-            Dump::new(http.service.share(&admitted.database)),
+            Dump::new(http.service.share(&admitted.database)).of_tables(patterns),
             &admitted.asked.options,
         )
         .await?;

@@ -9,7 +9,7 @@ use super::browsers;
 use super::connections::Routes;
 use super::elsewhere::{self, Here, Leaders};
 use super::state::Http;
-use super::{looks, pipeline};
+use super::{looks, pipeline, resolve};
 use crate::hrana::Databases;
 use axum::Router;
 use axum::body::Body;
@@ -104,7 +104,13 @@ impl<D: Databases> Front<D> {
 }
 
 impl<D: Databases> Routes for Arc<Front<D>> {
-    async fn answer(&self, request: Request<Body>) -> Response {
+    async fn answer(&self, mut request: Request<Body>) -> Response {
+        // A DELETE with an empty segment has lost an argument, and must not match another route.
+        if let Some(uri) = resolve::without_stray_slashes(request.uri())
+            && request.method() != Method::DELETE
+        {
+            *request.uri_mut() = uri;
+        }
         let response = match self.pipeline(request).await {
             Ok(response) => response,
             Err(request) => self.other(request).await,

@@ -10,7 +10,7 @@ use super::cohort;
 use super::headers::Asked;
 use super::path::InPath;
 use super::pipeline::write_reply;
-use super::state::{Http, json, parse};
+use super::state::{Http, json, parse, text_of};
 use super::status::HttpError;
 use crate::hrana::{Databases, ERROR_TEXT_BYTES, Outcomes};
 use crate::sql::reply_bytes;
@@ -23,9 +23,9 @@ use orion_api::hrana::{
     self, Batch, BatchResult, Condition, NamedArg, Outcome, PipelineRequest, REQUESTS_MAX, Statement,
     StatementResult, Step,
 };
+use orion_api::json::NonFinite;
 use orion_api::{Code, Value};
 use serde::{Deserialize, Serialize};
-use serde_json::value::RawValue;
 use std::collections::BTreeMap;
 use std::iter::{once, repeat};
 use std::pin::pin;
@@ -72,6 +72,7 @@ enum Plain {
     Real(f64),
     Text(String),
     Blob { base64: String },
+    NonFinite(NonFinite),
 }
 
 #[derive(Serialize)]
@@ -95,7 +96,7 @@ pub(super) async fn batch<D: Databases>(
     let mut body = Arrival::of(&parts, body);
     let understand = |asked: &mut Asked, body: &[u8]| {
         asked.refuse_key()?;
-        read(parse::<&RawValue>(body, BODY)?.get())
+        read(text_of(body, BODY)?)
     };
     let (admitted, (statements, _)) = http
         .receive(path.as_deref(), &parts, &mut body, understand, |(_, values)| {
@@ -114,6 +115,7 @@ pub(super) async fn batch<D: Databases>(
     };
     let options = &admitted.asked.options;
     let answer = cohort::stage(pin!(http.service.pipeline(&admitted.database, pipeline, options))).await?;
+    http.warn_of_default(&admitted, &answer);
     let replies = || match answer.outcomes {
         Outcomes::Fresh(outcomes) => match outcomes.into_iter().next() {
             Some(Outcome::Ok(hrana::Response::Batch(result))) => replies(result, count),
@@ -195,6 +197,7 @@ fn value(plain: Plain) -> Result<Value, HttpError> {
         Plain::Bool(flag) => Value::Integer(i64::from(flag)),
         Plain::Integer(number) => Value::Integer(number),
         Plain::Real(number) => Value::Real(number),
+        Plain::NonFinite(number) => number.into(),
         Plain::Text(text) => Value::Text(text),
         Plain::Blob { base64 } => Value::Blob(Bytes::from(BASE64.decode(base64).map_err(|error| {
             let message = format!("the body is not {BODY}: invalid base64: {error}");
@@ -298,7 +301,7 @@ fn plain(value: Value) -> Plain {
     match value {
         Value::Null => Plain::Null,
         Value::Integer(number) => Plain::Integer(number),
-        Value::Real(number) => Plain::Real(number),
+        Value::Real(number) => NonFinite::of(number).map_or(Plain::Real(number), Plain::NonFinite),
         Value::Text(text) => Plain::Text(text),
         Value::Blob(bytes) => Plain::Blob {
             base64: BASE64.encode(bytes),

@@ -4,7 +4,7 @@ use super::body::Arrival;
 use super::cohort;
 use super::headers::Asked;
 use super::path::InPath;
-use super::state::{Http, json, parse};
+use super::state::{Http, json, malformed, parse};
 use super::status::HttpError;
 use crate::alone;
 use crate::hrana::{Databases, Outcomes, idempotency_key};
@@ -64,6 +64,7 @@ pub(super) async fn answer<D: Databases>(
             return Err(error.into());
         }
     };
+    http.warn_of_default(&admitted, &answer);
     let (base_url, envelope) = (
         http.base_url(&answer, &admitted.name),
         http.envelope(&answer, &admitted),
@@ -77,7 +78,13 @@ pub(super) async fn answer<D: Databases>(
         buffer.extend_from_slice(br#","results":"#);
         match &answer.outcomes {
             Outcomes::Fresh(outcomes) => write_outcomes(buffer, outcomes),
-            Outcomes::Stored(reply) => json(buffer, &parse::<&RawValue>(reply, "a stored reply")?)?,
+            Outcomes::Stored(reply) => {
+                let stored = serde_json::from_slice::<&RawValue>(reply);
+                json(
+                    buffer,
+                    &stored.map_err(|error| malformed("a stored reply", &error))?,
+                )?;
+            }
         }
         buffer.extend_from_slice(br#","orion":"#);
         json(buffer, &envelope)?;

@@ -5,10 +5,11 @@
 //! 3. the first segment of the path, on the routes that have one
 //! 4. the first labels of `Host`, where a database of that name exists: `app.team.svc` is `team.app`, as one is called whose group is in
 //!    another namespace, else `app`. So is `app.team`; with any third label but `svc` only the first counts
-//! 5. the configured default
+//! 5. the database of the request's token, if that is for exactly one
+//! 6. the configured default
 //!
-//! Pure but for the question whether a database exists. 1 to 3 are meant: a name that does not exist is an
-//! error there. 4 and 5 are guesses: a host may be any name for this machine.
+//! Pure but for the question whether a database exists. In 1 to 3 and 5, a name that does not exist is an
+//! error. 4 and 6 are guesses: a host may be any name for this machine.
 
 use super::status::HttpError;
 use base64::Engine;
@@ -32,16 +33,29 @@ pub enum Meant {
     Named(String),
     /// The first that there is of these, else the default.
     Host(Vec<String>),
+    /// The first that exists of the host's names and, last, that of the token's database. Never the default.
+    Token(Vec<String>),
     /// Nothing.
     Unsaid,
 }
 
 impl Meant {
+    /// Puts the database of the request's token in the place of the default.
+    pub fn or_token(self, database: impl FnOnce() -> Option<String>) -> Meant {
+        match self {
+            Meant::Host(_) | Meant::Unsaid => match database() {
+                Some(name) => Meant::Token([self.names(), &[name]].concat()),
+                None => self,
+            },
+            named => named,
+        }
+    }
+
     /// The names to look for, in their order; without the default.
     pub fn names(&self) -> &[String] {
         match self {
             Meant::Named(name) => std::slice::from_ref(name),
-            Meant::Host(names) => names,
+            Meant::Host(names) | Meant::Token(names) => names,
             Meant::Unsaid => &[],
         }
     }
@@ -68,6 +82,19 @@ pub fn meant(headers: &HeaderMap, uri: &Uri, path: Option<&str>) -> Result<Meant
         .or(uri.host())
         .and_then(names_of)
         .map_or(Meant::Unsaid, Meant::Host))
+}
+
+/// The URI without doubled slashes and without one at the end of its path. None if it has neither.
+pub(super) fn without_stray_slashes(uri: &Uri) -> Option<Uri> {
+    let path = uri.path();
+    if !path.contains("//") && (path.len() <= 1 || !path.ends_with('/')) {
+        return None;
+    }
+    let segments = Vec::from_iter(path.split('/').filter(|segment| !segment.is_empty()));
+    let query = uri.query().map(|query| format!("?{query}")).unwrap_or_default();
+    let mut parts = uri.clone().into_parts();
+    parts.path_and_query = Some(format!("/{}{query}", segments.join("/")).parse().ok()?);
+    Uri::from_parts(parts).ok()
 }
 
 /// Whether the `Host` of a request stands for this database.

@@ -8,7 +8,7 @@ use super::health::Readiness;
 use super::resolve::{self, Meant};
 use super::status::HttpError;
 use crate::alone;
-use crate::auth::{AuthError, Grant, SharedAuth};
+use crate::auth::{self, AuthError, Grant, SharedAuth};
 use crate::database::{Access, Admission, Elsewhere, Error, Position, Purpose, Recheck, Recorded};
 use crate::hrana::{Answer, Databases, Seat, Seats, Service, Target, token};
 use crate::http::Pace;
@@ -22,10 +22,12 @@ use futures::FutureExt;
 use http::request::Parts;
 use http::{HeaderMap, header};
 use orion_api::hrana::{Envelope, Freshness, Idempotency, IdempotencyStatus, ReadPolicy};
-use orion_api::{Code, DatabaseId, Kind};
+use orion_api::{Code, DatabaseId, Kind, Version};
+use serde::de::DeserializeOwned;
 use std::fmt::Write;
 use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 /// A body that takes long to parse: others on the thread would wait for a tenth of a millisecond and more.
 const LARGE_BYTES: usize = 64 << 10;
@@ -78,6 +80,8 @@ pub struct Http<D: Databases> {
     pub requests: Seats,
     /// What its clients were refused.
     pub errors: super::status::Errors,
+    /// Whether the log has warned of a write that reached the default database for lack of a name.
+    pub has_warned_of_default: AtomicBool,
     /// Settings.
     pub settings: HttpSettings,
 }
@@ -91,6 +95,8 @@ pub(super) struct Admitted<T> {
     /// The name by which it was found.
     pub name: String,
     pub asked: Asked,
+    /// The default database's version, if the request named no database and no warning was logged yet.
+    default_version: Option<Version>,
     /// What its body has of the room: what was made of it takes as much, until it is answered.
     pub(super) body_share: Share,
 }
@@ -146,6 +152,7 @@ impl<D: Databases> Http<D> {
     ) -> Result<Admitted<D::Database>, HttpError> {
         self.check_page(parts)?;
         let meant = resolve::meant(&parts.headers, &parts.uri, path);
+        let meant = meant.map(|meant| meant.or_token(|| self.database_of_token(&parts.headers)));
         let purpose = parts.extensions.get().copied().unwrap_or_default();
         let found = match &meant {
             // Its first attempt has caught up, with a leader that may be dead by now.
@@ -184,12 +191,40 @@ impl<D: Databases> Http<D> {
         asked.options.admission = Admission::Token { keys, recheck };
         asked.options.purpose = purpose;
         asked.forwarded_from = parts.extensions.get::<Forwarded>().map(|forwarded| forwarded.0);
+        let is_named = meant.is_ok_and(|meant| meant.names().contains(&name));
+        let may_warn = !is_named && !self.has_warned_of_default.load(Ordering::Relaxed);
         Ok(Admitted {
+            default_version: may_warn.then(|| database.version()).flatten(),
             database,
             name,
             asked,
             body_share: Share::of(&self.bodies),
         })
+    }
+
+    fn database_of_token(&self, headers: &HeaderMap) -> Option<String> {
+        let token = bearer(headers).filter(|_| self.auth.needs_tokens())?;
+        let database = auth::only_database_of(token)?;
+        let by_id = database.parse().ok().and_then(|id| self.databases.name_of(id));
+        Some(by_id.unwrap_or(database))
+    }
+
+    /// Warns, once, when a request without a name writes to the default database beside other databases.
+    /// `@libsql/client` drops the name from a URL that does not end with a slash.
+    pub(super) fn warn_of_default(&self, admitted: &Admitted<D::Database>, answer: &Answer) {
+        let has_written = admitted
+            .default_version
+            .is_some_and(|before| answer.seen.version > before);
+        if has_written
+            && self.databases.has_several()
+            && !self.has_warned_of_default.swap(true, Ordering::Relaxed)
+        {
+            tracing::warn!(
+                database = admitted.name,
+                "a request that names no database wrote to the default database, and other databases exist; if \
+                 the client meant one of them, end its URL with a slash, as in http://host/appdb/"
+            );
+        }
     }
 
     /// Counts a request that goes on with the stream of `baton` as under way.
@@ -362,7 +397,7 @@ impl<D: Databases> Http<D> {
                 Some(database) => return Ok((name.clone(), database)),
                 None => return Err(resolve::not_found(name)),
             },
-            Meant::Host(names) => {
+            Meant::Host(names) | Meant::Token(names) => {
                 for name in names {
                     // A guess: what cannot be found now is not this database.
                     match self.databases.find(name).await {
@@ -374,11 +409,11 @@ impl<D: Databases> Http<D> {
             }
             Meant::Unsaid => {}
         }
-        let name = self
-            .settings
-            .default_database
-            .as_ref()
-            .ok_or_else(resolve::unnamed)?;
+        let last = match meant {
+            Meant::Token(names) => names.last(),
+            _ => self.settings.default_database.as_ref(),
+        };
+        let name = last.ok_or_else(resolve::unnamed)?;
         match self.databases.find(name).await? {
             Some(database) => Ok((name.clone(), database)),
             None => Err(resolve::not_found(name)),
@@ -477,13 +512,17 @@ fn bearer(headers: &HeaderMap) -> Option<&str> {
 }
 
 /// The body under `what`'s type, or an error that says where it is wrong.
-pub(super) fn parse<'a, T: serde::Deserialize<'a>>(body: &'a [u8], what: &str) -> Result<T, HttpError> {
-    let refuse = |why: &dyn std::fmt::Display| {
-        HttpError::new(Code::HranaProtoError, format!("the body is not {what}: {why}"))
-    };
-    // One check of the whole is cheaper than one of each key and string.
-    let text = std::str::from_utf8(body).map_err(|error| refuse(&error))?;
-    serde_json::from_str(text).map_err(|error| refuse(&error))
+pub(super) fn parse<T: DeserializeOwned>(body: &[u8], what: &str) -> Result<T, HttpError> {
+    orion_api::json::from_str(text_of(body, what)?).map_err(|error| malformed(what, &error))
+}
+
+/// The body as text. One check of the whole is cheaper than one of each key and string.
+pub(super) fn text_of<'a>(body: &'a [u8], what: &str) -> Result<&'a str, HttpError> {
+    std::str::from_utf8(body).map_err(|error| malformed(what, &error))
+}
+
+pub(super) fn malformed(what: &str, why: &dyn std::fmt::Display) -> HttpError {
+    HttpError::new(Code::HranaProtoError, format!("the body is not {what}: {why}"))
 }
 
 /// A value as JSON, or a fault of ours.

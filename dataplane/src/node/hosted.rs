@@ -17,9 +17,9 @@ use crate::peer::{Member, Peers};
 use crate::store::Store;
 use futures::FutureExt;
 use orion_api::admin::{CreateGroup, GroupPlacement, Role};
-use orion_api::{DatabaseName, GroupName, NodeId};
+use orion_api::{DatabaseId, DatabaseName, GroupName, NodeId};
 use parking_lot::Mutex;
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize};
@@ -50,6 +50,8 @@ pub(crate) struct Hosted {
     pub(super) changing_settings: ChangeLock,
     /// Held while an object of a manifest is read and changed.
     pub(crate) changing_objects: ChangeLock,
+    /// The imports that this node is storing.
+    pub(super) running_imports: Mutex<HashSet<DatabaseId>>,
     pub(super) store: Store,
     /// Set when the store has shown that it is this group's.
     pub(crate) trusted: Arc<SetOnce<()>>,
@@ -174,6 +176,7 @@ impl Shared {
             databases_max: options.databases_max.into(),
             changing_settings: ChangeLock::default(),
             changing_objects: ChangeLock::default(),
+            running_imports: Mutex::default(),
             store: self.store.clone(),
             trusted: Arc::clone(&trusted),
             archivers,

@@ -51,6 +51,7 @@ use tokio_util::task::TaskTracker;
 pub use error::Error;
 pub(crate) use hosted::Hosted;
 pub use lifecycle::{DatabaseInfo, LifecycleError, Meant};
+pub(crate) use lifecycle::{FileImport, ImportError};
 pub use options::{Cluster, Options};
 
 /// A running node.
@@ -206,6 +207,14 @@ impl Node {
     /// Its id.
     pub fn id(&self) -> NodeId {
         self.shared.node
+    }
+
+    /// Runs work for the object store on the maintenance threads, until the node stops.
+    pub(crate) fn spawn_maintenance(&self, work: impl Future<Output = ()> + Send + 'static) {
+        let Shared {
+            tasks, stop, upkeep, ..
+        } = &self.shared;
+        tasks.spawn_on(stop.clone().run_until_cancelled_owned(work), upkeep);
     }
 
     /// What it was started with.

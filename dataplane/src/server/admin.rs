@@ -2,6 +2,7 @@
 
 mod placement;
 
+use super::imports::Imports;
 use super::limits;
 use super::manifests::Manifests;
 use crate::auth::{PublicKey, SharedAuth};
@@ -10,7 +11,7 @@ use crate::clock::now_ms;
 use crate::database::Databases;
 use crate::entry::Policy;
 use crate::group::{NameLocks, place, to_its_end};
-use crate::http::admin::{Admin, Copy, Created, Error, PlacementAdmin};
+use crate::http::admin::{Admin, Copy, Created, Error, ImportAdmin, PlacementAdmin};
 use crate::node::{DatabaseInfo, Hosted, LifecycleError, Meant, Node};
 use crate::placement::{Placement, drain_status};
 use crate::store::{Area, Operation};
@@ -54,6 +55,7 @@ pub(super) struct NodeAdmin {
     /// `of_creates_of_one_name_at_once_one_is_new`, `a_create_or_drop_waits_for_the_one_whose_client_left`.
     turns: NameLocks,
     copies: Arc<Semaphore>,
+    imports: Imports,
     manifests: Arc<Manifests>,
     auth: SharedAuth,
     placement: Arc<Placement>,
@@ -68,6 +70,7 @@ impl NodeAdmin {
         placement: Arc<Placement>,
     ) -> NodeAdmin {
         NodeAdmin {
+            imports: Imports::new(Arc::clone(&node)),
             node,
             url,
             started_at_ms: now_ms(),
@@ -588,6 +591,10 @@ impl Admin for NodeAdmin {
             placement: moves_by_phase(node),
             idempotency: idempotency(node),
         })
+    }
+
+    fn imports(&self) -> Option<&dyn ImportAdmin> {
+        Some(&self.imports)
     }
 
     fn placement(&self) -> Option<&dyn PlacementAdmin> {

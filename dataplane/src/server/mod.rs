@@ -5,6 +5,7 @@
 
 mod admin;
 mod descriptors;
+mod imports;
 mod leaders;
 mod limits;
 mod live;
@@ -382,6 +383,7 @@ fn front(
         ),
         requests: crate::hrana::Seats::new(usize::MAX, most - most / 4),
         errors: Default::default(),
+        has_warned_of_default: Default::default(),
         settings: HttpSettings {
             body_bytes_max,
             body_pace: config.http.pace,

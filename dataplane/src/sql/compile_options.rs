@@ -1,5 +1,5 @@
-//! What SQLite must have been compiled with. Checked once at start: cargo takes the options from
-//! `.cargo/config.toml` only below the repository, and without them commits would not come as batches.
+//! The compile options that SQLite must have, checked once at start. Without them commits would not arrive as
+//! batches. `.cargo/config.toml` and `build/sqlite.rs` set them.
 
 use crate::vfs;
 
@@ -10,7 +10,7 @@ const REQUIRED: [&str; 2] = ["ENABLE_BATCH_ATOMIC_WRITE", "TEMP_STORE=1"];
 #[derive(Debug, thiserror::Error)]
 pub enum CompileOptionsError {
     /// Compiled without it.
-    #[error("SQLite was compiled without {0}: build below the repository, or set LIBSQLITE3_FLAGS")]
+    #[error("SQLite was compiled without {0}: build with the bundled SQLite, not that of the system")]
     Missing(&'static str),
     /// Something used SQLite before this check.
     #[error("SQLite was already in use, so that its heap cannot be limited")]

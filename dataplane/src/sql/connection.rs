@@ -49,6 +49,8 @@ pub struct Connection {
     /// The open transaction has changed the statistics of the query planner.
     pub(super) has_analyzed: Cell<bool>,
     pub(super) rebuild: Rebuild,
+    /// The new virtual table whose shadow tables may be written; see `shadow_tables`.
+    pub(super) restored_table: RefCell<Option<String>>,
     /// A statement that writes has succeeded in the open transaction.
     pub(super) is_to_write: Cell<bool>,
     /// Such a transaction was committed in this unit.
@@ -107,6 +109,7 @@ impl Connection {
             savepoints: RefCell::default(),
             has_analyzed: Cell::new(false),
             rebuild: Rebuild::default(),
+            restored_table: RefCell::default(),
             has_written: Cell::new(false),
             is_to_write: Cell::new(false),
             opening: RefCell::default(),

@@ -1,19 +1,19 @@
 //! The SQL text of a database, as `.dump` of SQLite's shell writes it: run on an empty database, it makes an
 //! equal one.
 //!
-//! Format: foreign keys off, one transaction; for each table its CREATE and its rows; views; virtual tables, which may look at those when they are made;
-//! `sqlite_sequence` and `sqlite_stat1`; then indexes and triggers. A virtual table is its CREATE VIRTUAL TABLE and the rows
-//! that it shows; its shadow tables are left out, because creating it makes them. (The shell writes the shadow
-//! tables' rows by way of `writable_schema`, which is denied here.) Reals are written so that they come
-//! back bit by bit, texts quoted, and those with a NUL as a cast blob, because SQL text ends at a NUL.
+//! Format: foreign keys off, and one transaction. In it come each table with its rows, the views, the virtual
+//! tables (which may read those when they are created), `sqlite_sequence` and `sqlite_stat1`, and then indexes
+//! and triggers. Reals come back bit for bit. A text with a NUL, a CR LF or bytes that are not UTF-8 is written
+//! as a cast blob.
 //!
-//! LIMIT: what a full-text table without content has indexed is not in it. In the dump of a connection, as in all its results, bytes of a text
-//! that are no UTF-8 are U+FFFD.
+//! A virtual table is its CREATE VIRTUAL TABLE and the rows that it shows. If those rows do not determine a
+//! full-text index, the rows of its shadow tables follow instead (see `shadow_tables`). SQLite's shell does the
+//! same through `writable_schema`, which is denied here.
 
 use super::arguments::borrowed;
 use super::pieces::{self, Pieces};
 use super::statement::row_bytes;
-use super::{Args, Budget, Code, Connection, Error, Value};
+use super::{Args, Budget, Code, Connection, Error, Value, words};
 use rusqlite::types::ValueRef;
 use std::io::{self, Write};
 
@@ -44,11 +44,11 @@ pub(super) trait Source {
     /// Whether a virtual table takes rows, and does not only show what is elsewhere, such as `fts5vocab`.
     fn takes_rows(&mut self, table: &str) -> bool;
 
-    /// Gives the columns of `list` of each row of a table to `take`. `rowid` is a name of its rowid, if it can be asked for by that.
+    /// Gives the quoted `columns` of each row of a table to `take`. `rowid` is a name of its rowid, if it can be asked for by that.
     fn each(
         &mut self,
         table: &str,
-        list: &str,
+        columns: &[String],
         rowid: Option<&str>,
         take: &mut dyn FnMut(&[ValueRef<'_>]) -> io::Result<()>,
     ) -> Result<(), DumpError>;
@@ -78,25 +78,25 @@ impl Source for Limited<'_> {
     fn each(
         &mut self,
         table: &str,
-        list: &str,
+        columns: &[String],
         rowid: Option<&str>,
         take: &mut dyn FnMut(&[ValueRef<'_>]) -> io::Result<()>,
     ) -> Result<(), DumpError> {
         let mut at_once = ROWS_AT_ONCE;
         // The rowid is the first of a row, and there only once: the widest table has room for one more column.
-        let first = list.split(',').next();
+        let first = columns.first().map(String::as_str);
         let added = rowid.filter(|rowid| first != Some(rowid));
-        let columns = added.map_or_else(|| list.to_owned(), |rowid| format!("{rowid},{list}"));
-        let select = match rowid {
+        let columns = Vec::from_iter(added.into_iter().chain(columns.iter().map(String::as_str)));
+        let select = |list: String| match rowid {
             Some(rowid) => {
-                format!("SELECT {columns} FROM {table} WHERE {rowid} >= ?1 ORDER BY {rowid} LIMIT ?2")
+                format!("SELECT {list} FROM {table} WHERE {rowid} >= ?1 ORDER BY {rowid} LIMIT ?2")
             }
-            None => format!("SELECT {columns} FROM {table} LIMIT ?2 OFFSET ?1"),
+            None => format!("SELECT {list} FROM {table} LIMIT ?2 OFFSET ?1"),
         };
         let mut from = rowid.map_or(0, |_| i64::MIN);
         loop {
             let args = Args::positional(vec![Value::Integer(from), Value::Integer(at_once)]);
-            let rows = match self.rows(&select, &args) {
+            let rows = match self.rows(&select(columns.join(",")), &args) {
                 // Large rows: fewer of them fit the budget.
                 Err(error) if error.code() == Code::ResponseTooLarge && at_once > 1 => {
                     at_once = (at_once / 8).max(1);
@@ -105,11 +105,25 @@ impl Source for Limited<'_> {
                 rows => rows?,
             };
             let count = rows.len() as i64;
+            let mut exact_budget = self.budget.again();
+            let exact = match exact_columns(&columns, &rows) {
+                Some(list) => self
+                    .connection
+                    .execute(&select(list), &args, true, &mut exact_budget),
+                None => Ok(Default::default()),
+            };
+            let exact = exact
+                .map_err(|error| no_room_or(error.into(), &mut exact_budget))?
+                .rows;
             let mut last = None;
-            for row in rows {
+            for (number, row) in rows.into_iter().enumerate() {
                 // Its room is for its text now: a dump must not find the node full of its own rows.
                 self.newest.give_back(row_bytes(&row));
-                let values: Vec<ValueRef<'_>> = row.iter().skip(added.iter().len()).map(borrowed).collect();
+                let value = |(column, value)| match exact.get(number).and_then(|row| row.get(column)) {
+                    Some(Value::Blob(bytes)) if may_be_altered(value) => ValueRef::Text(bytes),
+                    _ => borrowed(value),
+                };
+                let values = Vec::from_iter(row.iter().enumerate().skip(added.iter().len()).map(value));
                 take(&values)?;
                 last = row.into_iter().next();
             }
@@ -124,6 +138,35 @@ impl Source for Limited<'_> {
     }
 }
 
+/// A result has U+FFFD in place of bytes that are not UTF-8.
+fn may_be_altered(value: &Value) -> bool {
+    matches!(value, Value::Text(text) if text.contains(char::REPLACEMENT_CHARACTER))
+}
+
+/// A select list that reads the possibly altered texts of `rows` again as blobs. None if there are none. It
+/// names every column, so that SQLite chooses the same plan and returns the rows in the same order.
+fn exact_columns(columns: &[&str], rows: &[Vec<Value>]) -> Option<String> {
+    let is_altered = |column: usize| rows.iter().any(|row| may_be_altered(&row[column]));
+    let altered = Vec::from_iter((0..columns.len()).map(is_altered));
+    let list = columns
+        .iter()
+        .zip(&altered)
+        .map(|(name, is_altered)| match is_altered {
+            true => format!("CAST({name} AS BLOB)"),
+            false => format!("typeof({name})"),
+        });
+    altered
+        .contains(&true)
+        .then(|| list.collect::<Vec<_>>().join(","))
+}
+
+fn no_room_or(error: DumpError, budget: &mut Budget) -> DumpError {
+    match budget.take_found_no_room() {
+        true => DumpError::Write(io::ErrorKind::OutOfMemory.into()),
+        false => error,
+    }
+}
+
 /// SQLite's words for a virtual table that takes no rows; there is no code for it.
 pub(super) const NOT_MODIFIED: &str = "may not be modified";
 
@@ -131,6 +174,17 @@ pub(super) const NOT_MODIFIED: &str = "may not be modified";
 /// ends it again. `budget` is what each statement gets: a copy of its bytes, and its deadline. Rows for which its room has no
 /// place are a write that fails with `OutOfMemory`.
 pub fn dump(connection: &mut Connection, budget: &Budget, out: &mut impl Write) -> Result<(), DumpError> {
+    dump_tables(connection, &[], budget, out)
+}
+
+/// Like [`dump`], but only the tables and views whose names match one of the LIKE `patterns`, with their
+/// indexes and triggers. Without patterns it dumps everything.
+pub(crate) fn dump_tables(
+    connection: &mut Connection,
+    patterns: &[String],
+    budget: &Budget,
+    out: &mut impl Write,
+) -> Result<(), DumpError> {
     let begun = connection.is_autocommit();
     if begun {
         connection.sequence("BEGIN", &mut budget.again())?;
@@ -142,20 +196,18 @@ pub fn dump(connection: &mut Connection, budget: &Budget, out: &mut impl Write) 
             budget,
             newest,
         },
+        patterns,
         out,
     );
     if begun {
         connection.rollback();
     }
-    result.map_err(|error| match newest.take_found_no_room() {
-        true => DumpError::Write(io::ErrorKind::OutOfMemory.into()),
-        false => error,
-    })
+    result.map_err(|error| no_room_or(error, newest))
 }
 
-fn whole(source: impl Source, out: &mut impl Write) -> Result<(), DumpError> {
+fn whole(source: impl Source, patterns: &[String], out: &mut impl Write) -> Result<(), DumpError> {
     out.write_all(b"PRAGMA foreign_keys=OFF;\nBEGIN TRANSACTION;\n")?;
-    write(source, out, For::Reading)?;
+    write(source, patterns, out, For::Reading)?;
     out.write_all(b"COMMIT;\n")?;
     Ok(())
 }
@@ -170,14 +222,33 @@ pub(super) enum For {
 }
 
 /// Writes what makes the database, without a transaction around it. Each call of `out` gets one whole statement.
-pub(super) fn write(source: impl Source, out: &mut impl Write, purpose: For) -> Result<(), DumpError> {
+pub(super) fn write(
+    source: impl Source,
+    patterns: &[String],
+    out: &mut impl Write,
+    purpose: For,
+) -> Result<(), DumpError> {
+    let like = |pattern: &String| format!("tbl_name LIKE '{}'", pattern.replace('\'', "''"));
+    let chosen = patterns.iter().map(like).collect::<Vec<_>>().join(" OR ");
     let dump = Dump {
         source,
         out,
         line: Vec::new(),
         purpose,
+        chosen: Some(chosen).filter(|chosen| !chosen.is_empty()),
     };
     dump.write()
+}
+
+/// Whether a virtual table's definition has an option by which its index holds more than its rows show.
+fn needs_shadow_tables(definition: &str) -> bool {
+    let words = Vec::from_iter(words(definition));
+    let is_option = |name: &str| {
+        ["content", "languageid", "locale"]
+            .iter()
+            .any(|it| name.eq_ignore_ascii_case(it))
+    };
+    words.windows(2).any(|pair| is_option(pair[0]) && pair[1] == "=")
 }
 
 /// Whether the statement that made a full-text index has the option `content=table`, however that is quoted.
@@ -195,13 +266,20 @@ struct Dump<'a, S, W> {
     out: &'a mut W,
     line: Vec<u8>,
     purpose: For,
+    /// A condition on `sqlite_schema`, if only some tables are dumped.
+    chosen: Option<String>,
 }
 
 impl<S: Source, W: Write> Dump<'_, S, W> {
     fn write(mut self) -> Result<(), DumpError> {
         self.must_hide_no_table()?;
         self.must_index_no_shadow()?;
-        for name in ["application_id", "user_version"] {
+        self.must_have_utf8_schema()?;
+        let is_whole = self.chosen.is_none();
+        for name in ["application_id", "user_version"]
+            .into_iter()
+            .filter(|_| is_whole)
+        {
             let rows = self.rows(&format!("PRAGMA {name}"), &Args::NONE)?;
             if let Some([Value::Integer(set @ (..=-1 | 1..))]) = rows.first().map(Vec::as_slice) {
                 self.statement(&format!("PRAGMA {name}={set}"))?;
@@ -210,8 +288,10 @@ impl<S: Source, W: Write> Dump<'_, S, W> {
         self.tables(false)?;
         self.made_by("type = 'view'", &Args::NONE)?;
         self.tables(true)?;
-        self.internal_table("sqlite_sequence", "DELETE FROM sqlite_sequence")?;
-        self.internal_table("sqlite_stat1", "ANALYZE sqlite_master")?;
+        if is_whole {
+            self.internal_table("sqlite_sequence", "DELETE FROM sqlite_sequence")?;
+            self.internal_table("sqlite_stat1", "ANALYZE sqlite_master")?;
+        }
         self.made_by(
             match self.purpose {
                 For::Reading => "type IN ('index', 'trigger')",
@@ -224,12 +304,13 @@ impl<S: Source, W: Write> Dump<'_, S, W> {
     /// The plain or the virtual ones, each with its rows.
     fn tables(&mut self, is_virtual: bool) -> Result<(), DumpError> {
         let kind = if is_virtual { "virtual" } else { "table" };
-        let tables = self.rows(
+        let tables = format!(
             "SELECT l.name, s.sql FROM sqlite_schema s JOIN pragma_table_list l ON l.name = s.name
-             WHERE l.schema = 'main' AND s.type = 'table' AND l.type = ?
+             WHERE l.schema = 'main' AND s.type = 'table' AND l.type = ? AND ({})
                AND s.name NOT LIKE 'sqlite\\_%' ESCAPE '\\' ORDER BY s.rowid",
-            &Args::positional(vec![Value::Text(kind.to_owned())]),
-        )?;
+            self.chosen.as_deref().unwrap_or("1")
+        );
+        let tables = self.rows(&tables, &Args::positional(vec![Value::Text(kind.to_owned())]))?;
         for row in tables {
             if let [Value::Text(name), Value::Text(sql)] = row.as_slice() {
                 self.statement(sql)?;
@@ -237,7 +318,38 @@ impl<S: Source, W: Write> Dump<'_, S, W> {
                     let args = Args::positional(vec![Value::Text(name.clone())]);
                     self.made_by("type = 'index' AND tbl_name = ? COLLATE NOCASE", &args)?;
                 }
-                self.table(name, is_virtual)?;
+                match is_virtual && self.purpose == For::Reading && needs_shadow_tables(sql) {
+                    true => self.shadow_tables(name)?,
+                    false => self.table(name, is_virtual)?,
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Replaces what the CREATE of a virtual table has put into its shadow tables.
+    fn shadow_tables(&mut self, name: &str) -> Result<(), DumpError> {
+        let shadows = "SELECT name FROM pragma_table_list() WHERE schema = 'main' AND type = 'shadow'
+                       AND rtrim(lower(name), 'abcdefghijklmnopqrstuvwxyz') = lower(?1) || '_' ORDER BY name";
+        for row in self.rows(shadows, &Args::positional(vec![Value::Text(name.to_owned())]))? {
+            if let [Value::Text(shadow)] = row.as_slice() {
+                self.statement(&format!("DELETE FROM {}", quoted(shadow)))?;
+                self.table(shadow, false)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// A column name with U+FFFD in it names no column, and SQLite would take it for a string.
+    fn must_have_utf8_schema(&mut self) -> Result<(), Error> {
+        let all = "SELECT name, CAST(sql AS BLOB) FROM sqlite_schema";
+        for row in self.rows(all, &Args::NONE)? {
+            if let [Value::Text(name), Value::Blob(sql)] = row.as_slice()
+                && self.purpose == For::Reading
+                && std::str::from_utf8(sql).is_err()
+            {
+                let message = format!("the definition of {name} is not UTF-8: use `orion db export`");
+                return Err(Error::arguments(message));
             }
         }
         Ok(())
@@ -290,7 +402,8 @@ impl<S: Source, W: Write> Dump<'_, S, W> {
     /// The statements that made these parts of the schema.
     fn made_by(&mut self, which: &str, args: &Args) -> Result<(), DumpError> {
         let sql = format!(
-            "SELECT sql FROM sqlite_schema WHERE sql NOT NULL AND {which} ORDER BY type = 'trigger', rowid"
+            "SELECT sql FROM sqlite_schema WHERE sql NOT NULL AND {which} AND ({}) ORDER BY type = 'trigger', rowid",
+            self.chosen.as_deref().unwrap_or("1")
         );
         for row in self.rows(&sql, args)? {
             if let [Value::Text(sql)] = row.as_slice() {
@@ -352,14 +465,8 @@ impl<S: Source, W: Write> Dump<'_, S, W> {
         if is_virtual {
             self.settings(name, &table)?;
             if let Some(why) = self.blindness(name, &table)? {
-                return match self.purpose {
-                    For::Reading => Ok(self
-                        .out
-                        .write_all(b"-- Its rows cannot be read, and are left out.\n")?),
-                    For::Copying => Err(keeps_no_texts(name)
-                        .with(&format!("; reading it says: {why}"))
-                        .into()),
-                };
+                let unreadable = keeps_no_texts(name).with(&format!("; reading it says: {why}"));
+                return Err(unreadable.into());
             }
         }
         let list = columns.join(",");
@@ -375,6 +482,7 @@ impl<S: Source, W: Write> Dump<'_, S, W> {
             out,
             line,
             purpose,
+            ..
         } = self;
         let mut insert = |values: &[ValueRef<'_>]| {
             if *purpose == For::Reading {
@@ -392,7 +500,7 @@ impl<S: Source, W: Write> Dump<'_, S, W> {
             pieces.remove(out)
         };
         // A virtual table need not be good at finding a rowid, nor at its order.
-        source.each(&table, &list, rowid.filter(|_| !is_virtual), &mut insert)
+        source.each(&table, &columns, rowid.filter(|_| !is_virtual), &mut insert)
     }
 
     /// Why a full-text index cannot even be scanned, as some forms without content.
@@ -509,7 +617,7 @@ pub(crate) fn terminator(sql: &str) -> &'static str {
 }
 
 /// A name between double quotes, those inside doubled.
-fn quoted(name: &str) -> String {
+pub(crate) fn quoted(name: &str) -> String {
     format!("\"{}\"", name.replace('"', "\"\""))
 }
 

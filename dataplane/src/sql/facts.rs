@@ -61,6 +61,7 @@ pub(super) struct Facts {
     pub(super) writes_rows: bool,
     pub(super) drops_table: bool,
     pub(super) renames_table: bool,
+    pub(super) creates_virtual_table: bool,
     /// It is the pragma that turns them on, or off.
     pub(super) sets_foreign_keys: Option<bool>,
     /// It gathers statistics for the query planner, or writes them as a dump does.
@@ -142,6 +143,7 @@ pub(super) fn note(facts: &mut Facts, context: &AuthContext<'_>, runs: bool) {
     match context.action {
         AuthAction::Insert { .. } => facts.inserts = true,
         AuthAction::Select => facts.selects = true,
+        AuthAction::CreateVtable { .. } => facts.creates_virtual_table = true,
         AuthAction::DropTable { .. } | AuthAction::DropTempTable { .. } | AuthAction::DropVtable { .. } => {
             facts.drops_table = true
         }

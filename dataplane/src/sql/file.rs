@@ -15,7 +15,7 @@ use tempfile::NamedTempFile;
 /// Writes the SQL that makes an equal database, a whole statement at each call of `out`, without a transaction: one version of the
 /// file, also while others write to it. What cannot be made again is an error.
 pub(crate) fn dump_file(path: &Path, out: &mut impl Write) -> Result<(), DumpError> {
-    let file = open(path)?;
+    let file = open_file(path)?;
     let mode: String = file
         .query_row("PRAGMA journal_mode", [], |row| row.get(0))
         .map_err(failed)?;
@@ -29,11 +29,11 @@ pub(crate) fn dump_file(path: &Path, out: &mut impl Write) -> Result<(), DumpErr
     });
     // Also where there is no copy: closing the file above has ended SQLite's lock on it (fcntl(2)).
     drop(file);
-    write(open(copy.as_ref().map_or(path, NamedTempFile::path))?, out)
+    write(open_file(copy.as_ref().map_or(path, NamedTempFile::path))?, out)
 }
 
-/// In a transaction that reads.
-fn open(path: &Path) -> Result<Connection, Error> {
+/// Opens the file in a read transaction.
+pub(crate) fn open_file(path: &Path) -> Result<Connection, Error> {
     // Not read-only: what a crash has left beside the file belongs to it.
     let flags = OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_NO_MUTEX;
     let file = Connection::open_with_flags(path, flags).map_err(failed)?;
@@ -67,7 +67,7 @@ fn must_be_whole(file: &Connection, path: &Path) -> Result<(), Error> {
 fn write(file: Connection, out: &mut impl Write) -> Result<(), DumpError> {
     let mut file = File(file);
     file.check()?;
-    dump::write(file, out, For::Copying)
+    dump::write(file, &[], out, For::Copying)
 }
 
 struct File(Connection);
@@ -146,12 +146,12 @@ impl Source for File {
     fn each(
         &mut self,
         table: &str,
-        list: &str,
+        columns: &[String],
         _rowid: Option<&str>,
         take: &mut dyn FnMut(&[ValueRef<'_>]) -> io::Result<()>,
     ) -> Result<(), DumpError> {
         // An index may be damaged where its table is not.
-        let select = format!("SELECT {list} FROM {table} NOT INDEXED");
+        let select = format!("SELECT {} FROM {table} NOT INDEXED", columns.join(","));
         let mut statement = self.0.prepare(&select).map_err(failed)?;
         let width = statement.column_count();
         let mut rows = statement.raw_query();

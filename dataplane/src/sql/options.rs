@@ -126,16 +126,14 @@ impl Default for Limits {
             expression_depth: 1000,
             compound_terms: 500,
             variables: 32_766,
-            // Each path of `json_extract` costs up to 0.1 s in the largest value, all of them one call. Two for a column
-            // in `json_object`; SQLite has 1,000, and had 127 for twenty years.
-            arguments: 256,
+            arguments: 1000,
             // A tenth of SQLite's, a MiB of SQL does not need more.
             vdbe_operations: 25_000_000,
             // SQLite's own: it is also the length of a chain of rows that a foreign key's action follows. Each level is a frame of a few KiB on the heap.
             trigger_depth: 1000,
-            // A pattern costs its length times the text's, in one call that nothing ends: with a value of the largest
-            // size 10 s for LIKE and 25 s for GLOB. SQLite's 50,000 would be an hour.
-            like_pattern_bytes: 256,
+            // SQLite's default. A match costs the pattern's length times the text's, in one call that nothing
+            // can end, so a hostile statement becomes a stuck one (`database/overrun.rs`).
+            like_pattern_bytes: 50_000,
             cached_statements: 128,
         }
     }

@@ -8,6 +8,7 @@
 use super::facts::{Facts, Instead, asks_auxiliaries, note, written_by};
 use super::functions::polygons;
 use super::pragmas::{self, Rule};
+use super::targets::Targets;
 use crate::vfs::Link;
 use parking_lot::Mutex;
 use rusqlite::ffi;
@@ -75,6 +76,8 @@ struct State {
     /// It was prepared again, for a changed schema, and is not what those say any more.
     is_outgrown: bool,
     denied: Option<String>,
+    /// Set while [`Policy::recording`] runs.
+    targets: Option<Box<Targets>>,
 }
 
 impl State {
@@ -103,6 +106,7 @@ impl Policy {
                 wrote_more: false,
                 is_outgrown: false,
                 denied: None,
+                targets: None,
             }),
         })
     }
@@ -127,6 +131,7 @@ impl Policy {
             wrote_more: false,
             is_outgrown: false,
             denied: None,
+            targets: None,
         };
     }
 
@@ -168,6 +173,13 @@ impl Policy {
         self.state.lock().phase = Phase::Internal;
     }
 
+    /// Returns the result of `prepare`, and the targets of the statement that it prepares.
+    pub(super) fn recording<T>(&self, prepare: impl FnOnce() -> T) -> (T, Targets) {
+        self.state.lock().targets = Some(Box::default());
+        let prepared = prepare();
+        (prepared, *self.state.lock().targets.take().unwrap_or_default())
+    }
+
     /// Takes the reason of the last denial.
     pub(super) fn take_denied(&self) -> Option<String> {
         self.state.lock().denied.take()
@@ -180,6 +192,9 @@ impl Policy {
             let mut state = self.state.lock();
             state.asked = true;
             state.facts.written |= written;
+            if let Some(targets) = &mut state.targets {
+                targets.note(context);
+            }
             let is_known = written & !(1 << OTHERS) & state.runs.written != 0;
             let runs = state.phase == Phase::Step;
             note(&mut state.facts, context, runs);

@@ -134,7 +134,7 @@ pub(super) fn acts_when_prepared(name: &str) -> bool {
 }
 
 /// The ways to say "off" that are taken.
-pub(crate) fn is_off(value: &str) -> bool {
+pub(super) fn is_off(value: &str) -> bool {
     ["0", "off", "no", "false"]
         .iter()
         .any(|off| value.trim().eq_ignore_ascii_case(off))

@@ -1,22 +1,26 @@
-//! Migration tools change a table by rebuilding it: make a new one, copy, DROP the old one, RENAME (sqlite.org/lang_altertable.html).
+//! Keeps child rows when a migration rebuilds their parent table.
 //!
-//! They were written for files, where foreign keys are off to begin with. Here they are on, and the DROP would delete the rows that refer to the old
-//! table (sqlite.org/foreignkeys.html, section 5). So two things are not as in SQLite:
+//! Migration tools change a table in four steps: create a new one, copy, DROP the old one, RENAME
+//! (sqlite.org/lang_altertable.html). They were written for files, where foreign keys are off by default. Here
+//! they are on, so the DROP would delete the rows that refer to the old table (sqlite.org/foreignkeys.html,
+//! section 5). Three rules therefore differ from SQLite's:
 //!
-//! 1. `PRAGMA foreign_keys=OFF` within a transaction, which SQLite ignores, counts for DROP TABLE, until the transaction ends or sets it again.
-//! 2. A transaction that renames a table, and whose DROP changes rows of other tables, is rolled back at the later of the two. Only the RENAME shows
-//!    that the DROP was not meant. Tested by `a_rebuild_that_has_cost_rows_is_rolled_back`.
+//! 1. A DROP TABLE runs without foreign keys if the table has a copy ([`table_copy`]).
+//! 2. `PRAGMA foreign_keys=OFF` within a transaction, which SQLite ignores, applies to DROP TABLE until the
+//!    transaction ends or sets the pragma again.
+//! 3. A transaction is rolled back if it renames a table and one of its DROPs changes rows of other tables.
+//!    Tested by `a_rebuild_that_has_cost_rows_is_rolled_back`.
 //!
-//! INVARIANT: the pragma counts for nothing else: SQLite only counts violations of deferred keys, and writes that it did not see would make the count wrong. Tested by
-//! `a_table_is_rebuilt_within_a_transaction_and_no_row_goes` and `foreign_keys_hold_for_all_else`.
-//! LIMIT: such a DROP is missing from that count too. A transaction that also violates a deferred key may fail though the DROP has mended that,
-//! or commit though nothing has.
-//! LIMIT: it is not asked which tables they are, or whether a savepoint has undone one: a DROP that is meant is refused beside any RENAME. So is that of a
-//! table which others may refer to, right after a write to a full-text index: that is flushed within the DROP, and counts as their rows.
+//! INVARIANT: foreign keys stay on for all other statements. SQLite only counts violations of deferred keys,
+//! and writes that it did not see would make the count wrong. Tested by `foreign_keys_hold_for_all_else`.
+//! LIMIT: a DROP under rule 1 or 2 is missing from that count too. A transaction that also violates a deferred
+//! key may fail although the DROP has mended that, or commit although nothing has.
+//! LIMIT: rule 3 does not check which tables are involved, or whether a savepoint has undone a step. It also
+//! takes the flush of a full-text index within the DROP for changed rows.
 
 use super::connection::Connection;
 use super::facts::Facts;
-use super::{Code, Error, Kind};
+use super::{Code, Error, Kind, table_copy};
 use rusqlite::config::DbConfig::SQLITE_DBCONFIG_ENABLE_FKEY as FOREIGN_KEYS;
 use std::cell::Cell;
 
@@ -25,6 +29,8 @@ use std::cell::Cell;
 pub(super) struct Rebuild {
     /// It has sent `PRAGMA foreign_keys=OFF`.
     spares_references: Cell<bool>,
+    /// The last statement was a DROP TABLE that ran without foreign keys.
+    has_spared: Cell<bool>,
     /// A DROP TABLE has changed rows of other tables.
     has_cascaded: Cell<bool>,
     has_renamed: Cell<bool>,
@@ -45,13 +51,19 @@ const DANGLES: &str = "SELECT EXISTS (SELECT 1 FROM main.sqlite_schema s, pragma
     AND lower(k.\"table\") NOT IN (SELECT lower(name) FROM main.sqlite_schema WHERE type = 'table'))";
 
 impl Connection {
-    /// Runs a statement by `step`; without foreign keys where it drops a table and its transaction has asked for that.
+    /// Runs a statement by `step`, without foreign keys if it is the DROP of a rebuild. `dropped` is the table
+    /// that the statement drops.
     pub(super) fn sparing_references<T>(
         &self,
         facts: Facts,
+        dropped: Option<&str>,
         step: impl FnOnce() -> rusqlite::Result<T>,
     ) -> rusqlite::Result<T> {
-        if !(self.rebuild.spares_references.get() && self.drops_with_actions(facts)?) {
+        let has_copy = |table| self.internally(|sqlite| table_copy::exists(sqlite, table));
+        let spares = self.drops_with_actions(facts)?
+            && (self.rebuild.spares_references.get() || dropped.map_or(Ok(false), has_copy)?);
+        self.rebuild.has_spared.set(spares);
+        if !spares {
             return step();
         }
         // Each change makes SQLite prepare its statements anew, this one too.
@@ -88,7 +100,7 @@ impl Connection {
 
     /// Of a DROP, `changes()` counts the rows of its own table. More are written also by a key to that table itself, and by modules.
     fn has_cascaded(&self, facts: Facts, written: u64) -> rusqlite::Result<bool> {
-        Ok(!self.rebuild.spares_references.get()
+        Ok(!self.rebuild.has_spared.get()
             && self.drops_with_actions(facts)?
             && written > self.inner.changes()
             && self.internally(|sqlite| sqlite.query_row(DANGLES, [], |row| row.get(0)))?)

@@ -127,7 +127,11 @@ impl Connection {
         let is_late = began >= budget.deadline() && !facts.may_be_late() && self.watch.is_over();
         let stepped = match is_late {
             true => Err(failure(rusqlite::ffi::SQLITE_INTERRUPT)),
-            false => self.sparing_references(facts, || self.step_current(statement, wanted, budget)),
+            false => self.targets(statement, facts).and_then(|targets| {
+                let step = || self.step_current(statement, wanted, budget);
+                let step = || self.sparing_references(facts, targets.dropped.as_deref(), step);
+                self.guarding_shadow_tables(&targets, step)
+            }),
         };
         if facts.compares_polygons {
             self.set_value_bytes(value_bytes);

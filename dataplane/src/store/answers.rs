@@ -28,13 +28,17 @@ enum Doubt {
     /// SlateDB would take it for an object that is there, find none, and try again without a pause.
     #[error("another write of the object is under way")]
     Undecided,
+    /// MinIO answers so when a completion is repeated after its reply was lost, and any store does after a
+    /// lifecycle rule has aborted the upload. As "not found" it would be taken for a lost object.
+    #[error("the store no longer knows this multipart upload")]
+    UploadGone,
 }
 
 impl From<Doubt> for HttpError {
     fn from(doubt: Doubt) -> HttpError {
         let kind = match doubt {
             // Not sent again.
-            Doubt::NoBucket => HttpErrorKind::Unknown,
+            Doubt::NoBucket | Doubt::UploadGone => HttpErrorKind::Unknown,
             // Sent again where that is safe.
             Doubt::Foreign => HttpErrorKind::Interrupted,
             Doubt::Undecided => HttpErrorKind::Request,
@@ -115,7 +119,8 @@ impl Asked {
         };
         match (status, self) {
             (StatusCode::NOT_FOUND, _) => match (code(headers, body), self) {
-                (Some("NoSuchKey" | "NoSuchUpload" | "BlobNotFound"), _) | (None, Asked::Head) => Ok(()),
+                (Some("NoSuchKey" | "BlobNotFound"), _) | (None, Asked::Head) => Ok(()),
+                (Some("NoSuchUpload"), _) => Err(Doubt::UploadGone),
                 (Some("NoSuchBucket" | "ContainerNotFound"), _) => Err(Doubt::NoBucket),
                 _ => Err(Doubt::Foreign),
             },
@@ -146,7 +151,7 @@ fn code<'a>(headers: &'a HeaderMap, body: &'a str) -> Option<&'a str> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use Doubt::{Foreign, NoBucket, Undecided};
+    use Doubt::{Foreign, NoBucket, Undecided, UploadGone};
 
     /// `answer` is a status, and a header or a body.
     fn doubt(request: &str, answer: &str) -> Option<Doubt> {
@@ -175,6 +180,11 @@ mod tests {
                 Some(NoBucket),
             ),
             ("GET /b/o", "404 page not found", Some(Foreign)),
+            (
+                "POST /b/o?uploadId=1",
+                "404 <Error><Code>NoSuchUpload</Code></Error>",
+                Some(UploadGone),
+            ),
             (
                 "GET /b/o",
                 "200 content-type: text/html; charset=utf-8",

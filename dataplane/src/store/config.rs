@@ -29,7 +29,7 @@ pub struct Config {
     pub url: Url,
     /// Another server than the provider's own, as `http(s)://host:port`, without the bucket.
     pub endpoint: Option<String>,
-    /// S3's region. `us-east-1` where nothing names one: other servers of that protocol do not care.
+    /// S3's region. Without it `AWS_REGION` counts, and then `us-east-1`, which other S3 servers accept.
     pub region: Option<String>,
     /// S3: the bucket in the path and not in the host name, as most other servers want it.
     pub path_style: bool,
@@ -219,7 +219,7 @@ impl Config {
                 path: path.clone(),
                 source,
             };
-            let pem = std::fs::read(path).map_err(|error| failed(error.into()))?;
+            let pem = crate::certificates::read_pem(path).map_err(|error| failed(error.into()))?;
             let certificates = Certificate::from_pem_bundle(&pem).map_err(|error| failed(error.into()))?;
             if certificates.is_empty() {
                 return Err(failed("it has no certificate in PEM".into()));
@@ -273,9 +273,31 @@ fn open_directory(config: &Config) -> Result<Arc<dyn ObjectStore>, ConfigError> 
 fn open_s3(config: &Config) -> Result<Arc<dyn ObjectStore>, ConfigError> {
     let given = match config.credentials {
         Credentials::Environment => AmazonS3Builder::from_env(),
-        _ => AmazonS3Builder::new().with_region("us-east-1"),
+        _ => AmazonS3Builder::new().with_region(region_beside(&config.credentials, |name| {
+            std::env::var(name).ok()
+        })?),
     };
     open_s3_over(given, config)
+}
+
+/// The region for credentials that do not come from the environment: a file beside them, or a `variable`.
+pub(super) fn region_beside(
+    credentials: &Credentials,
+    variable: impl Fn(&str) -> Option<String>,
+) -> Result<String, ConfigError> {
+    const NAMES: [&str; 2] = ["AWS_REGION", "AWS_DEFAULT_REGION"];
+    let mut found = Vec::new();
+    if let Credentials::Directory(directory) = credentials {
+        for name in NAMES {
+            found.extend(credentials::read_optional(directory, name)?);
+        }
+    }
+    found.extend(NAMES.into_iter().filter_map(variable));
+    let region = found.into_iter().find(|region| !region.is_empty());
+    Ok(credentials::one_line(
+        NAMES[0],
+        region.unwrap_or_else(|| "us-east-1".to_owned()),
+    )?)
 }
 
 /// `config` counts for more than what is `given` by the environment.
@@ -303,10 +325,19 @@ pub(super) fn open_s3_over(
     // `AWS_ENDPOINT_URL_S3` goes before `AWS_ENDPOINT_URL`, also in the builder.
     let keys = [AmazonS3ConfigKey::S3Endpoint, AmazonS3ConfigKey::Endpoint];
     let of_environment = keys.iter().find_map(|key| builder.get_config_value(key));
-    builder = match config.endpoint.clone().or(of_environment) {
-        None => builder.with_virtual_hosted_style_request(!config.path_style),
+    // A wildcard certificate covers one label, so a bucket with a dot cannot be part of an HTTPS host name.
+    let (bucket, server) = (
+        config.host("the bucket")?,
+        config.endpoint.clone().or(of_environment),
+    );
+    let is_plain = server
+        .as_ref()
+        .is_some_and(|server| server.starts_with("http://"));
+    let in_host = !config.path_style && (is_plain || !bucket.contains('.'));
+    builder = match server {
+        None => builder.with_virtual_hosted_style_request(in_host),
         Some(server) => {
-            let hosted = virtual_host(&server, config.host("the bucket")?).filter(|_| !config.path_style);
+            let hosted = virtual_host(&server, bucket).filter(|_| in_host);
             builder
                 .with_virtual_hosted_style_request(hosted.is_some())
                 .with_config(AmazonS3ConfigKey::S3Endpoint, hosted.unwrap_or(server))

@@ -213,13 +213,13 @@ fn stamp(directory: &Path) -> Result<Stamp, CredentialsError> {
 
 fn read(directory: &Path, name: &str) -> Result<String, CredentialsError> {
     let path = directory.join(name);
-    match std::fs::read_to_string(&path) {
+    match orion_api::text::read(&path) {
         Ok(text) => Ok(text.trim().to_owned()),
         Err(source) => Err(CredentialsError::File { path, source }),
     }
 }
 
-fn read_optional(directory: &Path, name: &str) -> Result<Option<String>, CredentialsError> {
+pub(super) fn read_optional(directory: &Path, name: &str) -> Result<Option<String>, CredentialsError> {
     match read(directory, name) {
         Ok(text) => Ok(Some(text)),
         Err(CredentialsError::File { source, .. }) if source.kind() == io::ErrorKind::NotFound => Ok(None),

@@ -21,7 +21,7 @@ pub(crate) struct Garbled {
     pub(crate) next: Mutex<Vec<Path>>,
     /// Conditions of writes get lost.
     pub(crate) overwrites: bool,
-    /// Writes of objects of this name fail.
+    /// Writes of objects with this name or this extension fail.
     pub(crate) refuses: Option<String>,
     /// Reads of these wait, each with a receiver.
     pub(crate) held: watch::Sender<Vec<Path>>,
@@ -55,7 +55,7 @@ impl fmt::Display for Garbled {
 #[async_trait]
 impl ObjectStore for Garbled {
     async fn put_opts(&self, path: &Path, payload: PutPayload, options: PutOptions) -> Result<PutResult> {
-        if path.filename() == self.refuses.as_deref() {
+        if self.refuses.is_some() && [path.filename(), path.extension()].contains(&self.refuses.as_deref()) {
             let (path, source) = (path.to_string(), "refused".into());
             return Err(object_store::Error::PermissionDenied { path, source });
         }

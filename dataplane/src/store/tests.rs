@@ -286,6 +286,34 @@ async fn the_bucket_is_named_in_the_host_or_in_the_path() {
 }
 
 #[test]
+fn a_bucket_with_a_dot_is_named_in_the_path() {
+    let mut config = with_keys("s3://backups.example/prefix");
+    config.region = Some("eu-west-1".to_owned());
+    for (endpoint, expected) in [
+        (None, "https://s3.eu-west-1.amazonaws.com/backups.example"),
+        (Some("https://own.test"), "https://own.test/backups.example"),
+    ] {
+        config.endpoint = endpoint.map(str::to_owned);
+        let opened = config::open_s3_over(Default::default(), &config).expect("it opens");
+        assert!(format!("{opened:?}").contains(expected), "{opened:?}");
+    }
+}
+
+#[test]
+fn credentials_from_files_take_the_region_of_a_file_or_of_the_environment() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let credentials = Credentials::Directory(dir.path().to_owned());
+    let region = |variable: Option<&str>| {
+        let variable = |name: &str| variable.filter(|_| name == "AWS_REGION").map(str::to_owned);
+        config::region_beside(&credentials, variable).expect("a region")
+    };
+    assert_eq!(region(None), "us-east-1");
+    assert_eq!(region(Some("eu-west-1")), "eu-west-1");
+    std::fs::write(dir.path().join("AWS_REGION"), "eu-north-1\n").expect("written");
+    assert_eq!(region(Some("eu-west-1")), "eu-north-1");
+}
+
+#[test]
 fn an_endpoint_of_the_environment_gets_the_bucket_and_yields_to_the_configured_one() {
     use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey};
     let mut config = with_keys("s3://bucket/prefix");

@@ -19,6 +19,7 @@ mod commands;
 mod disks;
 mod ground;
 mod groups;
+mod imports;
 mod laggards;
 mod large;
 mod laws;

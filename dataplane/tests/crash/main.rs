@@ -18,7 +18,9 @@
 #[allow(dead_code, reason = "shared with other tests")]
 mod away;
 mod full;
+mod imports;
 mod manifests;
+mod names;
 mod oracle;
 mod panics;
 mod parts;

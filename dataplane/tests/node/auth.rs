@@ -7,7 +7,8 @@ use orion::auth::{Claims, SigningKey};
 use orion::config::{Config, Overrides};
 use orion_api::Kind;
 use orion_api::admin::{ChangeDatabase, CreateDatabase, ListDatabases, TOKEN_KEYS_MAX, TokenKeys};
-use orion_api::client::Client;
+use orion_api::client::{Client, SqlOptions};
+use orion_api::hrana::Statement;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
@@ -295,5 +296,46 @@ async fn keys_that_are_none_or_too_many_are_refused_and_nothing_is_changed() {
     }
     let there = running.client.get_database(&made.name).await.expect("there");
     assert_eq!((there.limits, there.token_keys), (made.limits, made.token_keys));
+    running.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_request_without_a_name_goes_to_the_only_database_of_its_token() {
+    let (dir, key) = (
+        tempfile::tempdir().expect("a folder"),
+        SigningKey::generate().expect("a key"),
+    );
+    let keys = format!("public_keys: [{}]", key.public().to_base64());
+    let auth = format!("auth:\n  {keys}\n  tokens: [{{token: one-that-stays-good, admin: true}}]\n");
+    let running = Running::start(config(dir.path(), &auth)).await.expect("starts");
+    let admin = Client::new(&running.url(), Some("one-that-stays-good")).expect("a client");
+    let wish = CreateDatabase::named("app".parse().expect("a name"));
+    let id = admin.create_database(&wish).await.expect("created").id;
+    let options = SqlOptions::default();
+    let run_as = async |database: String, sql: &str| {
+        let claims = Claims {
+            id: Some(database),
+            ..Claims::default()
+        };
+        let client = Client::new(&running.url(), Some(&claims.sign(&key).expect("JSON")));
+        client
+            .expect("a client")
+            .execute(Statement::new(sql), &options)
+            .await
+    };
+    run_as("app".to_owned(), "CREATE TABLE t (v)")
+        .await
+        .expect("by its name");
+    run_as(id.to_string(), "INSERT INTO t VALUES (1)")
+        .await
+        .expect("by its id");
+    run_as("gone".to_owned(), "SELECT 1")
+        .await
+        .expect_err("there is no such database");
+    let read = admin
+        .with_database("app")
+        .execute(Statement::new("SELECT * FROM t"), &options)
+        .await;
+    assert_eq!(read.expect("it serves").rows.len(), 1);
     running.stop().await;
 }

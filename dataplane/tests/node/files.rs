@@ -27,7 +27,7 @@ const CONTENT: &str = "
     INSERT INTO \"odd \"\" name\" (rowid, v) VALUES (5, zeroblob(3000000)), (9, x'00ff'), (11, 1.5), (12, 'it''s'), (13, NULL);
 ";
 
-async fn orion_db(running: &Running, arguments: &[&str], file: &Path) -> Output {
+pub async fn orion_db(running: &Running, arguments: &[&str], file: &Path) -> Output {
     let mut command = Command::new(env!("CARGO_BIN_EXE_orion"));
     command
         .args(["db", "--url", &running.url()])
@@ -36,12 +36,12 @@ async fn orion_db(running: &Running, arguments: &[&str], file: &Path) -> Output 
     output_of(command).await
 }
 
-fn assert_done(ended: &Output) {
+pub fn assert_done(ended: &Output) {
     let said = String::from_utf8_lossy(&ended.stderr);
     assert!(ended.status.success(), "{said}");
 }
 
-fn assert_refused(ended: &Output, why: &str) {
+pub fn assert_refused(ended: &Output, why: &str) {
     let said = String::from_utf8_lossy(&ended.stderr);
     assert!(!ended.status.success() && said.contains(why), "{said}");
 }
@@ -185,7 +185,7 @@ async fn a_file_in_the_default_mode_is_copied_to_the_last_byte() {
              SELECT randomblob(16), randomblob(16) FROM n",
     );
     filled.expect("filled");
-    let small = ["import", "shop", "--transaction-bytes", "1000000"];
+    let small = ["import", "shop", "--as-sql", "--transaction-bytes", "1000000"];
     let imported = orion_db(&running, &small, &source).await;
     assert_done(&imported);
     let exported = orion_db(&running, &["export", "shop"], &copy).await;
@@ -216,7 +216,7 @@ async fn rows_that_are_larger_than_a_request_as_sql_are_imported() {
          INSERT INTO t VALUES (printf('%.*c', 6000000, char(1)), x'', NULL)",
     );
     filled.expect("filled");
-    assert_done(&orion_db(&running, &["import", "shop"], &source).await);
+    assert_done(&orion_db(&running, &["import", "shop", "--as-sql"], &source).await);
     assert_done(&orion_db(&running, &["export", "shop"], &copy).await);
     let after = Connection::open(&copy).expect("a file");
     assert_eq!(shown(&after, "SELECT name FROM sqlite_schema").len(), 1);
@@ -228,7 +228,7 @@ async fn rows_that_are_larger_than_a_request_as_sql_are_imported() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_cannot_be_copied_is_said() {
+async fn what_cannot_be_copied_as_sql_is_said_and_arrives_page_for_page() {
     let dir = tempfile::tempdir().expect("a folder");
     let running = Running::start(config(dir.path(), "")).await.expect("starts");
     for (number, (content, said)) in [
@@ -273,17 +273,76 @@ async fn what_cannot_be_copied_is_said() {
         let file = dir.path().join(format!("{number}.db"));
         let made = Connection::open(&file).expect("a file").execute_batch(content);
         made.expect("filled");
-        let refused = orion_db(&running, &["import", "shop"], &file).await;
+        let refused = orion_db(&running, &["import", "shop", "--as-sql"], &file).await;
         assert_refused(&refused, said);
+        running.run("shop", "SELECT 1").await.expect_err("nothing stays");
+        assert_arrives_page_for_page(&running, &format!("pages-{number}"), &file).await;
     }
-    assert!(
+    running.stop().await;
+}
+
+/// Imports and exports a file, and compares all bytes after SQLite's header.
+async fn assert_arrives_page_for_page(running: &Running, name: &str, file: &Path) {
+    let copy = file.with_extension("copy");
+    assert_done(&orion_db(running, &["import", name], file).await);
+    assert_done(&orion_db(running, &["export", name], &copy).await);
+    let [before, after] = [file, &copy].map(|path| std::fs::read(path).expect("read"));
+    assert!(before[100..] == after[100..], "{name} differs");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn imported_databases_of_every_layout_take_writes_and_survive_a_restart() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let running = Running::start(config(dir.path(), "")).await.expect("starts");
+    let layouts = [
+        "page_size=512",
+        "page_size=65536",
+        "auto_vacuum=FULL",
+        "journal_mode=WAL",
+        "encoding='UTF-16'",
+    ];
+    let rows = "CREATE TABLE t (v); INSERT INTO t WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n \
+                LIMIT 3000) SELECT 'é' || hex(randomblob(500)) FROM n; DELETE FROM t WHERE rowid > 2000";
+    for (number, layout) in layouts.iter().enumerate() {
+        let (name, file) = (format!("db{number}"), dir.path().join(format!("{number}.db")));
+        let made =
+            Connection::open(&file).and_then(|file| file.execute_batch(&format!("PRAGMA {layout}; {rows}")));
+        made.expect("filled");
+        match layout.contains("UTF-16") {
+            true => assert_done(&orion_db(&running, &["import", &name], &file).await),
+            false => assert_arrives_page_for_page(&running, &name, &file).await,
+        }
         running
-            .client
-            .all_databases(false)
+            .run(&name, "DELETE FROM t WHERE rowid <= 500")
             .await
-            .expect("listed")
-            .is_empty()
+            .expect(layout);
+    }
+    running.stop().await;
+    let running = Running::start(config(dir.path(), "")).await.expect("starts");
+    for (number, layout) in layouts.iter().enumerate() {
+        let sql = "SELECT count(*) || (SELECT * FROM pragma_integrity_check) FROM t WHERE v LIKE 'é%'";
+        let found = running.run(&format!("db{number}"), sql).await.expect(layout);
+        assert_eq!(found, [[orion_api::Value::Text("1500ok".to_owned())]], "{layout}");
+    }
+    running.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_file_with_a_damaged_page_leaves_no_database() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let running = Running::start(config(dir.path(), "")).await.expect("starts");
+    let file = dir.path().join("damaged.db");
+    let made = Connection::open(&file).and_then(|file| file.execute_batch("CREATE TABLE t AS SELECT 1"));
+    made.expect("filled");
+    let mut bytes = std::fs::read(&file).expect("read");
+    bytes[4096..].fill(0xff);
+    std::fs::write(&file, bytes).expect("damaged");
+    assert_refused(
+        &orion_db(&running, &["import", "shop"], &file).await,
+        "the file is damaged",
     );
+    assert_eq!(running.client.all_databases(true).await.expect("listed"), []);
+    running.create("shop").await;
     running.stop().await;
 }
 
@@ -316,7 +375,9 @@ async fn rows_that_a_damaged_index_lacks_are_imported() {
         .expect("a file")
         .execute_batch(content)
         .expect("filled");
-    assert_done(&orion_db(&running, &["import", "shop"], &source).await);
+    let refused = orion_db(&running, &["import", "shop"], &source).await;
+    assert_refused(&refused, "--as-sql");
+    assert_done(&orion_db(&running, &["import", "shop", "--as-sql"], &source).await);
     assert_done(&orion_db(&running, &["export", "shop"], &copy).await);
     let after = Connection::open(&copy).expect("a file");
     assert_eq!(shown(&after, "SELECT a FROM t"), ["Integer(1)", "Integer(2)"]);
@@ -376,7 +437,10 @@ async fn an_import_writes_into_no_later_database_of_its_name() {
         running.create("shop").await;
         drop(locked);
     };
-    let (ended, ()) = tokio::join!(orion_db(&running, &["import", "shop"], &file), makes_anew);
+    let (ended, ()) = tokio::join!(
+        orion_db(&running, &["import", "shop", "--as-sql"], &file),
+        makes_anew
+    );
     assert_refused(&ended, "was kept");
     running
         .run("shop", "CREATE TABLE t (v)")
@@ -404,7 +468,7 @@ async fn interrupt_an_import(hangup: &str, signals: &[Signal], ended_by: &str) {
         .expect("the import cannot end before the signal");
     let import = Command::new("env")
         .args([hangup, env!("CARGO_BIN_EXE_orion")])
-        .args(["db", "--url", &running.url(), "import", "shop"])
+        .args(["db", "--url", &running.url(), "import", "shop", "--as-sql"])
         .arg(&file)
         .stderr(Stdio::piped())
         .spawn()

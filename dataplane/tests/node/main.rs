@@ -24,6 +24,7 @@ mod flips;
 mod formats;
 mod fuzz;
 mod idle;
+mod loading;
 mod manifest_moves;
 mod manifests;
 mod moves;

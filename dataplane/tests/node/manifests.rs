@@ -257,7 +257,7 @@ async fn the_wish_for_other_tokens_says_who_makes_them_here() {
 }
 
 /// One that expects this text there.
-fn with_script(name: &str, url: &str, text: &str) -> Value {
+pub fn with_script(name: &str, url: &str, text: &str) -> Value {
     let sum: String = Sha256::digest(text)
         .iter()
         .map(|byte| format!("{byte:02x}"))
@@ -266,7 +266,7 @@ fn with_script(name: &str, url: &str, text: &str) -> Value {
 }
 
 /// Serves these texts until the test is over, and says where.
-async fn files(texts: &'static [(&'static str, &'static str)]) -> String {
+pub async fn files(texts: &'static [(&'static str, &'static str)]) -> String {
     let mut routes = axum::Router::new();
     for (path, text) in texts {
         routes = routes.route(path, get(async || *text));

@@ -35,7 +35,7 @@ mod wishes;
 pub use adoption::{claims, is_adopted, is_made_for, recorded_id};
 pub use attempt::{AfterCancel, next_attempt};
 pub use drain::{SettingsPlan, drain_finding, plan_settings};
-pub use dump::is_needed_of_dump;
+pub use dump::{DumpOpening, DumpShape, DumpTranslator, escape_bytes, is_dump_of_sqlite3};
 pub use finding::{Finding, shortened, timed};
 pub use limits::{note_limits, shown_size};
 pub use load::{Load, refused_script, script_of};

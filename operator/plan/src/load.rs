@@ -5,7 +5,7 @@
 //! idempotency key, by which a node answers a repetition as the first time, for a day.
 
 use crate::SourceSeen;
-use crate::script::{NOT_EMPTY, as_one_transaction};
+use crate::script::{NOT_EMPTY, as_one_transaction, decode};
 use aws_lc_rs::digest::{SHA256, digest};
 use orion_api::hrana::{Outcome, PipelineRequest, Request, Response};
 use orion_api::{Code, Kind, Version};
@@ -38,7 +38,7 @@ impl Load {
                 return Err(format!("{what} has another checksum than sqlDump.sha256 says"));
             }
         }
-        let text = String::from_utf8(bytes).map_err(|_| format!("{what} is not UTF-8"))?;
+        let text = decode(&bytes).map_err(|why| format!("{what} cannot be read: {why}"))?;
         let text = as_one_transaction(&text).map_err(|why| format!("the script cannot be run: {why}"))?;
         let sequence = Request::Sequence {
             sql: Some(text),

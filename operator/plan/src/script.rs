@@ -5,7 +5,8 @@
 //!
 //! INVARIANT: it runs in an empty database only, whenever and however often it is sent. Tested by `a_script_runs_in_an_empty_database_only`.
 
-use crate::is_needed_of_dump;
+use crate::{DumpOpening, DumpShape, DumpTranslator, escape_bytes, is_dump_of_sqlite3};
+use orion_api::text;
 use std::ops::Range;
 
 /// More than a script within the limits of its size has, unless it is made to fill the operator's memory.
@@ -17,18 +18,42 @@ const IS_EMPTY: &str = "SELECT json('') FROM sqlite_schema LIMIT 1";
 /// What SQLite says of that.
 pub(crate) const NOT_EMPTY: &str = "malformed JSON";
 
+/// The text of a script file, or why it has none.
+pub(crate) fn decode(bytes: &[u8]) -> Result<String, String> {
+    let mut bytes = text::transcode(bytes).map_err(|error| error.to_string())?;
+    if is_dump_of_sqlite3(&bytes) {
+        return Ok(escape_bytes(&bytes));
+    }
+    if bytes.contains(&0) {
+        return Err("it has a zero byte, where SQLite stops reading".to_owned());
+    }
+    if !text::has_cr_line_ends(&bytes) {
+        // A CR before an LF may be part of a string, and must stay.
+        match String::from_utf8(bytes) {
+            Ok(script) => return Ok(script),
+            Err(error) => bytes = error.into_bytes(),
+        }
+    }
+    text::decode(&bytes).map_err(|error| error.to_string())
+}
+
 /// The statements of `script` in one transaction, or why they cannot be.
 ///
 /// A dump of `sqlite3` has one around all, and switches foreign keys off before it, because a row may come before the one that it
-/// refers to. Other scripts have none.
+/// refers to. The dumps of Python and D1 get that pragma here.
 pub(crate) fn as_one_transaction(script: &str) -> Result<String, &'static str> {
-    if script.contains('\0') {
-        return Err("it has a zero byte, where SQLite stops reading");
-    }
     let mut body = statements(script).ok_or("it has more than a million statements")?;
     // Behind all else it is for the next use of a connection that has none.
     while body.last().is_some_and(|sql| is_pragma(sql, "FOREIGN_KEYS")) {
         body.pop();
+    }
+    let is_dump = body.split_first().is_some_and(|(first, rest)| {
+        let mut shape = DumpShape::default();
+        let belongs = |sql: &&str| shape.admits(sql) || first_word(sql) == "COMMIT";
+        DumpOpening::of(first).is_some() && rest.iter().all(belongs)
+    });
+    if is_dump {
+        body.insert(0, "PRAGMA foreign_keys=OFF");
     }
     let many = body.iter().take_while(|sql| first_word(sql) == "PRAGMA").count();
     let pragmas = body.drain(..many);
@@ -43,7 +68,7 @@ pub(crate) fn as_one_transaction(script: &str) -> Result<String, &'static str> {
             _ => return Err("it begins a transaction that its last statement does not commit"),
         }
     }
-    let mut needed = Vec::new();
+    let (mut needed, mut translator) = (Vec::new(), DumpTranslator::default());
     for sql in inside.into_iter().chain(body) {
         if is_pragma(sql, "FOREIGN_KEYS") {
             return Err("PRAGMA foreign_keys does nothing within a transaction; put it before all else");
@@ -58,10 +83,11 @@ pub(crate) fn as_one_transaction(script: &str) -> Result<String, &'static str> {
                 "it has more than one transaction; leave BEGIN and COMMIT out, or put one pair around all of it",
             );
         }
-        needed.extend(is_needed_of_dump(sql)?.then_some(sql));
+        needed.extend(translator.translate(sql.to_owned())?);
     }
+    needed.extend(translator.finish());
     let begin = before.into_iter().chain(["BEGIN", IS_EMPTY]);
-    let all = begin.chain(needed).chain(["COMMIT"]);
+    let all = begin.chain(needed.iter().map(String::as_str)).chain(["COMMIT"]);
     Ok(all.map(|sql| format!("{sql}\n;\n")).collect())
 }
 
@@ -89,9 +115,25 @@ fn words(sql: &str) -> impl Iterator<Item = String> {
     })
 }
 
+/// The text of each token but semicolons. A quoted one keeps its quotes, and its doubled ones.
+pub(crate) fn lexemes(sql: &str) -> impl Iterator<Item = &str> {
+    let mut tokens = tokens(sql).filter(|(_, token)| !matches!(token, Token::Semicolon));
+    std::iter::from_fn(move || {
+        let (mut at, _) = tokens.next()?;
+        let quote = sql[at.clone()]
+            .chars()
+            .next()
+            .filter(|first| "'\"`".contains(*first));
+        while quote.is_some_and(|quote| sql[at.end..].starts_with(quote)) {
+            at.end = tokens.next()?.0.end;
+        }
+        Some(&sql[at])
+    })
+}
+
 /// Statements without their semicolons. One that makes a trigger ends with the semicolon after `; END`, as for sqlite3_complete().
 /// None: there are more than a script has.
-fn statements(script: &str) -> Option<Vec<&str>> {
+pub(crate) fn statements(script: &str) -> Option<Vec<&str>> {
     // A comment at the end, perhaps one that is not closed, is left out.
     let (mut all, mut open) = (Vec::new(), None::<Range<usize>>);
     // Whether the last tokens were a semicolon, or that and END, within what makes a trigger.
@@ -217,11 +259,52 @@ mod tests {
 
     #[test]
     fn what_a_dump_says_of_sqlites_own_tables_is_left_out() {
-        let dump = "BEGIN;\nPRAGMA writable_schema=ON;\nCREATE TABLE IF NOT EXISTS sqlite_sequence(name,seq);\nDELETE FROM sqlite_sequence;\nCOMMIT;";
-        assert_eq!(
-            taken(dump),
-            ["BEGIN", IS_EMPTY, "DELETE FROM sqlite_sequence", "COMMIT"]
+        let table = "CREATE TABLE t(i INTEGER PRIMARY KEY AUTOINCREMENT)";
+        let dump = format!(
+            "BEGIN; {table}; PRAGMA writable_schema=ON; CREATE TABLE IF NOT EXISTS sqlite_sequence(name,seq); \
+             DELETE FROM sqlite_sequence; COMMIT;"
         );
+        assert_eq!(
+            taken(&dump),
+            ["BEGIN", IS_EMPTY, table, "DELETE FROM sqlite_sequence", "COMMIT"]
+        );
+    }
+
+    #[test]
+    fn only_dumps_load_without_foreign_keys() {
+        let tables = "CREATE TABLE c (p REFERENCES p); INSERT INTO c VALUES (1)";
+        for (script, is_dump) in [
+            (format!("BEGIN TRANSACTION; {tables}; COMMIT;"), true),
+            (format!("PRAGMA defer_foreign_keys=TRUE; {tables}"), true),
+            (
+                format!("BEGIN TRANSACTION; {tables}; DELETE FROM p; COMMIT;"),
+                false,
+            ),
+            (tables.to_owned(), false),
+        ] {
+            assert_eq!(
+                taken(&script)[0] == "PRAGMA foreign_keys=OFF",
+                is_dump,
+                "{script}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_script_file_is_decoded_or_refused_with_the_cause() {
+        let decoded = |bytes: &[u8]| decode(bytes).map(|script| taken(&script).join(";"));
+        let plain = decoded(b"SELECT 1");
+        assert_eq!(decoded(b"-- a comment\rSELECT 1;\r"), plain);
+        assert_eq!(decoded(b"\xff\xfeS\0E\0L\0E\0C\0T\0 \x001\0"), plain);
+        assert!(
+            decoded(b"\nSELECT 'caf\xe9'")
+                .expect_err("Latin-1")
+                .contains("line 2 is not UTF-8")
+        );
+        let dump =
+            b"PRAGMA foreign_keys=OFF;\nBEGIN TRANSACTION;\nINSERT INTO t VALUES('a','''\xe9');\nCOMMIT;";
+        let loaded = decoded(dump).expect("a dump");
+        assert!(loaded.contains("VALUES('a',CAST(X'27E9' AS TEXT))"), "{loaded}");
     }
 
     #[test]

@@ -3,6 +3,7 @@
 //! idempotent and answers with the object. Fields are only ever added; readers ignore what they do not know.
 
 mod database;
+mod import;
 mod metrics;
 mod moves;
 mod object;
@@ -14,6 +15,7 @@ pub use database::{
     ChangeDatabase, CreateDatabase, Database, DatabaseChecksum, DatabaseList, DatabaseState,
     IDEMPOTENCY_KEY_BYTES_MAX, Limits, LimitsChange, ListDatabases, POLICY_FORMAT, Precondition,
 };
+pub use import::{IMPORT_FORMAT, IMPORT_PART_BYTES, Import, ImportPart, ImportPhase, StartImport};
 pub use metrics::{BlobMetrics, IdempotencyMetrics, Metrics, PlacementMetrics, RaftMetrics, StorageMetrics};
 pub use moves::{
     Arrival, ArrivalCheck, CancelOperation, MOVE_FORMAT, MovePhase, MovePlan, Operation, OperationId,

@@ -4,7 +4,8 @@
 //! show it to them. Tested by `only_what_lies_below_an_allowed_url_is_read`.
 
 use super::{Client, Error};
-use http::StatusCode;
+use bytes::Bytes;
+use http::{HeaderMap, Method, StatusCode};
 use std::time::Duration;
 use tokio::sync::{Mutex, MutexGuard};
 use url::{Position, Url};
@@ -48,15 +49,16 @@ impl Downloads {
         let read = async {
             let server = Client::new(&wanted.origin().ascii_serialization(), None)?;
             let server = server.within(DOWNLOAD).taking(FILE_BYTES_MAX);
-            server.text(place).await
+            let url = format!("{}{place}", server.root());
+            server
+                .send(Method::GET, url, HeaderMap::new(), Bytes::new())
+                .await
         };
-        read.await
-            .map(String::into_bytes)
-            .map_err(|error: Error| match error {
-                Error::Refused { status, .. } => DownloadError::Refused(status),
-                Error::Protocol(_) => DownloadError::NoText,
-                _ => DownloadError::Lost,
-            })
+        read.await.map(Vec::from).map_err(|error: Error| match error {
+            Error::Refused { status, .. } => DownloadError::Refused(status),
+            Error::Protocol(_) => DownloadError::NoText,
+            _ => DownloadError::Lost,
+        })
     }
 }
 

@@ -5,6 +5,7 @@
 mod admin;
 mod download;
 mod error;
+mod import;
 mod placement;
 mod relay;
 mod sql;
@@ -225,7 +226,8 @@ impl Client {
         if has_body {
             request
                 .headers_mut()
-                .insert(header::CONTENT_TYPE, HeaderValue::from_static("application/json"));
+                .entry(header::CONTENT_TYPE)
+                .or_insert(HeaderValue::from_static("application/json"));
         }
         if let Some(authorization) = &self.authorization {
             request
@@ -295,8 +297,10 @@ fn connector(url: &url::Url, trust: &Trust) -> Result<HttpsConnector<HttpConnect
 }
 
 fn parsed<T: DeserializeOwned>(reply: &[u8]) -> Result<T, Error> {
-    serde_json::from_slice(reply)
-        .map_err(|error| Error::Protocol(format!("the reply is not as it must be: {error}")))
+    let malformed =
+        |error: &dyn std::error::Error| Error::Protocol(format!("the reply is malformed: {error}"));
+    let text = str::from_utf8(reply).map_err(|error| malformed(&error))?;
+    crate::json::from_str(text).map_err(|error| malformed(&error))
 }
 
 #[cfg(test)]

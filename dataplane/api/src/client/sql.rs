@@ -107,6 +107,19 @@ impl Client {
             .await
     }
 
+    /// Like [`Client::dump`], but only the tables whose names match one of these LIKE patterns.
+    pub async fn dump_tables(
+        &self,
+        patterns: &[String],
+        take: impl FnMut(Bytes) -> std::io::Result<()>,
+    ) -> Result<(), Error> {
+        let query = url::form_urlencoded::Serializer::new(String::new())
+            .extend_pairs(patterns.iter().map(|pattern| ("table", pattern)))
+            .finish();
+        self.download(format!("{}{}/dump?{query}", self.root, self.database), take)
+            .await
+    }
+
     async fn once(&self, request: Request, options: &SqlOptions) -> Result<Response, Error> {
         let pipeline = PipelineRequest {
             baton: None,

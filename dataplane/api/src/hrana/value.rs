@@ -1,10 +1,12 @@
 //! The JSON form of a [`Value`]: `{"type":"integer","value":"1"}`.
 
 use crate::Value;
+use crate::json::NonFinite;
 use base64::Engine;
 use base64::display::Base64Display;
 use base64::engine::{self, DecodePaddingMode, GeneralPurposeConfig};
 use bytes::Bytes;
+use serde::de::value::MapAccessDeserializer;
 use serde::de::{Error as _, MapAccess, Unexpected, Visitor};
 use serde::ser::SerializeMap;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -35,12 +37,14 @@ impl Serialize for Value {
                 map.serialize_entry("type", "integer")?;
                 map.serialize_entry("value", itoa::Buffer::new().format(*number))?;
             }
-            Value::Real(number) if number.is_finite() => {
+            Value::Real(number) if number.is_nan() => map.serialize_entry("type", "null")?,
+            Value::Real(number) => {
                 map.serialize_entry("type", "float")?;
-                map.serialize_entry("value", number)?;
+                match NonFinite::of(*number) {
+                    Some(infinity) => map.serialize_entry("value", &infinity)?,
+                    None => map.serialize_entry("value", number)?,
+                }
             }
-            // `{"type":"float","value":null}` breaks the parsers of most clients.
-            Value::Real(_) => map.serialize_entry("type", "null")?,
             Value::Text(text) => {
                 map.serialize_entry("type", "text")?;
                 map.serialize_entry("value", text)?;
@@ -139,6 +143,7 @@ enum Scalar<'de> {
     Signed(i64),
     Unsigned(u64),
     Float(f64),
+    NonFinite(NonFinite),
     Text(Cow<'de, str>),
 }
 
@@ -149,7 +154,9 @@ impl<'de> Scalar<'de> {
             Scalar::Text(text) => text
                 .parse()
                 .map(Value::Integer)
-                .map_err(|_| E::invalid_value(Unexpected::Str(&text), expected)),
+                .ok()
+                .or_else(|| large_number(&text))
+                .ok_or_else(|| E::invalid_value(Unexpected::Str(&text), expected)),
             Scalar::Signed(number) => Ok(Value::Integer(number)),
             Scalar::Unsigned(number) => i64::try_from(number)
                 .map(Value::Integer)
@@ -163,7 +170,8 @@ impl<'de> Scalar<'de> {
             Scalar::Float(number) => Ok(Value::Real(number)),
             Scalar::Signed(number) => Ok(Value::Real(number as f64)),
             Scalar::Unsigned(number) => Ok(Value::Real(number as f64)),
-            // What JavaScript makes of NaN and the infinities.
+            Scalar::NonFinite(number) => Ok(number.into()),
+            // Clients written in Rust send this for NaN and for both infinities.
             Scalar::Null => Ok(Value::Null),
             Scalar::Text(text) => Err(E::invalid_type(Unexpected::Str(&text), &"a number")),
         }
@@ -182,9 +190,18 @@ impl<'de> Scalar<'de> {
             Scalar::Signed(number) => Unexpected::Signed(*number),
             Scalar::Unsigned(number) => Unexpected::Unsigned(*number),
             Scalar::Float(number) => Unexpected::Float(*number),
+            Scalar::NonFinite(_) => Unexpected::Other("a number that is not finite"),
             Scalar::Text(text) => Unexpected::Str(text),
         }
     }
+}
+
+/// Some JavaScript clients send every whole number as an integer, such as `1e+21`. On a local file they bind
+/// those beyond 64 bits as floats. An integer whose digits a float would change is refused.
+fn large_number(text: &str) -> Option<Value> {
+    let number = text.parse::<f64>().ok()?;
+    let is_a_float = text.contains('e') || number.to_string() == text;
+    (is_a_float && number.is_finite() && number.abs() >= i64::MAX as f64).then_some(Value::Real(number))
 }
 
 impl<'de> Deserialize<'de> for Scalar<'de> {
@@ -212,6 +229,13 @@ impl<'de> Deserialize<'de> for Scalar<'de> {
 
             fn visit_f64<E>(self, number: f64) -> Result<Scalar<'de>, E> {
                 Ok(Scalar::Float(number))
+            }
+
+            fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<Scalar<'de>, A::Error> {
+                let number = NonFinite::deserialize(MapAccessDeserializer::new(map));
+                number
+                    .map(Scalar::NonFinite)
+                    .map_err(|_| A::Error::invalid_type(Unexpected::Map, &self))
             }
 
             fn visit_borrowed_str<E>(self, text: &'de str) -> Result<Scalar<'de>, E> {

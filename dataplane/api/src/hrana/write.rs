@@ -8,6 +8,7 @@
 use super::value::BASE64;
 use super::{BatchResult, Column, Outcome, Response, StatementResult};
 use crate::Value;
+use crate::json::NonFinite;
 use base64::Engine;
 use serde::Serialize;
 
@@ -87,9 +88,10 @@ impl Writer<'_> {
             Value::Integer(number) => self
                 .raw(r#"{"type":"integer","value":"#)
                 .integer_text(Some(*number)),
-            Value::Real(number) if number.is_finite() => {
-                self.raw(r#"{"type":"float","value":"#).serialized(number)
-            }
+            Value::Real(number) if !number.is_nan() => match NonFinite::of(*number) {
+                Some(infinity) => self.raw(r#"{"type":"float","value":"#).raw(infinity.as_json()),
+                None => self.raw(r#"{"type":"float","value":"#).serialized(number),
+            },
             Value::Null | Value::Real(_) => self.raw(r#"{"type":"null""#),
             Value::Text(text) => self.raw(r#"{"type":"text","value":"#).text(text),
             Value::Blob(bytes) => self.raw(r#"{"type":"blob","base64":"#).base64(bytes),

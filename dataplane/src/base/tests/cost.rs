@@ -198,6 +198,27 @@ async fn a_writer_that_is_closed_writes_nothing() {
     assert_eq!(store.list(&"db".into()).await.expect("listed"), []);
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_writer_that_was_given_up_stops_uploading() {
+    let store = Store::wrap(Arc::new(crate::store::Garbled {
+        refuses: Some("sst".to_owned()),
+        ..crate::store::Garbled::new(Arc::new(InMemory::new()))
+    }));
+    let bases = Bases::new(store.clone(), options());
+    let mut writer = bases.writer(DatabaseId::random(), EPOCH).await.expect("open");
+    writer.put_record(b"key", 0, b"reply").await.expect("in memory");
+    writer
+        .checkpoint(Version(1))
+        .await
+        .expect_err("no table is stored");
+    drop(writer);
+    let uploads = || store.metrics().count(Operation::Put, Area::Compacted).requests;
+    let before = uploads();
+    tokio::time::sleep(Duration::from_secs(3 * 3600)).await;
+    assert_eq!(uploads(), before);
+    assert_eq!(tokio::runtime::Handle::current().metrics().num_alive_tasks(), 0);
+}
+
 #[tokio::test]
 async fn a_dropped_writer_leaves_no_task() {
     let bases = Bases::new(Store::memory(), options());

@@ -7,12 +7,12 @@ use super::{Line, Suite};
 use crate::bench::runtime;
 use anyhow::{Context, bail, ensure};
 use futures::{StreamExt, TryStreamExt, stream};
-use orion_api::DatabaseName;
 use orion_api::admin::{
     ChangePlacement, CreateDatabase, MOVE_FORMAT, OperationId, OperationStatus, StartMove,
 };
 use orion_api::client::{Client, SqlOptions, Started};
 use orion_api::hrana::Statement;
+use orion_api::{Code, DatabaseName};
 use std::cell::Cell;
 use std::time::{Duration, Instant};
 use tokio::time::sleep;
@@ -110,7 +110,13 @@ async fn by_size(home: &Site, other: &Site) -> anyhow::Result<Line> {
         let fill = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 256) \
                     INSERT INTO t (payload) SELECT randomblob(4000) FROM n";
         for _ in 0..mebibytes {
-            execute(&database, fill).await?;
+            // The load outruns the object store, and a refused write has done nothing.
+            while let Err(error) = database
+                .execute(Statement::new(fill), &SqlOptions::default())
+                .await
+            {
+                ensure!(error.code() == Some(Code::Overloaded), error);
+            }
         }
         let mut times = Vec::new();
         for (from, to) in [(home, other), (other, home)].into_iter().cycle().take(MOVES) {

@@ -14,17 +14,17 @@ pub(super) enum LimitName {
 
 #[derive(Debug, clap::Args)]
 pub(super) struct LimitOptions {
-    /// Largest size.
-    #[arg(long)]
+    /// Largest size. Sizes may have a unit, such as 1GiB.
+    #[arg(long, value_parser = crate::config::parse_size)]
     size_bytes: Option<u64>,
     /// Changed pages of one transaction.
-    #[arg(long)]
+    #[arg(long, value_parser = crate::config::parse_size)]
     transaction_bytes: Option<u64>,
     /// Time of all statements of one request.
     #[arg(long)]
     statement_time_ms: Option<u64>,
     /// Result of one request.
-    #[arg(long)]
+    #[arg(long, value_parser = crate::config::parse_size)]
     result_bytes: Option<u64>,
     /// Open streams.
     #[arg(long)]

@@ -69,12 +69,12 @@ enum Command {
         /// Its name.
         name: DatabaseName,
     },
-    /// Make a new database from an SQLite file, which may be in use.
+    /// Create a database from an SQLite file, an SQL dump or a CSV file.
     Import {
         /// The new database's name.
         name: DatabaseName,
-        /// The file.
-        file: PathBuf,
+        #[command(flatten)]
+        source: transfer::Source,
         /// The group to own it.
         #[arg(long)]
         group: Option<GroupName>,
@@ -157,7 +157,10 @@ fn read_policy(text: &str) -> Result<ReadPolicy, String> {
 /// Runs one command.
 pub(super) fn run(options: &Options, out: &mut impl Write) -> anyhow::Result<()> {
     let (runtime, client) = options.remote.connect(options.url.as_deref())?;
-    runtime.block_on(ask(&client, &options.command, options.output, out))
+    let result = runtime.block_on(ask(&client, &options.command, options.output, out));
+    // An import that was interrupted may still be reading its file.
+    runtime.shutdown_background();
+    result
 }
 
 /// By its id: a proxy may send the request again, when the name is another database's.
@@ -209,7 +212,7 @@ async fn ask(client: &Client, command: &Command, format: Format, out: &mut impl 
         }
         Command::Import {
             name,
-            file,
+            source,
             group,
             limits,
         } => {
@@ -218,7 +221,7 @@ async fn ask(client: &Client, command: &Command, format: Format, out: &mut impl 
                 group: group.clone(),
                 ..CreateDatabase::named(name.clone())
             };
-            format.print(&transfer::import(client, wish, file).await?, fields, out)
+            format.print(&transfer::import(client, wish, source).await?, fields, out)
         }
         Command::Export { name, file } => transfer::export(client, name, file).await,
         Command::Checksum { name } => format.print(&client.checksum(name).await?, fields, out),
@@ -235,10 +238,10 @@ async fn ask(client: &Client, command: &Command, format: Format, out: &mut impl 
             with_group,
             reset: _,
         } => {
-            let own = keys.iter().map(|key| public_key(key));
+            let own = keys.iter().map(|key| public_keys(key));
             let change = ChangeDatabase {
                 token_keys: Some(TokenKeys {
-                    own: own.collect::<anyhow::Result<_>>()?,
+                    own: own.collect::<anyhow::Result<Vec<_>>>()?.concat(),
                     with_group: *with_group,
                 }),
                 ..ChangeDatabase::default()
@@ -269,15 +272,15 @@ async fn ask(client: &Client, command: &Command, format: Format, out: &mut impl 
     }
 }
 
-/// A key as it stands, or in a file. Nothing else of the file leaves this machine: it may be the private one.
-fn public_key(text: &str) -> anyhow::Result<String> {
+/// A key as it stands, or the keys of a file. Nothing else of the file leaves this machine: it may be the private one.
+fn public_keys(text: &str) -> anyhow::Result<Vec<String>> {
     if let Ok(key) = PublicKey::parse(text) {
-        return Ok(key.to_base64());
+        return Ok(vec![key.to_base64()]);
     }
-    let file = std::fs::read_to_string(text)
+    let file = orion_api::text::read(text)
         .with_context(|| format!("{text:?} is neither a key nor a file that can be read"))?;
-    let key = PublicKey::parse(&file).with_context(|| {
+    let keys = PublicKey::parse_all(&file).with_context(|| {
         format!("{text:?} has no public key in it; `orion token keys` writes that to a file .pub")
     })?;
-    Ok(key.to_base64())
+    Ok(keys.iter().map(PublicKey::to_base64).collect())
 }

@@ -119,7 +119,7 @@ impl Target {
         let mut trust = Trust::default();
         if let Some(file) = &self.target_ca_cert {
             let context = || format!("--target-ca-cert {}", file.display());
-            let text = std::fs::read_to_string(file).with_context(context)?;
+            let text = orion_api::text::read(file).with_context(context)?;
             trust = Trust::with_pem(text.as_bytes()).with_context(context)?;
             request.target_ca = Some(certificates_in(&text));
         }

@@ -46,9 +46,9 @@ fn of_a_keys_file_only_the_public_key_is_sent() {
         path.to_str().expect("UTF-8").to_owned()
     };
     let pem = file("own.pub", key.public().to_pem());
-    assert_eq!(public_key(&pem).expect("its file"), public);
-    assert_eq!(public_key(&public).expect("as it stands"), public);
-    let private = public_key(&file("own.key", key.to_pem())).expect_err("it is nobody else's business");
+    assert_eq!(public_keys(&pem).expect("its file"), [&*public]);
+    assert_eq!(public_keys(&public).expect("as it stands"), [&*public]);
+    let private = public_keys(&file("own.key", key.to_pem())).expect_err("it is nobody else's business");
     assert!(private.to_string().contains("has no public key"), "{private}");
 }
 

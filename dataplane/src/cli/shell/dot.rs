@@ -1,16 +1,22 @@
 //! Dot commands: the shell's own, never sent as SQL.
 
-use super::render::Mode;
+use super::csv_import::CsvImport;
+use super::render::{Header, Mode};
+use clap::Parser;
+use std::path::PathBuf;
 
 /// What `.help` prints.
 pub(super) const HELP: &str = "\
 .create NAME         create a database
 .databases           list databases
-.dump                print the database as SQL
+.dump [TABLE ...]    print the database as SQL, or the tables that match LIKE patterns
+.headers on|off      print column names in the modes list and csv
 .help                this
+.import FILE TABLE   read a CSV file; options: --separator C, --skip LINES, --encoding NAME
 .metrics             numbers of the node
 .mode [MODE]         table, list, line, csv or json
 .quit                leave (also .exit, Ctrl-D)
+.read FILE           run the SQL and the dot commands of a file
 .schema [TABLE]      print CREATE statements
 .system [VIEW]       groups and nodes, or a view of the _orion database
 .tables              list tables and views
@@ -24,11 +30,14 @@ SQL ends with ;      a line may hold several statements
 pub(super) enum Dot {
     Create(String),
     Databases,
-    Dump,
+    Dump(Vec<String>),
+    Headers(Header),
     Help,
+    Import(CsvImport),
     Metrics,
     Mode(Option<Mode>),
     Quit,
+    Read(PathBuf),
     Schema(Option<String>),
     System(Option<String>),
     Tables,
@@ -40,43 +49,66 @@ pub(super) enum Dot {
 pub(super) fn parse(line: &str) -> Result<Dot, String> {
     let line = line.trim_end_matches(';');
     let (name, rest) = line.split_once(char::is_whitespace).unwrap_or((line, ""));
-    let rest = rest.trim();
-    let quoted = |quote| rest.strip_prefix(quote)?.strip_suffix(quote);
-    let argument = match (
-        quoted('"').or_else(|| quoted('\'')),
-        rest.split_whitespace().nth(1),
-    ) {
-        (Some(whole), _) => Some(whole.to_owned()),
-        (None, Some(extra)) => return Err(format!("{name} does not take {extra:?} too")),
-        (None, None) => (!rest.is_empty()).then(|| rest.to_owned()),
+    let arguments = arguments(rest)?;
+    let argument = match (name, &arguments[..]) {
+        (".dump", _) => {
+            let option = arguments.iter().find(|argument| argument.starts_with("--"));
+            return match option {
+                Some(option) => Err(format!(".dump does not take {option:?}")),
+                None => Ok(Dot::Dump(arguments)),
+            };
+        }
+        (".import", _) => {
+            let import = CsvImport::try_parse_from(arguments).map(Dot::Import);
+            return import.map_err(|error| error.to_string().trim_start_matches("error: ").trim().to_owned());
+        }
+        (_, [_, extra, ..]) => return Err(format!("{name} does not take {extra:?} too")),
+        (_, arguments) => arguments.first().cloned(),
     };
     let needed = |what: &str| argument.clone().ok_or_else(|| format!("{name} needs {what}"));
+    let is_on = || match needed("on or off")?.to_ascii_lowercase().as_str() {
+        "on" | "yes" | "1" => Ok(true),
+        "off" | "no" | "0" => Ok(false),
+        other => Err(format!("{name} needs on or off, not {other:?}")),
+    };
     let dot = match name {
         ".create" => Dot::Create(needed("a name")?),
         ".databases" => Dot::Databases,
-        ".dump" => Dot::Dump,
+        ".headers" | ".header" => Dot::Headers(if is_on()? { Header::On } else { Header::Off }),
         ".help" => Dot::Help,
         ".metrics" => Dot::Metrics,
         ".mode" => Dot::Mode(argument.as_deref().map(mode).transpose()?),
         ".quit" | ".exit" => Dot::Quit,
+        ".read" => Dot::Read(needed("a file")?.into()),
         ".schema" => Dot::Schema(argument.clone()),
         ".system" => Dot::System(argument.clone()),
         ".tables" => Dot::Tables,
-        ".timer" => match needed("on or off")?.as_str() {
-            "on" => Dot::Timer(true),
-            "off" => Dot::Timer(false),
-            other => return Err(format!(".timer needs on or off, not {other:?}")),
-        },
+        ".timer" => Dot::Timer(is_on()?),
         ".use" | ".database" => Dot::Use(needed("a database")?),
         other => return Err(format!("there is no {other:?}; .help lists what there is")),
     };
     let takes_none = matches!(
         dot,
-        Dot::Databases | Dot::Dump | Dot::Help | Dot::Metrics | Dot::Quit | Dot::Tables
+        Dot::Databases | Dot::Help | Dot::Metrics | Dot::Quit | Dot::Tables
     );
     match argument {
         Some(extra) if takes_none => Err(format!("{name} does not take {extra:?}")),
         _ => Ok(dot),
+    }
+}
+
+/// Splits at white space outside of quotes.
+fn arguments(mut rest: &str) -> Result<Vec<String>, String> {
+    let mut all = Vec::new();
+    loop {
+        rest = rest.trim_start();
+        let (argument, after) = match rest.chars().next() {
+            None => return Ok(all),
+            Some(quote @ ('"' | '\'')) => rest[1..].split_once(quote).ok_or("a quote is not closed")?,
+            Some(_) => rest.split_once(char::is_whitespace).unwrap_or((rest, "")),
+        };
+        all.push(argument.to_owned());
+        rest = after;
     }
 }
 
@@ -114,6 +146,9 @@ mod tests {
             "create",
             "databases",
             "dump",
+            "headers",
+            "import",
+            "read",
             "metrics",
             "mode",
             "quit",

@@ -2,22 +2,28 @@
 //! the next line is read; from a script the first error ends it with exit code 1, because what follows was
 //! written for what came before.
 
+mod csv_import;
 mod dot;
+mod dumps;
 mod render;
 mod rows;
 mod session;
 #[cfg(test)]
 mod tests;
 
-use std::io::{BufRead, BufReader, IsTerminal, Read, Write};
-use std::path::PathBuf;
+use std::fs::File;
+use std::io::{IsTerminal, Read, Write};
+use std::path::{Path, PathBuf};
 
+use anyhow::Context;
 use rustyline::DefaultEditor;
 use rustyline::error::ReadlineError;
 
 use super::hint;
+use super::input::Script;
 use super::remote::Remote;
 use render::Mode;
+pub(super) use session::END_OF_A_DAMAGED_DUMP;
 use session::{Flow, Progress, Session};
 
 /// Options of `orion cli`.
@@ -41,34 +47,71 @@ pub(super) fn run(options: &Options, out: &mut impl Write) -> anyhow::Result<()>
     let mut session = Session::new(client, options.mode);
     let stdin = std::io::stdin();
     match &options.execute {
-        Some(sql) => runtime.block_on(script(&mut session, sql.as_bytes(), out)),
+        Some(sql) => runtime.block_on(run_script(&mut session, Script::of_text(sql), out)),
         None if stdin.is_terminal() => converse(&mut session, &runtime, out),
         None => runtime.block_on(script(&mut session, stdin.lock(), out)),
     }
 }
 
-/// Bytes of a script that are read at once.
-const READ_BYTES: usize = 256 << 10;
+/// How deep `.read` may nest. A file that reads itself ends here.
+const READ_DEPTH_MAX: usize = 16;
 
 async fn script(session: &mut Session, input: impl Read, out: &mut impl Write) -> anyhow::Result<()> {
-    let (mut input, mut line) = (BufReader::with_capacity(READ_BYTES, input), Vec::new());
+    run_script(session, Script::new(input).context("standard input")?, out).await
+}
+
+/// Gives the lines of a script to the session. `depth` counts the `.read` commands around it.
+async fn feed(
+    session: &mut Session,
+    mut script: Script<'_>,
+    depth: usize,
+    out: &mut impl Write,
+) -> anyhow::Result<Flow> {
+    while let Some(line) = script.next_line().inspect_err(|_| session.count_line())? {
+        let flow = match session.line(&line, out).await? {
+            Flow::Read(path) => Box::pin(read_file(session, &path, depth + 1, out)).await?,
+            flow => flow,
+        };
+        if flow == Flow::Quit {
+            return Ok(flow);
+        }
+        // No row waits for a line that is not there yet: the transaction would be idle meanwhile.
+        if !script.has_line_ready() {
+            session.send_rows().await?;
+        }
+    }
+    Ok(Flow::GoOn)
+}
+
+/// Carries out `.read`. The file may leave a transaction open, but not a statement.
+async fn read_file(
+    session: &mut Session,
+    path: &Path,
+    depth: usize,
+    out: &mut impl Write,
+) -> anyhow::Result<Flow> {
+    anyhow::ensure!(
+        depth <= READ_DEPTH_MAX,
+        ".read is nested more than {READ_DEPTH_MAX} deep"
+    );
+    let script = File::open(path).and_then(Script::new);
+    let script = script.with_context(|| format!("{} cannot be read", path.display()))?;
+    let outer = session.begin_script();
+    let mut ran = feed(session, script, depth, out).await;
+    ran = match ran {
+        Ok(flow) => session.flush(out).await.map(|()| flow),
+        Err(error) => session.send_rows().await.and(Err(error)),
+    };
+    let line = session.line_number();
+    let restored = session.end_script(outer).await;
+    let flow = ran.with_context(|| format!("{}, line {line}", path.display()))?;
+    restored.map(|()| flow)
+}
+
+async fn run_script(session: &mut Session, script: Script<'_>, out: &mut impl Write) -> anyhow::Result<()> {
     session.begin_script();
     let ran = async {
-        // Not `lines`: a CR before the LF may be part of a text.
-        while input.read_until(b'\n', &mut line)? > 0 {
-            if session
-                .line(line.strip_suffix(b"\n").unwrap_or(&line), out)
-                .await?
-                == Flow::Quit
-            {
-                break;
-            }
-            line.clear();
-            // No row waits for a line that is not there yet: the transaction would be idle meanwhile.
-            if !input.buffer().contains(&b'\n') {
-                session.send_rows().await?;
-            }
-        }
+        feed(session, script, 0, out).await?;
         session.end(out).await
     };
     let mut ran = ran.await;
@@ -106,8 +149,12 @@ async fn script(session: &mut Session, input: impl Read, out: &mut impl Write) -
 async fn entered(session: &mut Session, text: &str, out: &mut impl Write) -> anyhow::Result<Flow> {
     let lines = async {
         for line in text.split('\n') {
-            if session.line(line, out).await? == Flow::Quit {
-                return Ok(Flow::Quit);
+            let flow = match session.line(line, out).await? {
+                Flow::Read(path) => read_file(session, &path, 1, out).await?,
+                flow => flow,
+            };
+            if flow == Flow::Quit {
+                return Ok(flow);
             }
         }
         Ok(Flow::GoOn)
@@ -117,6 +164,7 @@ async fn entered(session: &mut Session, text: &str, out: &mut impl Write) -> any
         _ = tokio::signal::ctrl_c() => None,
     };
     let ended = ended.unwrap_or_else(|| {
+        session.leave_scripts();
         let lost = session.lose_stream();
         anyhow::bail!("interrupted, and a write may be done or not: {lost}")
     });
@@ -155,8 +203,8 @@ fn converse(
             }
         }
         match runtime.block_on(entered(session, &line, out)) {
-            Ok(Flow::GoOn) => {}
             Ok(Flow::Quit) => break,
+            Ok(_) => {}
             Err(error) => writeln!(out, "error: {error:#}{}", hint::of(&error))?,
         }
         out.flush()?;

@@ -6,6 +6,7 @@ use std::io::{self, Write};
 use comfy_table::{Cell, CellAlignment, Table, presets};
 use orion_api::Value;
 use orion_api::hrana::StatementResult;
+use orion_api::json::NonFinite;
 use serde_json::json;
 
 /// Names of up to so many characters are aligned, in the mode with a line for each value.
@@ -27,8 +28,21 @@ pub(super) enum Mode {
     Json,
 }
 
+/// Whether the modes list and csv print the names of the columns first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Header {
+    /// Only csv does.
+    ByMode,
+    On,
+    Off,
+}
+
 /// Writes the rows of `result`.
-pub(super) fn write(result: &StatementResult, mode: Mode, out: &mut impl Write) -> io::Result<()> {
+pub(super) fn write(
+    result: &StatementResult,
+    (mode, header): (Mode, Header),
+    out: &mut impl Write,
+) -> io::Result<()> {
     if result.cols.is_empty() {
         return Ok(());
     }
@@ -39,10 +53,17 @@ pub(super) fn write(result: &StatementResult, mode: Mode, out: &mut impl Write) 
         .collect();
     match mode {
         Mode::Table => writeln!(out, "{}", table(&names, &result.rows)),
-        Mode::List => lines(&result.rows, "|", |text| text, out),
+        Mode::List => {
+            if header == Header::On {
+                writeln!(out, "{}", names.join("|"))?;
+            }
+            lines(&result.rows, "|", |text| text, out)
+        }
         Mode::Csv => {
             let head: Vec<String> = names.iter().map(|name| quoted((*name).to_owned())).collect();
-            write!(out, "{}\r\n", head.join(","))?;
+            if header != Header::Off {
+                write!(out, "{}\r\n", head.join(","))?;
+            }
             result.rows.iter().try_for_each(|row| {
                 let cells: Vec<String> = row.iter().map(csv).collect();
                 write!(out, "{}\r\n", cells.join(","))
@@ -137,7 +158,10 @@ fn object(names: &[&str], row: &[Value]) -> String {
             let value = match value {
                 Value::Null => json!(null),
                 Value::Integer(number) => json!(number),
-                Value::Real(number) => json!(number),
+                Value::Real(number) => match NonFinite::of(*number) {
+                    Some(number) => return format!("{}:{}", json!(name), number.as_json()),
+                    None => json!(number),
+                },
                 other => json!(text(other)),
             };
             format!("{}:{value}", json!(name))
@@ -166,7 +190,7 @@ mod tests {
             ..StatementResult::default()
         };
         let mut out = Vec::new();
-        write(&result, mode, &mut out).expect("memory");
+        write(&result, (mode, Header::ByMode), &mut out).expect("memory");
         String::from_utf8(out).expect("UTF-8")
     }
 
@@ -204,7 +228,7 @@ mod tests {
             ..StatementResult::default()
         };
         let mut out = Vec::new();
-        write(&result, Mode::Line, &mut out).expect("memory");
+        write(&result, (Mode::Line, Header::ByMode), &mut out).expect("memory");
         assert!(out == format!("{name} = 1\n\n").as_bytes());
     }
 
@@ -228,7 +252,7 @@ mod tests {
             ..StatementResult::default()
         };
         let mut out = Vec::new();
-        write(&result, Mode::Json, &mut out).expect("memory");
+        write(&result, (Mode::Json, Header::ByMode), &mut out).expect("memory");
         assert_eq!(out, b"[{\"b\":1,\"a\\\"\":2,\"b\":3}]\n");
     }
 }

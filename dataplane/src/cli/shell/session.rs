@@ -3,16 +3,18 @@
 //! come in, text goes out, and errors are returned.
 
 use std::io::Write;
+use std::path::PathBuf;
 use std::time::Instant;
 
 use orion_api::admin::CreateDatabase;
 use orion_api::client::{Client, Error, Stream};
 use orion_api::hrana::{Outcome, Request, Response, Statement, StatementResult};
 use orion_api::{Code, DatabaseName, Value};
-use orion_plan::is_needed_of_dump;
+use orion_plan::{DumpShape, DumpTranslator};
 
 use super::dot::{self, Dot, HELP};
-use super::render::{self, Mode};
+use super::dumps::Dump;
+use super::render::{self, Header, Mode};
 use super::rows::Rows;
 use crate::cli::db;
 use crate::sql::{Splitter, terminator, words};
@@ -25,12 +27,14 @@ const SCHEMA: &str = "SELECT sql FROM sqlite_schema WHERE sql IS NOT NULL AND (?
     ORDER BY tbl_name, type NOT IN ('table', 'view'), type, name";
 
 /// By SQLite's shell. Run as it is, it would load nothing and succeed.
-const END_OF_A_DAMAGED_DUMP: &str = "ROLLBACK; -- due to errors";
+pub(in crate::cli) const END_OF_A_DAMAGED_DUMP: &str = "ROLLBACK; -- due to errors";
 
 /// Whether to read on.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Flow {
     GoOn,
+    /// Run this file first.
+    Read(PathBuf),
     Quit,
 }
 
@@ -58,11 +62,21 @@ pub(super) struct Session {
     transaction: Transaction,
     pending: Splitter,
     mode: Mode,
+    header: Header,
+    pub(super) dump: Dump,
+    pub(super) dump_shape: DumpShape,
+    translator: DumpTranslator,
     timer: bool,
     progress: Progress,
     /// Of a script; what a person types is sent at once.
     rows: Option<Rows>,
     /// The number of the last line; after an error, of the one that failed.
+    pub(super) line: usize,
+}
+
+/// What a script interrupts.
+pub(super) struct Outer {
+    rows: Option<Rows>,
     line: usize,
 }
 
@@ -74,6 +88,10 @@ impl Session {
             transaction: Transaction::None,
             pending: Splitter::default(),
             mode,
+            header: Header::ByMode,
+            dump: Dump::None,
+            dump_shape: DumpShape::default(),
+            translator: DumpTranslator::default(),
             timer: false,
             progress: Progress::NothingRan,
             rows: None,
@@ -82,8 +100,35 @@ impl Session {
     }
 
     /// From now on [`Rows`] wait for another statement, the end, or [`Session::send_rows`].
-    pub(super) fn begin_script(&mut self) {
-        self.rows = Some(Rows::default());
+    pub(super) fn begin_script(&mut self) -> Outer {
+        Outer {
+            rows: self.rows.replace(Rows::default()),
+            line: std::mem::take(&mut self.line),
+        }
+    }
+
+    /// Goes back to what a script has interrupted, and drops what the script has left unfinished.
+    pub(super) async fn end_script(&mut self, outer: Outer) -> anyhow::Result<()> {
+        (self.rows, self.line) = (outer.rows, outer.line);
+        self.discard_pending();
+        self.end_dump().await
+    }
+
+    /// Goes back to the terminal after Ctrl-C.
+    pub(super) fn leave_scripts(&mut self) {
+        self.rows = None;
+    }
+
+    pub(super) fn is_script(&self) -> bool {
+        self.rows.is_some()
+    }
+
+    pub(super) fn is_autocommit(&self) -> bool {
+        self.transaction == Transaction::None
+    }
+
+    pub(super) fn count_line(&mut self) {
+        self.line += 1;
     }
 
     pub(super) fn line_number(&self) -> usize {
@@ -116,6 +161,7 @@ impl Session {
     /// The stream is gone or of no use, and with it its transaction, pragmas and TEMP tables. Says so.
     pub(super) fn lose_stream(&mut self) -> &'static str {
         self.stream.forget();
+        self.dump = Dump::None;
         if self.transaction == Transaction::None {
             return "the connection is gone, with its pragmas and TEMP tables";
         }
@@ -124,19 +170,12 @@ impl Session {
     }
 
     /// Takes one line.
-    pub(super) async fn line(
-        &mut self,
-        line: impl AsRef<[u8]>,
-        out: &mut impl Write,
-    ) -> anyhow::Result<Flow> {
-        self.line += 1;
-        let line = str::from_utf8(line.as_ref())?;
-        // Editors on Windows begin a file with a byte order mark.
-        let unmarked = line.strip_prefix('\u{feff}').filter(|_| self.line == 1);
-        let line = unmarked.unwrap_or(line);
+    pub(super) async fn line(&mut self, line: &str, out: &mut impl Write) -> anyhow::Result<Flow> {
+        self.count_line();
         if self.pending.is_blank() && line.trim_start().starts_with('.') {
             self.discard_pending();
-            self.send_rows().await?;
+            self.flush(out).await?;
+            self.end_dump().await?;
             return self
                 .dot(dot::parse(line.trim()).map_err(anyhow::Error::msg)?, out)
                 .await;
@@ -147,7 +186,7 @@ impl Session {
         }
         let is_damaged = self.pending.is_blank() && line.trim_end() == END_OF_A_DAMAGED_DUMP;
         for sql in self.pending.line(line) {
-            self.statement(sql, out).await?;
+            self.statement_or_dump(sql, out).await?;
         }
         anyhow::ensure!(
             !is_damaged,
@@ -156,12 +195,18 @@ impl Session {
         Ok(Flow::GoOn)
     }
 
-    /// The input is over: a last statement may lack its semicolon. An open transaction is rolled back.
-    pub(super) async fn end(&mut self, out: &mut impl Write) -> anyhow::Result<()> {
+    /// Runs all that waits. A last statement may lack its semicolon.
+    pub(super) async fn flush(&mut self, out: &mut impl Write) -> anyhow::Result<()> {
         if let Some(last) = self.pending.take_rest() {
-            self.statement(last, out).await?;
+            self.statement_or_dump(last, out).await?;
         }
-        self.send_rows().await?;
+        self.run_held(out).await?;
+        self.send_rows().await
+    }
+
+    /// The input is over. An open transaction is rolled back.
+    pub(super) async fn end(&mut self, out: &mut impl Write) -> anyhow::Result<()> {
+        self.flush(out).await?;
         let was_open = self.transaction == Transaction::Open;
         self.leave().await;
         match was_open {
@@ -184,7 +229,7 @@ impl Session {
         self.progress
     }
 
-    async fn statement(&mut self, sql: String, out: &mut impl Write) -> anyhow::Result<()> {
+    pub(super) async fn statement(&mut self, sql: String, out: &mut impl Write) -> anyhow::Result<()> {
         if self.transaction == Transaction::Lost {
             // INVARIANT: nothing of a lost transaction commits by itself. Tested by `nothing_runs_unasked_after_a_stream_has_expired`.
             let first: Vec<String> = words(&sql).take(3).map(str::to_ascii_lowercase).collect();
@@ -194,23 +239,33 @@ impl Session {
                     self.transaction = Transaction::None;
                     return Ok(());
                 }
-                _ => anyhow::bail!(
-                    "the transaction ended with its connection; nothing runs before ROLLBACK or BEGIN"
-                ),
+                _ => self.check_not_lost()?,
             }
         }
-        if self.transaction == Transaction::Open {
-            if !is_needed_of_dump(&sql).map_err(anyhow::Error::msg)? {
-                return Ok(());
-            }
-            if let Some(rows) = self.rows.as_mut().filter(|_| !self.timer && Rows::takes(&sql)) {
-                rows.add(self.line, sql);
-                return match rows.is_full() {
-                    true => self.send_rows().await,
-                    false => Ok(()),
-                };
+        if self.transaction == Transaction::None && !self.dump.is_loading() {
+            self.translator = DumpTranslator::default();
+            return self.run(sql, out).await;
+        }
+        for sql in self.translator.translate(sql).map_err(anyhow::Error::msg)? {
+            match self.is_script() && !self.timer && Rows::takes(&sql) {
+                true => self.add_row(sql).await?,
+                false => self.run(sql, out).await?,
             }
         }
+        Ok(())
+    }
+
+    /// Adds an INSERT to those that are sent together. Only within a script.
+    pub(super) async fn add_row(&mut self, sql: String) -> anyhow::Result<()> {
+        let rows = self.rows.get_or_insert_default();
+        rows.add(self.line, sql);
+        match rows.is_full() {
+            true => self.send_rows().await,
+            false => Ok(()),
+        }
+    }
+
+    async fn run(&mut self, sql: String, out: &mut impl Write) -> anyhow::Result<()> {
         self.send_rows().await?;
         let start = Instant::now();
         let result = self.execute(Statement::new(sql)).await?;
@@ -219,7 +274,7 @@ impl Session {
             Transaction::None => Progress::Committed,
             Transaction::Open | Transaction::Lost => Progress::InTransaction,
         };
-        render::write(&result, self.mode, out)?;
+        render::write(&result, (self.mode, self.header), out)?;
         if self.timer {
             let server = result.query_duration_ms;
             writeln!(
@@ -247,7 +302,7 @@ impl Session {
         failed.map_or(Ok(()), |(_, error)| Err(Error::from(error).into()))
     }
 
-    async fn execute(&mut self, statement: Statement) -> anyhow::Result<StatementResult> {
+    pub(super) async fn execute(&mut self, statement: Statement) -> anyhow::Result<StatementResult> {
         match self.request(Request::Execute(statement)).await? {
             Response::Execute(result) => Ok(result),
             _ => Err(of_another_type().into()),
@@ -299,6 +354,9 @@ impl Session {
     async fn dot(&mut self, dot: Dot, out: &mut impl Write) -> anyhow::Result<Flow> {
         match dot {
             Dot::Quit => return Ok(Flow::Quit),
+            Dot::Read(path) => return Ok(Flow::Read(path)),
+            Dot::Import(import) => self.import_csv(&import).await?,
+            Dot::Headers(header) => self.header = header,
             Dot::Help => out.write_all(HELP.as_bytes())?,
             Dot::Timer(on) => self.timer = on,
             Dot::Mode(Some(mode)) => self.mode = mode,
@@ -319,9 +377,13 @@ impl Session {
                 self.print_column(Statement::new(SCHEMA).with_args(vec![table]), terminator, out)
                     .await?;
             }
-            Dot::Dump => {
+            Dot::Dump(tables) => {
                 self.check_no_transaction()?;
-                match self.client.dump(|piece| out.write_all(&piece)).await {
+                match self
+                    .client
+                    .dump_tables(&tables, |piece| out.write_all(&piece))
+                    .await
+                {
                     Err(Error::Write(error)) => return Err(error.into()),
                     dumped => dumped?,
                 }
@@ -334,10 +396,18 @@ impl Session {
                 let sql = format!("SELECT * FROM \"{}\"", view.replace('"', "\"\""));
                 let system = self.client.with_database(DatabaseName::of_views().as_str());
                 let result = system.execute(Statement::new(sql), &Default::default()).await?;
-                render::write(&result, self.mode, out)?;
+                render::write(&result, (self.mode, self.header), out)?;
             }
         }
         Ok(Flow::GoOn)
+    }
+
+    pub(super) fn check_not_lost(&self) -> anyhow::Result<()> {
+        anyhow::ensure!(
+            self.transaction != Transaction::Lost,
+            "the transaction ended with its connection; nothing runs before ROLLBACK or BEGIN"
+        );
+        Ok(())
     }
 
     /// Before what does not run on the stream, and would not see what its transaction wrote.

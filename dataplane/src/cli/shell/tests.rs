@@ -251,7 +251,7 @@ async fn a_script_stops_at_its_first_error_and_says_so() {
             "BEGIN;\nINSERT INTO sqlite_schema(type)VALUES(1);\n",
             "",
             2,
-            "virtual tables",
+            "writes into sqlite_schema",
         ),
     ] {
         let (out, result) = shell(text).await;

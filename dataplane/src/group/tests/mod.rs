@@ -1,5 +1,6 @@
 //! What the state machine refuses, and what a local snapshot keeps or finds damaged.
 
+mod imports;
 mod moves;
 mod running;
 

@@ -255,32 +255,16 @@ fn an_open_stream_moves_before_it_leaves_something_behind() {
 }
 
 #[test]
-fn foreign_keys_are_not_turned_off_in_vain_where_rows_would_go() {
-    let (close, off) = (r#"{"type":"close"}"#, execute("PRAGMA foreign_keys=OFF;"));
-    let script = r#"{"type":"sequence","sql":"pragma Foreign_Keys('no')"}"#;
-    for (action, acts) in [("CASCADE", true), ("SET NULL", true), ("RESTRICT", false)] {
-        let memory = Memory::new();
-        let made = format!("CREATE TABLE t (id INTEGER PRIMARY KEY, up REFERENCES t ON DELETE {action})");
-        assert_eq!(own(&execute(&made)).resume(&mut writer(&memory)), Progress::Done);
-        for (requests, is_in_vain) in [
-            (format!("{off},{close}"), true),
-            (format!("{script},{close}"), true),
-            (off.clone(), false),
-            (format!("{off},{},{close}", execute("SELECT 1")), false),
-            (format!("{},{close}", script.replace("')", "'); SELECT 1")), false),
-            (format!("{},{close}", execute("PRAGMA foreign_keys=ON")), false),
-        ] {
-            let mut unit = own(&requests);
-            assert_eq!(unit.resume(&mut writer(&memory)), Progress::Done);
-            let first = &unit.outcomes()[0];
-            let refused = matches!(first, Outcome::Error(_)).then(|| code(first));
-            assert_eq!(
-                refused,
-                (acts && is_in_vain).then_some("SQLITE_AUTH"),
-                "{action}: {requests}"
-            );
-        }
-    }
+fn foreign_keys_may_be_turned_off_on_a_stream_that_closes() {
+    let memory = Memory::new();
+    let made = "CREATE TABLE t (id INTEGER PRIMARY KEY, up REFERENCES t ON DELETE CASCADE)";
+    assert_eq!(own(&execute(made)).resume(&mut writer(&memory)), Progress::Done);
+    let mut unit = own(&format!(
+        r#"{},{{"type":"close"}}"#,
+        execute("PRAGMA foreign_keys=OFF")
+    ));
+    assert_eq!(unit.resume(&mut writer(&memory)), Progress::Done);
+    assert!(matches!(unit.outcomes()[0], Outcome::Ok(_)));
 }
 
 #[test]

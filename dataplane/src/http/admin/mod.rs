@@ -2,6 +2,7 @@
 //! these handlers and kept as `dataplane/api/openapi.json`. It decides nothing: [`Admin`] does, and the server
 //! implements it. Authentication is a layer around these routes, not part of them.
 
+mod imports;
 mod openapi;
 mod placement;
 mod reply;
@@ -30,6 +31,7 @@ use orion_api::{Code, DatabaseId, DatabaseName, GroupName, NodeId};
 use serde_json::Value;
 
 use super::path::{NamePair, NamePath};
+pub use imports::ImportAdmin;
 pub use openapi::document;
 pub use placement::PlacementAdmin;
 use reply::{Json, body, invalid, no_such_path, query};
@@ -88,6 +90,10 @@ pub trait Admin: Send + Sync + 'static {
     async fn list_nodes(&self) -> Result<NodeList, Error>;
     /// This node's numbers.
     async fn metrics(&self) -> Result<Metrics, Error>;
+    /// The part that imports files. Without it, the import routes answer 404.
+    fn imports(&self) -> Option<&dyn ImportAdmin> {
+        None
+    }
     /// The part that moves databases. Without it, the placement routes answer 404.
     fn placement(&self) -> Option<&dyn PlacementAdmin> {
         None
@@ -137,6 +143,7 @@ pub fn router(admin: Arc<dyn Admin>) -> Router {
         .route("/nodes", get(list_nodes))
         .route("/metrics", get(metrics))
         .route("/openapi.json", get(openapi))
+        .merge(imports::routes())
         .merge(placement::routes())
         .fallback(no_such_path)
         .method_not_allowed_fallback(reply::no_such_method)

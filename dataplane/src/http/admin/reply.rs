@@ -2,6 +2,7 @@
 
 use axum::body::Body;
 use axum::response::{IntoResponse, Response};
+use bytes::Bytes;
 use http::{HeaderMap, Method, Uri, header};
 use orion_api::Code;
 use serde::Serialize;
@@ -33,16 +34,21 @@ impl<T: Serialize> IntoResponse for Json<T> {
 
 /// The JSON body, whatever its content type says: people use curl.
 pub(super) async fn body<T: DeserializeOwned>(headers: &HeaderMap, body: Body) -> Result<T, HttpError> {
+    let bytes = bytes(headers, body, BODY_BYTES_MAX).await?;
+    serde_json::from_slice(&bytes).map_err(|error| invalid(format!("the body is not as it must be: {error}")))
+}
+
+/// The whole body, if it has no more than `bytes_max`.
+pub(super) async fn bytes(headers: &HeaderMap, body: Body, bytes_max: u64) -> Result<Bytes, HttpError> {
     // The number of connections bounds such bodies well enough.
     let room = Room::unlimited();
     let reading = Reading {
         database: None,
-        bytes_max: BODY_BYTES_MAX,
+        bytes_max,
         pace: Pace::default(),
         room: &room,
     };
-    let (bytes, _share) = reading.read(headers, body).await?;
-    serde_json::from_slice(&bytes).map_err(|error| invalid(format!("the body is not as it must be: {error}")))
+    Ok(reading.read(headers, body).await?.0)
 }
 
 /// The query's parameters; unknown ones are refused.

@@ -84,6 +84,7 @@ pub(super) fn only(token: &str) -> Auth {
     Auth::Enabled(Verifier {
         keys: Vec::new(),
         tokens: vec![StaticToken::new(token, Grant::all())],
+        audience: Vec::new(),
     })
 }
 
@@ -142,6 +143,7 @@ fn http<D: Databases>(databases: D, settings: HttpSettings, auth: Auth, wait: Du
     // Two of the largest results.
     let replies = Room::new(64 << 20, 0, wait);
     Arc::new(Http {
+        has_warned_of_default: Default::default(),
         databases,
         service: Service::new(orion_api::NodeId(1), limits(), replies),
         auth: SharedAuth::new(auth),

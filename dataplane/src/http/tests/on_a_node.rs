@@ -296,6 +296,7 @@ async fn a_reading_token_hears_of_its_statement_what_others_did_with_the_same() 
     let auth = Auth::Enabled(Verifier {
         keys: Vec::new(),
         tokens: vec![StaticToken::new("reads", Grant::everywhere(Access::Read))],
+        audience: Vec::new(),
     });
     let databases = Arc::clone(&running.node.databases);
     let reading = serve_these(databases, HttpSettings::default(), auth).await;
@@ -372,6 +373,7 @@ async fn a_token_that_reads_cannot_go_on_with_a_transaction_that_writes() {
             StaticToken::new("reads", Grant::everywhere(Access::Read)),
             StaticToken::new("writes", Grant::everywhere(Access::Write)),
         ],
+        audience: Vec::new(),
     });
     let server = serve_these(Arc::clone(&running.node.databases), HttpSettings::default(), auth).await;
     let send = async |token, body: serde_json::Value| {

@@ -40,6 +40,7 @@ async fn a_page_that_may_ask_gets_the_answer() {
     let tokens = Auth::Enabled(Verifier {
         keys: Vec::new(),
         tokens: vec![StaticToken::new("static", Grant::everywhere(Access::Write))],
+        audience: Vec::new(),
     });
     let (open, guarded) = (plain().await, serve(HttpSettings::default(), tokens).await);
     for (server, origin) in [

@@ -194,6 +194,7 @@ async fn tokens_are_asked_for_and_kept_to() {
     let auth = Auth::Enabled(Verifier {
         keys: vec![key.public()],
         tokens: vec![StaticToken::new("static", Grant::everywhere(Access::Write))],
+        audience: Vec::new(),
     });
     let server = serve(HttpSettings::default(), auth).await;
     let create = closed(&["CREATE TABLE t(a)"]).to_string();
@@ -255,6 +256,7 @@ async fn without_a_good_token_no_database_is_there() {
     let auth = Auth::Enabled(Verifier {
         keys: vec![key.public()],
         tokens: Vec::new(),
+        audience: Vec::new(),
     });
     let server = serve(HttpSettings::default(), auth).await;
     let stranger = SigningKey::generate().expect("randomness");
@@ -278,6 +280,7 @@ async fn a_token_for_one_database_does_not_tell_which_others_there_are() {
     let auth = Auth::Enabled(Verifier {
         keys: vec![key.public()],
         tokens: Vec::new(),
+        audience: Vec::new(),
     });
     let server = serve(HttpSettings::default(), auth).await;
     let token = |database: Option<&str>| {
@@ -298,10 +301,11 @@ async fn a_token_for_one_database_does_not_tell_which_others_there_are() {
     for (path, host) in [
         ("/nothing/v2/pipeline", "127.0.0.1"),
         ("/v2/pipeline", "other.example"),
-        ("/v2/pipeline", "nothing.example"),
     ] {
         assert_eq!(ask(&limited, path, host).await, there, "{path} {host}");
     }
+    // A host that names no database is the server's own name, so the request goes to the token's database.
+    assert_eq!(ask(&limited, "/v2/pipeline", "nothing.example").await.0, 200);
     // Its own name is no secret, and to whom all are open none is.
     for token in [token(Some("nothing")), token(None)] {
         let missing = ask(&token, "/nothing/v2/pipeline", "127.0.0.1").await;

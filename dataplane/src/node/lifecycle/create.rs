@@ -33,12 +33,14 @@ const RESERVED: &[&str] = &[
 
 impl Hosted {
     /// Creates a database. With the same `operation` it may be repeated until its outcome is known.
+    /// `imported` has the pages of the operation's database, if it is not to be empty.
     pub(in crate::node) async fn create(
         &self,
         name: &str,
         limits: Limits,
         operation: Option<Uuid>,
         of_node: &[Arc<Hosted>],
+        imported: Option<&entry::Import>,
     ) -> Result<DatabaseInfo, LifecycleError> {
         let name = usable_name(name)?;
         self.group.check_leads()?;
@@ -53,40 +55,16 @@ impl Hosted {
                 Err(LifecycleError::Exists(name))
             };
         }
-        if self.group.catalog.has_ended() {
-            return Err(LifecycleError::Ended(self.group.name.clone()));
-        }
-        if self.placement().drain {
-            return Err(LifecycleError::Draining(self.group.name.clone()));
-        }
-        let served = self.group.catalog.served();
-        let reserved = served + self.group.catalog.moves.arrivals();
-        if reserved >= self.databases_max.load(Ordering::Relaxed) {
-            return Err(LifecycleError::Full(reserved));
-        }
+        self.check_takes_database()?;
         if operation.is_some() && self.is_spent(&name, id, of_node).await? {
             return Err(LifecycleError::NotFound(name.to_string()));
         }
         if self.group.catalog.get(id).is_some_and(|made| made.has_left()) {
             return Err(LifecycleError::Exists(name));
         }
-        // INVARIANT: without databases a member starts on any store (`witness.rs`). With one it would never start there again, nor could it be
-        // recovered. Tested by `an_empty_group_takes_no_database_on_another_object_store`.
-        if served == 0 && !self.store_knows_group().await? {
-            return Err(LifecycleError::OtherStore(self.group.name.clone()));
-        }
+        self.check_store().await?;
         let (is_keyed, operation) = (operation.is_some(), operation.unwrap_or_else(Uuid::new_v4));
-        let first = Owner {
-            database: id,
-            epoch: Epoch(1),
-            group: self.group.name.clone(),
-            incarnation: self.group.incarnation,
-            start_version: Version(0),
-            checkpoint: None,
-            chain: Chain::START,
-            cause: Cause::Created,
-            operation,
-        };
+        let first = self.first_owner(id, operation);
         fail::fail_point!("lifecycle::before_claim");
         let mut created = self.chains.create(&name, &first).await?;
         if let NameClaim::Taken(holder) = created.name
@@ -126,7 +104,8 @@ impl Hosted {
         // repetition finds it. Tested by `a_create_with_a_key_takes_no_database_of_another_key`.
         let is_others = is_keyed && made != id;
         let limits = if is_others { Limits::default() } else { limits };
-        let created = self.commit_create(made, &name, limits).await;
+        let imported = imported.filter(|_| !is_others);
+        let created = self.commit_create(made, &name, limits, imported).await;
         if created.is_err() && self.group.catalog.has_ended() {
             // Nobody would ever free the name.
             self.undo(made, &name, &first, Epoch(1)).await?;
@@ -136,6 +115,45 @@ impl Hosted {
         match is_others {
             true => Err(LifecycleError::Exists(name)),
             false => self.get(name.as_str()),
+        }
+    }
+
+    pub(super) fn check_takes_database(&self) -> Result<(), LifecycleError> {
+        let catalog = &self.group.catalog;
+        if catalog.has_ended() {
+            return Err(LifecycleError::Ended(self.group.name.clone()));
+        }
+        if self.placement().drain {
+            return Err(LifecycleError::Draining(self.group.name.clone()));
+        }
+        let reserved = catalog.served() + catalog.moves.arrivals();
+        match reserved >= self.databases_max.load(Ordering::Relaxed) {
+            true => Err(LifecycleError::Full(reserved)),
+            false => Ok(()),
+        }
+    }
+
+    /// INVARIANT: a member without databases starts on any store (`witness.rs`). With one it would never start
+    /// there again, nor could it be recovered. Tested by
+    /// `an_empty_group_takes_no_database_on_another_object_store`.
+    pub(super) async fn check_store(&self) -> Result<(), LifecycleError> {
+        match self.group.catalog.served() == 0 && !self.store_knows_group().await? {
+            true => Err(LifecycleError::OtherStore(self.group.name.clone())),
+            false => Ok(()),
+        }
+    }
+
+    pub(super) fn first_owner(&self, database: DatabaseId, operation: Uuid) -> Owner {
+        Owner {
+            database,
+            epoch: Epoch(1),
+            group: self.group.name.clone(),
+            incarnation: self.group.incarnation,
+            start_version: Version(0),
+            checkpoint: None,
+            chain: Chain::START,
+            cause: Cause::Created,
+            operation,
         }
     }
 
@@ -241,7 +259,8 @@ impl Hosted {
         first: &Owner,
     ) -> Result<DatabaseId, LifecycleError> {
         let exists = || LifecycleError::Exists(name.clone());
-        if self.group.catalog.get(holder).is_some() {
+        let catalog = &self.group.catalog;
+        if catalog.import_marker(holder).is_some() || catalog.get(holder).is_some() {
             return Err(exists());
         }
         if let Some(owner) = self.chains.current(holder).await? {
@@ -266,6 +285,7 @@ impl Hosted {
         id: DatabaseId,
         name: &DatabaseName,
         limits: Limits,
+        imported: Option<&entry::Import>,
     ) -> Result<(), LifecycleError> {
         let create = entry::Create {
             database: Bytes::copy_from_slice(id.as_bytes()),
@@ -275,7 +295,11 @@ impl Hosted {
             limits: Some(limits),
             name_position: 0,
         };
-        match self.group.write(Kind::Create(create)).await {
+        let kind = match imported.cloned() {
+            Some(import) => Kind::Import(Box::new(entry::Import { create, ..import })),
+            None => Kind::Create(create),
+        };
+        match self.group.write(kind).await {
             Ok(_) => Ok(()),
             // Somebody completed the same create meanwhile.
             Err(group::Error::Refused(_)) if self.group.catalog.get(id).is_some() => Ok(()),
@@ -284,7 +308,7 @@ impl Hosted {
     }
 }
 
-fn usable_name(name: &str) -> Result<DatabaseName, LifecycleError> {
+pub(super) fn usable_name(name: &str) -> Result<DatabaseName, LifecycleError> {
     let parsed = name.parse::<DatabaseName>();
     let name = parsed.map_err(|error| LifecycleError::Name(error.to_string()))?;
     if RESERVED.contains(&name.as_str()) || name.as_str().starts_with('_') {

@@ -117,6 +117,7 @@ impl Hosted {
         while let Some(Ok(())) = stop.run_until_cancelled(next()).await {
             let tidied = stop.run_until_cancelled(self.tidy_dropped(&finished)).await;
             finished = tidied.unwrap_or_default();
+            stop.run_until_cancelled(self.sweep_imports()).await;
             if let Some(Err(error)) = stop.run_until_cancelled(self.forget_purged(now_ms())).await {
                 tracing::warn!(group = %self.group.name, error = causes::text(&error), "old tombstones were not let go; it will be tried again");
             }

@@ -6,10 +6,12 @@
 mod create;
 mod drop;
 mod error;
+mod import;
 mod lookup;
 mod routing;
 mod settings;
 
 pub(super) use drop::PURGES_AT_ONCE;
 pub use error::LifecycleError;
+pub(crate) use import::{FileImport, ImportError};
 pub use lookup::{DatabaseInfo, Meant};

@@ -65,21 +65,26 @@ impl Node {
                 .hosted_named(group)
                 .ok_or_else(|| LifecycleError::NoGroup(group.clone()))?,
         };
-        // Tokens name databases by either.
+        self.check_is_no_id(name)?;
+        hosted.create(name, limits, operation, &self.hosted(), None).await
+    }
+
+    /// Tokens name a database by its name or by its id, so no name may be the id of another database.
+    pub(super) fn check_is_no_id(&self, name: &str) -> Result<(), LifecycleError> {
         let has = |id| {
             self.hosted()
                 .iter()
                 .any(|hosted| hosted.group.catalog.get(id).is_some())
         };
-        if name
+        match name
             .parse()
             .is_ok_and(|id| id == group::Database::VIEWS || has(id))
         {
-            return Err(LifecycleError::Name(format!(
+            true => Err(LifecycleError::Name(format!(
                 "\"{name}\" is the id of another database; choose another name"
-            )));
+            ))),
+            false => Ok(()),
         }
-        hosted.create(name, limits, operation, &self.hosted()).await
     }
 
     /// The checksum of a database's pages as this node has them, at the newest version that is applied here. `None` if

@@ -1,6 +1,6 @@
 //! A dump makes an equal database.
 
-use super::fixture::{assert_sound, budget, rows, script, writer};
+use super::fixture::{assert_sound, budget, error, rows, script, writer};
 use crate::room::{Room, Share};
 use crate::sql::{Args, Budget, Connection, DumpError, Value, dump};
 use std::io::{self, Write};
@@ -75,6 +75,65 @@ fn a_dump_makes_an_equal_database() {
     }
     assert_sound(&mut copy);
     assert_eq!(dumped(&mut copy), text);
+}
+
+#[test]
+fn a_dump_keeps_indexes_without_content_and_text_that_is_not_utf8() {
+    let (_, mut connection) = writer();
+    script(
+        &mut connection,
+        "CREATE TABLE t (id INTEGER PRIMARY KEY, v);
+         INSERT INTO t (v) VALUES (CAST(x'636166e9' AS TEXT)), (char(65533)), ('indexed'), ('left out'), (x'e9');
+         CREATE TABLE keyed (k PRIMARY KEY) WITHOUT ROWID; INSERT INTO keyed SELECT v FROM t;
+         CREATE VIRTUAL TABLE five USING fts5(v, content=''); INSERT INTO five (rowid, v) VALUES (7, 'word');
+         CREATE VIRTUAL TABLE four USING fts4(v, content=''); INSERT INTO four (docid, v) VALUES (8, 'word');
+         CREATE VIRTUAL TABLE part USING fts5(v, content=t, content_rowid=id);
+         INSERT INTO part (rowid, v) VALUES (3, 'indexed')",
+    );
+    let (_, mut copy) = writer();
+    script(&mut copy, &dumped(&mut connection));
+    for (query, count) in [
+        ("SELECT typeof(v), hex(v) FROM t", 5),
+        ("SELECT typeof(k), hex(k) FROM keyed", 5),
+        ("SELECT rowid FROM five('word')", 1),
+        ("SELECT docid FROM four WHERE four MATCH 'word'", 1),
+        ("SELECT rowid FROM part('indexed OR left')", 1),
+    ] {
+        let expected = rows(&mut connection, query);
+        assert_eq!(
+            (expected.len(), rows(&mut copy, query)),
+            (count, expected),
+            "{query}"
+        );
+    }
+}
+
+#[test]
+fn shadow_tables_are_writable_only_directly_after_their_creation() {
+    const CREATE: &str = "CREATE VIRTUAL TABLE new USING fts5(v)";
+    for (before, refused) in [
+        (CREATE.to_owned(), "DELETE FROM new_data"),
+        (format!("BEGIN; {CREATE}; COMMIT; BEGIN"), "DELETE FROM new_data"),
+        (format!("BEGIN; {CREATE}; SELECT 1"), "DELETE FROM new_data"),
+        (format!("BEGIN; {CREATE}"), "DELETE FROM old_data"),
+        (format!("BEGIN; {CREATE}"), "DROP TABLE old_data"),
+        (
+            format!("BEGIN; {CREATE}; DELETE FROM new_idx; ROLLBACK; {CREATE}; BEGIN"),
+            "DELETE FROM new_idx",
+        ),
+        (
+            "BEGIN; CREATE VIRTUAL TABLE IF NOT EXISTS old USING fts5(v)".to_owned(),
+            "DELETE FROM old_data",
+        ),
+    ] {
+        let (_, mut connection) = writer();
+        script(
+            &mut connection,
+            &format!("CREATE VIRTUAL TABLE old USING fts5(v); {before}"),
+        );
+        let message = error(&mut connection, refused).to_string();
+        assert!(message.contains("may not be"), "{before}; {refused}: {message}");
+    }
 }
 
 #[test]

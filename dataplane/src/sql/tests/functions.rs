@@ -288,15 +288,15 @@ fn a_function_that_is_ended_ends_its_transaction_as_any_statement() {
 fn what_grows_with_two_lengths_and_is_sqlites_own_has_limits() {
     let (_, mut connection) = writer();
     for sql in [
-        "SELECT 'x' LIKE printf('%.*c', 257, '%')",
-        "SELECT 'x' GLOB printf('%.*c', 257, '*')",
+        "SELECT 'x' LIKE printf('%.*c', 50001, '%')",
+        "SELECT 'x' GLOB printf('%.*c', 50001, '*')",
     ] {
         assert_eq!(error(&mut connection, sql).kind(), Kind::Invalid, "{sql}");
-        run(&mut connection, &sql.replace("257", "256")).expect("it is allowed");
+        run(&mut connection, &sql.replace("50001", "50000")).expect("it is allowed");
     }
     let paths = |count: usize| format!("SELECT json_extract('[1]'{})", ", '$[0]'".repeat(count));
-    assert_eq!(error(&mut connection, &paths(256)).kind(), Kind::Invalid);
-    run(&mut connection, &paths(255)).expect("it is allowed");
+    assert_eq!(error(&mut connection, &paths(1000)).kind(), Kind::Invalid);
+    run(&mut connection, &paths(999)).expect("it is allowed");
 }
 
 #[test]

@@ -243,6 +243,24 @@ fn values_have_a_largest_size() {
 }
 
 #[test]
+fn limits_lie_above_the_patterns_and_argument_lists_that_applications_send() {
+    let (_, mut connection) = writer();
+    let text = "日本語".repeat(1000);
+    assert_eq!(
+        integer(&mut connection, &format!("SELECT 'a{text}b' LIKE '%{text}%'")),
+        1
+    );
+    let arguments = vec!["1"; 1000].join(",");
+    assert_eq!(
+        integer(
+            &mut connection,
+            &format!("SELECT json_array_length(json_array({arguments}))")
+        ),
+        1000
+    );
+}
+
+#[test]
 fn deep_and_long_sql_is_refused() {
     let (_, mut connection) = writer();
     let deep = format!("SELECT {}1{}", "(1+".repeat(5000), ")".repeat(5000));

@@ -1,6 +1,6 @@
-//! A table that is rebuilt within a transaction costs no rows of others.
+//! The rebuild of a table keeps the rows that refer to it.
 
-use super::fixture::{error, integer, rows, script, writer};
+use super::fixture::{error, integer, open_writer, rows, script, writer};
 use crate::sql::{Connection, Kind};
 
 const OFF: &str = "PRAGMA foreign_keys = OFF";
@@ -91,8 +91,130 @@ fn foreign_keys_that_were_off_stay_off() {
     assert_eq!(integer(&mut connection, "PRAGMA foreign_keys"), 0);
 }
 
+#[test]
+fn a_rebuild_without_the_pragma_keeps_the_children_on_any_connection() {
+    let rebuild = [
+        "CREATE TABLE anew (name, ID INTEGER PRIMARY KEY)",
+        "INSERT INTO anew (id) SELECT id FROM parent",
+        DROP,
+        "ALTER TABLE anew RENAME TO parent",
+    ];
+    for on_delete in ["CASCADE", "SET NULL", "SET DEFAULT", "RESTRICT", "NO ACTION"] {
+        let (memory, mut connection) = writer();
+        make_family(&mut connection, on_delete);
+        one_by_one(&mut connection, &rebuild);
+        script(&mut connection, &format!("BEGIN; {}; COMMIT", rebuild.join(";")));
+        drop(connection);
+        for sql in rebuild {
+            rows(&mut open_writer(&memory), sql);
+        }
+        let mut connection = open_writer(&memory);
+        assert_eq!(integer(&mut connection, CHILDREN), 2, "{on_delete}");
+        assert_eq!(
+            error(&mut connection, "INSERT INTO child VALUES (3)").kind(),
+            Kind::Constraint
+        );
+    }
+}
+
+#[test]
+fn only_a_copy_spares_the_children() {
+    let with_keys = |definition: &str| {
+        format!("CREATE TABLE other ({definition}); INSERT INTO other (id) VALUES (1), (2)")
+    };
+    let cases = [
+        (
+            "a backup",
+            "CREATE TABLE backup AS SELECT * FROM parent".to_owned(),
+            2,
+        ),
+        (
+            "a temporary copy",
+            "CREATE TEMP TABLE backup AS SELECT * FROM parent".to_owned(),
+            2,
+        ),
+        (
+            "only referenced keys count",
+            format!("INSERT INTO parent VALUES (3); {}", with_keys("id")),
+            2,
+        ),
+        (
+            "a new reference to itself",
+            with_keys("id PRIMARY KEY, up REFERENCES parent"),
+            2,
+        ),
+        ("no other table", "SELECT 1".to_owned(), 0),
+        (
+            "a missing key",
+            "CREATE TABLE other AS SELECT * FROM parent WHERE id = 1".to_owned(),
+            0,
+        ),
+        (
+            "another column",
+            "CREATE TABLE other AS SELECT id AS number FROM parent".to_owned(),
+            0,
+        ),
+        (
+            "a child",
+            with_keys("id PRIMARY KEY REFERENCES parent ON DELETE CASCADE"),
+            0,
+        ),
+        (
+            "a parent",
+            format!(
+                "{}; CREATE TABLE its (id REFERENCES other)",
+                with_keys("id PRIMARY KEY")
+            ),
+            0,
+        ),
+        (
+            "a full-text index",
+            "CREATE VIRTUAL TABLE words USING fts5(v); INSERT INTO words VALUES ('a'), ('b')".to_owned(),
+            0,
+        ),
+    ];
+    for (case, before, children) in cases {
+        let (_memory, mut connection) = writer();
+        make_family(&mut connection, "CASCADE");
+        script(&mut connection, &format!("{before}; {DROP}"));
+        assert_eq!(integer(&mut connection, CHILDREN), children, "{case}");
+    }
+}
+
+#[test]
+fn a_table_that_refers_to_itself_and_has_a_composite_key_is_rebuilt() {
+    let (_memory, mut connection) = writer();
+    let columns =
+        "(a, b, up_a, up_b, PRIMARY KEY (a, b), FOREIGN KEY (up_a, up_b) REFERENCES tree ON DELETE CASCADE)";
+    let sql = format!(
+        "CREATE TABLE tree {columns}; INSERT INTO tree VALUES (1, 1, NULL, NULL), (1, 2, 1, 1);
+         CREATE TABLE leaf (x, y, FOREIGN KEY (y, x) REFERENCES tree (b, a) ON DELETE CASCADE);
+         INSERT INTO leaf VALUES (1, 2);
+         CREATE TABLE anew {columns}; INSERT INTO anew SELECT * FROM tree;
+         DROP TABLE tree; ALTER TABLE anew RENAME TO tree"
+    );
+    script(&mut connection, &sql);
+    assert_eq!(integer(&mut connection, "SELECT count(*) FROM tree, leaf"), 2);
+    assert!(rows(&mut connection, "PRAGMA foreign_key_check").is_empty());
+}
+
+#[test]
+fn a_rebuild_may_rename_the_column_by_which_a_table_refers_to_itself() {
+    let (_memory, mut connection) = writer();
+    script(
+        &mut connection,
+        "CREATE TABLE staff (id INTEGER PRIMARY KEY, name, boss REFERENCES staff ON DELETE CASCADE);
+         CREATE TABLE pay (staff REFERENCES staff ON DELETE CASCADE);
+         INSERT INTO staff VALUES (1, 'a', NULL), (2, 'b', 1); INSERT INTO pay VALUES (2);
+         CREATE TABLE anew (id INTEGER PRIMARY KEY, name, manager REFERENCES staff ON DELETE CASCADE);
+         INSERT INTO anew SELECT * FROM staff; DROP TABLE staff; ALTER TABLE anew RENAME TO staff",
+    );
+    assert_eq!(integer(&mut connection, "SELECT count(*) FROM staff, pay"), 2);
+}
+
+/// This copy lacks a referenced key, so it does not spare the children.
 const COPY: &str =
-    "BEGIN; CREATE TABLE anew (id INTEGER PRIMARY KEY); INSERT INTO anew SELECT id FROM parent";
+    "BEGIN; CREATE TABLE anew (id INTEGER PRIMARY KEY); INSERT INTO anew SELECT id FROM parent WHERE id = 1";
 const RENAME: &str = "ALTER TABLE anew RENAME TO Parent";
 
 #[test]

@@ -1,85 +1,38 @@
-//! `orion db import` and `orion db export`: databases from files of SQLite's, and to them.
+//! Imports an SQLite file by sending its rows as SQL, where its pages cannot be copied.
 
-use std::fs::File;
 use std::io::{self, Write};
 use std::path::Path;
-use std::time::Duration;
 
-use anyhow::Context;
+use orion_api::Kind;
 use orion_api::admin::{CreateDatabase, Database};
 use orion_api::client::{Client, Error, SqlOptions};
 use orion_api::hrana::{Outcome, PipelineRequest, Request};
-use orion_api::{DatabaseName, Kind};
 use tokio::sync::mpsc;
 use uuid::Uuid;
 
-use crate::durable::{folder_of, sync_name};
+use super::{byte_progress, repeated};
 use crate::signals::Signals;
 use crate::sql;
 
 /// SQL in one transaction: enough that its own cost does not count, and little beside what others do.
 const PART_BYTES: usize = 4 << 20;
 
-/// How often a create or a part is sent, and the pause before it is sent again. Each has a key, so that it is never run twice.
-const ATTEMPTS: u32 = 10;
-const PAUSE: Duration = Duration::from_secs(1);
-
-/// Writes one version of a database to a new file, which has its name only when it is whole.
-pub(super) async fn export(client: &Client, name: &DatabaseName, path: &Path) -> anyhow::Result<()> {
-    anyhow::ensure!(!path.exists(), "{} is there already", path.display());
-    // INVARIANT: SQLite would take these for the new file's, and write an old database over it. Tested by
-    // `nothing_is_exported_beside_the_journal_of_another_file`.
-    for ending in ["-wal", "-journal"] {
-        let mut left = path.to_owned();
-        left.as_mut_os_string().push(ending);
-        anyhow::ensure!(
-            !left.exists(),
-            "{} is left of another database: remove it, or choose another name",
-            left.display()
-        );
-    }
-    let part = tempfile::Builder::new()
-        .prefix(".orion-export-")
-        .tempfile_in(folder_of(path));
-    let mut part = part.with_context(|| format!("{} cannot be written", path.display()))?;
-    let copy = async {
-        match client.copy_database(name, |piece| part.write_all(&piece)).await {
-            // Of a read that says nothing.
-            Err(error) if error.kind() == Kind::CommitUnknown => {
-                anyhow::bail!(
-                    "{}; no file was made: run it again, and if it ends so again the server's log says why",
-                    crate::causes::text(&error)
-                )
-            }
-            copied => Ok(copied?),
-        }
-    };
-    Signals::catch_with_hangup()?.unless(copy).await?;
-    part.as_file().sync_all()?;
-    part.persist_noclobber(path)?;
-    sync_name(path)?;
-    Ok(())
-}
-
 /// Makes a database with all that a file has, which may be in use. What is half-way when something fails is dropped.
 pub(super) async fn import(
     client: &Client,
     mut wish: CreateDatabase,
     path: &Path,
+    signals: &mut Signals,
 ) -> anyhow::Result<Database> {
-    File::open(path).with_context(|| format!("{} cannot be read", path.display()))?;
     let operation = Uuid::new_v4();
     // Never one that is there already.
     wish.idempotency_key.get_or_insert_with(|| operation.to_string());
-    // Who is not there at all is not waited for.
-    client.list_nodes().await?;
-    let signals = Signals::catch_with_hangup()?;
     let made = repeated(async || client.create_database(&wish).await).await?;
     let database = client.with_database(made.name.as_str());
     if let Err(error) = signals.unless(fill(&database, &made, path, operation)).await {
         let dropped = repeated(async || client.drop_database_by_id(&made.name, made.id).await).await;
         return Err(match dropped {
-            Ok(_) => error.context(format!("nothing of {} was kept", path.display())),
+            Ok(_) => error.context("nothing of the file was kept"),
             Err(why) => error.context(format!(
                 "{0} is half-way: run `orion db drop {0}` before the next attempt ({why})",
                 made.name
@@ -123,8 +76,9 @@ async fn fill(database: &Client, made: &Database, path: &Path, operation: Uuid) 
         parts.flush()?;
         anyhow::Ok(())
     });
-    let mut number = 0;
+    let (mut number, progress) = (0, byte_progress("sending rows", None));
     while let Some(part) = parts.recv().await {
+        progress.inc(part.text.len() as u64);
         number += 1;
         let mut waiting = vec![(part, format!("import {operation} {number}"))];
         while let Some((part, key)) = waiting.pop() {
@@ -219,27 +173,4 @@ async fn send(database: &Client, session: &SqlOptions, part: &str, key: &str) ->
         Some(Outcome::Error(error)) => Err(error.into()),
         _ => Ok(()),
     }
-}
-
-/// Sends a request with a key until its outcome is known.
-async fn repeated<T>(send: impl AsyncFn() -> Result<T, Error>) -> Result<T, Error> {
-    for _ in 1..ATTEMPTS {
-        match send().await {
-            Err(error) if may_pass(error.kind()) => tokio::time::sleep(PAUSE).await,
-            known => return known,
-        }
-    }
-    send().await
-}
-
-fn may_pass(kind: Kind) -> bool {
-    matches!(
-        kind,
-        Kind::Retry
-            | Kind::NotLeader
-            | Kind::Overloaded
-            | Kind::Unavailable
-            | Kind::CommitUnknown
-            | Kind::Timeout
-    )
 }

@@ -13,7 +13,7 @@ fn method(name: &str, route: &str, comment: &str, input: &str, output: &str) -> 
         .codec_path("tonic_prost::ProstCodec")
 }
 
-fn main() {
+pub fn generate() {
     let service = Service::builder()
         .name("Peer")
         .package("orion.peer.v1")

@@ -1,0 +1,144 @@
+//! Loads a CSV file or an SQL script into a temporary SQLite file, which is then imported page for page.
+//!
+//! That way neither has the limits of a transaction on the server.
+
+use super::Source;
+use crate::cli::csv_file::{CsvFile, CsvOptions, create_table};
+use crate::cli::input::Script;
+use crate::cli::shell::END_OF_A_DAMAGED_DUMP;
+use crate::sql::{Splitter, quoted};
+use anyhow::{Context, bail, ensure};
+use orion_plan::DumpTranslator;
+use rusqlite::Connection;
+use rusqlite::hooks::{AuthAction, AuthContext, Authorization};
+use std::fs::File;
+use std::io::Read;
+use tempfile::{NamedTempFile, TempPath};
+
+const SQLITE_HEADER: &[u8] = b"SQLite format 3\0";
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum FileKind {
+    Sqlite,
+    Script,
+    Csv,
+}
+
+impl FileKind {
+    pub(super) fn of(source: &Source) -> anyhow::Result<FileKind> {
+        let mut head = Vec::new();
+        File::open(&source.file)?
+            .take(SQLITE_HEADER.len() as u64)
+            .read_to_end(&mut head)?;
+        let extension = source.file.extension().unwrap_or_default().to_ascii_lowercase();
+        let has_csv_options = source.table.is_some() || source.csv != CsvOptions::default();
+        Ok(match extension.to_str().unwrap_or_default() {
+            _ if head == SQLITE_HEADER => {
+                ensure!(
+                    !has_csv_options,
+                    "it is an SQLite file, and the options for CSV do not apply"
+                );
+                FileKind::Sqlite
+            }
+            _ if has_csv_options => FileKind::Csv,
+            "csv" | "tsv" | "tab" => FileKind::Csv,
+            "sql" | "dump" => FileKind::Script,
+            _ if head.is_empty() => FileKind::Sqlite,
+            _ => bail!(
+                "it is not a database of SQLite, or it is encrypted; name an SQL dump *.sql and a CSV file *.csv"
+            ),
+        })
+    }
+}
+
+/// The file is deleted when the returned path, or this future, is dropped.
+pub(super) async fn to_sqlite(kind: FileKind, source: &Source) -> anyhow::Result<TempPath> {
+    let path = NamedTempFile::with_prefix("orion-import-")?.into_temp_path();
+    let (mut database, source) = (Connection::open(&path)?, source.clone());
+    let loaded = tokio::task::spawn_blocking(move || {
+        database
+            .execute_batch("PRAGMA journal_mode=MEMORY; PRAGMA synchronous=OFF; PRAGMA foreign_keys=OFF")?;
+        database.authorizer(Some(no_other_files))?;
+        match kind {
+            FileKind::Csv => load_csv(&database, &source),
+            FileKind::Script | FileKind::Sqlite => load_script(&database, &source),
+        }
+    });
+    loaded.await?.map(|()| path)
+}
+
+/// A script must not open other files of this machine. VACUUM attaches a temporary one, which has no name.
+fn no_other_files(context: AuthContext<'_>) -> Authorization {
+    match context.action {
+        AuthAction::Attach { filename: "" } => Authorization::Allow,
+        AuthAction::Attach { .. } => Authorization::Deny,
+        AuthAction::Unknown { code, .. } if code == rusqlite::ffi::SQLITE_ATTACH => Authorization::Deny,
+        _ => Authorization::Allow,
+    }
+}
+
+fn load_csv(database: &Connection, source: &Source) -> anyhow::Result<()> {
+    let mut file = CsvFile::open(&source.file, &source.csv)?;
+    let stem = || {
+        source
+            .file
+            .file_stem()
+            .unwrap_or_default()
+            .to_string_lossy()
+            .into_owned()
+    };
+    let (table, header) = (source.table.clone().unwrap_or_else(stem), file.first_row()?);
+    database.execute_batch(&format!("BEGIN; {}", create_table(&table, &header)?))?;
+    let marks = vec!["?"; header.len()].join(",");
+    let mut insert = database.prepare(&format!("INSERT INTO {} VALUES ({marks})", quoted(&table)))?;
+    while let Some(row) = file.next_row()? {
+        insert.execute(rusqlite::params_from_iter(row))?;
+    }
+    Ok(database.execute_batch("COMMIT")?)
+}
+
+fn load_script(database: &Connection, source: &Source) -> anyhow::Result<()> {
+    let mut script = Script::new(File::open(&source.file)?)?;
+    let (mut splitter, mut translator) = (Splitter::default(), DumpTranslator::default());
+    let run = |sql: String| {
+        let mut statement = database.prepare(&sql)?;
+        let mut rows = statement.query([])?;
+        while rows.next()?.is_some() {}
+        anyhow::Ok(())
+    };
+    let mut load_line = || {
+        let Some(line) = script.next_line()? else {
+            return Ok(false);
+        };
+        let is_damaged = splitter.is_blank() && line.trim_end() == END_OF_A_DAMAGED_DUMP;
+        ensure!(
+            !is_damaged,
+            "the program that made this dump found an error in the database"
+        );
+        for sql in splitter.line(&line) {
+            translator
+                .translate(sql)
+                .map_err(anyhow::Error::msg)?
+                .into_iter()
+                .try_for_each(run)?;
+        }
+        Ok(true)
+    };
+    let mut line = 1;
+    while load_line().with_context(|| format!("line {line}"))? {
+        line += 1;
+    }
+    let last = splitter
+        .take_rest()
+        .map(|sql| translator.translate(sql))
+        .transpose();
+    let last = last.map_err(anyhow::Error::msg)?.into_iter().flatten();
+    last.chain(translator.finish())
+        .try_for_each(run)
+        .context("the last statement")?;
+    ensure!(
+        database.is_autocommit(),
+        "it ends within a transaction, so it may have been cut short"
+    );
+    Ok(())
+}

@@ -1,0 +1,52 @@
+//! `orion db export`.
+
+use super::{byte_progress, show_total};
+use crate::durable::{folder_of, sync_name};
+use crate::signals::Signals;
+use anyhow::Context;
+use orion_api::client::Client;
+use orion_api::{DatabaseName, Kind};
+use std::io::Write;
+use std::path::Path;
+
+/// Writes one version of a database to a new file, which has its name only when it is whole.
+pub(in crate::cli) async fn export(client: &Client, name: &DatabaseName, path: &Path) -> anyhow::Result<()> {
+    anyhow::ensure!(!path.exists(), "{} is there already", path.display());
+    // INVARIANT: SQLite would take these for the new file's, and write an old database over it. Tested by
+    // `nothing_is_exported_beside_the_journal_of_another_file`.
+    for ending in ["-wal", "-journal"] {
+        let mut left = path.to_owned();
+        left.as_mut_os_string().push(ending);
+        anyhow::ensure!(
+            !left.exists(),
+            "{} is left of another database: remove it, or choose another name",
+            left.display()
+        );
+    }
+    let part = tempfile::Builder::new()
+        .prefix(".orion-export-")
+        .tempfile_in(folder_of(path));
+    let mut part = part.with_context(|| format!("{} cannot be written", path.display()))?;
+    let copy = async {
+        let progress = byte_progress("exporting", None);
+        if !progress.is_hidden() {
+            show_total(&progress, client.get_database(name).await?.size_bytes);
+        }
+        let mut file = progress.wrap_write(&mut part);
+        match client.copy_database(name, |piece| file.write_all(&piece)).await {
+            // Of a read that says nothing.
+            Err(error) if error.kind() == Kind::CommitUnknown => {
+                anyhow::bail!(
+                    "{}; no file was made: run it again, and if it ends so again the server's log says why",
+                    crate::causes::text(&error)
+                )
+            }
+            copied => Ok(copied?),
+        }
+    };
+    Signals::catch_with_hangup()?.unless(copy).await?;
+    part.as_file().sync_all()?;
+    part.persist_noclobber(path)?;
+    sync_name(path)?;
+    Ok(())
+}
