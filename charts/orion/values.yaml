@@ -1,5 +1,8 @@
 # Every value is checked by values.schema.json; `group.spec` by the API server, which only warns of a field that it does not know.
 
+# The registry and path that both images come from, as given to `make push REGISTRY=…`. Empty: the repositories below as they stand.
+registry: ""
+
 image:
   # Image of the operator. Without a tag it is the chart's appVersion; a digest follows the tag: `0.1.0@sha256:…`.
   repository: orion-operator

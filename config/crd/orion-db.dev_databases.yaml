@@ -126,10 +126,11 @@ spec:
                   size:
                     description: Bytes as SQLite sees them; writes beyond are refused.
                     maxLength: 32
+                    pattern: "^[+]?([0-9]+([.][0-9]*)?|[.][0-9]+)(([KMGTPE]i)|[numkMGTPE]|([eE][-+]?[0-9]+))?$"
                     x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
                     - message: write an amount as 10Gi, 500Mi, 500m or 1024
-                      rule: "string(self).matches('^[+]?([0-9]+([.][0-9]*)?|[.][0-9]+)(([KMGTPE]i)|[numkMGTPE]|([eE][-+]?[0-9]+))?$')"
+                      rule: isQuantity(string(self))
                   statementTimeout:
                     description: Longest time of all statements of one request.
                     maxLength: 32
@@ -450,10 +451,11 @@ spec:
                   size:
                     description: Bytes as SQLite sees them; writes beyond are refused.
                     maxLength: 32
+                    pattern: "^[+]?([0-9]+([.][0-9]*)?|[.][0-9]+)(([KMGTPE]i)|[numkMGTPE]|([eE][-+]?[0-9]+))?$"
                     x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
                     - message: write an amount as 10Gi, 500Mi, 500m or 1024
-                      rule: "string(self).matches('^[+]?([0-9]+([.][0-9]*)?|[.][0-9]+)(([KMGTPE]i)|[numkMGTPE]|([eE][-+]?[0-9]+))?$')"
+                      rule: isQuantity(string(self))
                   statementTimeout:
                     description: Longest time of all statements of one request.
                     maxLength: 32

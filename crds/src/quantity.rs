@@ -5,8 +5,13 @@ use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Deserializer, Serialize};
 use std::borrow::Cow;
 
+/// The grammar is a `pattern` and not a CEL rule, because patterns have no cost. Before Kubernetes 1.34 the cost
+/// estimator ignores `maxLength` on an int-or-string field and assumes 3 MB of text.
+const PATTERN: &str = "^[+]?([0-9]+([.][0-9]*)?|[.][0-9]+)(([KMGTPE]i)|[numkMGTPE]|([eE][-+]?[0-9]+))?$";
+
+/// Adds a readable message to that of the pattern.
 const RULE: Rule = rule(
-    "string(self).matches('^[+]?([0-9]+([.][0-9]*)?|[.][0-9]+)(([KMGTPE]i)|[numkMGTPE]|([eE][-+]?[0-9]+))?$')",
+    "isQuantity(string(self))",
     "write an amount as 10Gi, 500Mi, 500m or 1024",
 );
 
@@ -79,8 +84,15 @@ impl JsonSchema for Quantity {
     }
 
     fn json_schema(_: &mut SchemaGenerator) -> Schema {
-        json_schema!({ "x-kubernetes-int-or-string": true, "maxLength": 32, "x-kubernetes-validations": [RULE] })
+        let mut schema = schema_without_rule();
+        schema.insert("x-kubernetes-validations".into(), serde_json::json!([RULE]));
+        schema
     }
+}
+
+/// The schema for the values of a map, where even [`RULE`] would exceed the cost limit.
+pub(crate) fn schema_without_rule() -> Schema {
+    json_schema!({ "x-kubernetes-int-or-string": true, "maxLength": 32, "pattern": PATTERN })
 }
 
 #[cfg(test)]

@@ -51,10 +51,11 @@ spec:
               bandwidth:
                 description: Most bytes a second that are copied. A move within one object store copies nothing.
                 maxLength: 32
+                pattern: "^[+]?([0-9]+([.][0-9]*)?|[.][0-9]+)(([KMGTPE]i)|[numkMGTPE]|([eE][-+]?[0-9]+))?$"
                 x-kubernetes-int-or-string: true
                 x-kubernetes-validations:
                 - message: write an amount as 10Gi, 500Mi, 500m or 1024
-                  rule: "string(self).matches('^[+]?([0-9]+([.][0-9]*)?|[.][0-9]+)(([KMGTPE]i)|[numkMGTPE]|([eE][-+]?[0-9]+))?$')"
+                  rule: isQuantity(string(self))
               cancel:
                 default: false
                 description: Cancels the move, unless the target has claimed the database already.

@@ -69,6 +69,15 @@ spec:
                 default: {}
                 description: Who may do what.
                 properties:
+                  audience:
+                    description: "The names by which a token's `aud` claim may address this group. A token for any other audience is refused."
+                    items:
+                      maxLength: 253
+                      minLength: 1
+                      type: string
+                    maxItems: 8
+                    type: array
+                    x-kubernetes-list-type: atomic
                   keyLifetime:
                     description: "How long a key signs tokens before another one takes its place, an hour at least; absent until the annotation `orion-db.dev/rotate-token` asks."
                     maxLength: 32
@@ -154,26 +163,29 @@ spec:
                       Pages that memory has no room for, on the member's disk, as far as 3Gi of that stay free; 4Gi where it is left out, 0 for none. Best twice what is in use. The pods'
                       memory needs a hundredth of it.
                     maxLength: 32
+                    pattern: "^[+]?([0-9]+([.][0-9]*)?|[.][0-9]+)(([KMGTPE]i)|[numkMGTPE]|([eE][-+]?[0-9]+))?$"
                     x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
                     - message: write an amount as 10Gi, 500Mi, 500m or 1024
-                      rule: "string(self).matches('^[+]?([0-9]+([.][0-9]*)?|[.][0-9]+)(([KMGTPE]i)|[numkMGTPE]|([eE][-+]?[0-9]+))?$')"
+                      rule: isQuantity(string(self))
                   pageBytes:
                     description: Pages of all databases; 128Mi where it is left out. The pods' memory needs room for it.
                     maxLength: 32
+                    pattern: "^[+]?([0-9]+([.][0-9]*)?|[.][0-9]+)(([KMGTPE]i)|[numkMGTPE]|([eE][-+]?[0-9]+))?$"
                     x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
                     - message: write an amount as 10Gi, 500Mi, 500m or 1024
-                      rule: "string(self).matches('^[+]?([0-9]+([.][0-9]*)?|[.][0-9]+)(([KMGTPE]i)|[numkMGTPE]|([eE][-+]?[0-9]+))?$')"
+                      rule: isQuantity(string(self))
                   wakingBytes:
                     description: |-
                       A cold database of up to half of this is read whole, and so much in five seconds; 64Mi where it is left out. 0 where the
                       link to the object store has 100 Mbit/s or less.
                     maxLength: 32
+                    pattern: "^[+]?([0-9]+([.][0-9]*)?|[.][0-9]+)(([KMGTPE]i)|[numkMGTPE]|([eE][-+]?[0-9]+))?$"
                     x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
                     - message: write an amount as 10Gi, 500Mi, 500m or 1024
-                      rule: "string(self).matches('^[+]?([0-9]+([.][0-9]*)?|[.][0-9]+)(([KMGTPE]i)|[numkMGTPE]|([eE][-+]?[0-9]+))?$')"
+                      rule: isQuantity(string(self))
                 type: object
                 x-kubernetes-validations:
                 - message: "cache.pageBytes: at least 1Mi (500m is half a byte; write 500M or 500Mi)"
@@ -300,10 +312,11 @@ spec:
                   databaseSize:
                     description: Size of a database that names no limit of its own.
                     maxLength: 32
+                    pattern: "^[+]?([0-9]+([.][0-9]*)?|[.][0-9]+)(([KMGTPE]i)|[numkMGTPE]|([eE][-+]?[0-9]+))?$"
                     x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
                     - message: write an amount as 10Gi, 500Mi, 500m or 1024
-                      rule: "string(self).matches('^[+]?([0-9]+([.][0-9]*)?|[.][0-9]+)(([KMGTPE]i)|[numkMGTPE]|([eE][-+]?[0-9]+))?$')"
+                      rule: isQuantity(string(self))
                   databases:
                     default: 10000
                     description: Most databases.
@@ -416,6 +429,12 @@ spec:
                           description: As in a pod.
                           maxLength: 253
                           type: string
+                        securityContext:
+                          description: |-
+                            Replaces the default security context of the pod, which runs it with user, group and fsGroup 65532. On
+                            OpenShift, which assigns these itself, write `{runAsNonRoot: true, seccompProfile: {type: RuntimeDefault}}`.
+                          type: object
+                          x-kubernetes-preserve-unknown-fields: true
                         terminationGracePeriodSeconds:
                           default: 60
                           description: How long a node may take to hand over and to stop, with the 5 s for which it goes on until the Services know.
@@ -452,20 +471,16 @@ spec:
                         limits:
                           additionalProperties:
                             maxLength: 32
+                            pattern: "^[+]?([0-9]+([.][0-9]*)?|[.][0-9]+)(([KMGTPE]i)|[numkMGTPE]|([eE][-+]?[0-9]+))?$"
                             x-kubernetes-int-or-string: true
-                            x-kubernetes-validations:
-                            - message: write an amount as 10Gi, 500Mi, 500m or 1024
-                              rule: "string(self).matches('^[+]?([0-9]+([.][0-9]*)?|[.][0-9]+)(([KMGTPE]i)|[numkMGTPE]|([eE][-+]?[0-9]+))?$')"
                           description: What is never passed.
                           maxProperties: 64
                           type: object
                         requests:
                           additionalProperties:
                             maxLength: 32
+                            pattern: "^[+]?([0-9]+([.][0-9]*)?|[.][0-9]+)(([KMGTPE]i)|[numkMGTPE]|([eE][-+]?[0-9]+))?$"
                             x-kubernetes-int-or-string: true
-                            x-kubernetes-validations:
-                            - message: write an amount as 10Gi, 500Mi, 500m or 1024
-                              rule: "string(self).matches('^[+]?([0-9]+([.][0-9]*)?|[.][0-9]+)(([KMGTPE]i)|[numkMGTPE]|([eE][-+]?[0-9]+))?$')"
                           description: What is set aside.
                           maxProperties: 64
                           type: object
@@ -491,10 +506,11 @@ spec:
                         size:
                           description: May grow later.
                           maxLength: 32
+                          pattern: "^[+]?([0-9]+([.][0-9]*)?|[.][0-9]+)(([KMGTPE]i)|[numkMGTPE]|([eE][-+]?[0-9]+))?$"
                           x-kubernetes-int-or-string: true
                           x-kubernetes-validations:
                           - message: write an amount as 10Gi, 500Mi, 500m or 1024
-                            rule: "string(self).matches('^[+]?([0-9]+([.][0-9]*)?|[.][0-9]+)(([KMGTPE]i)|[numkMGTPE]|([eE][-+]?[0-9]+))?$')"
+                            rule: isQuantity(string(self))
                         storageClassName:
                           description: Absent for the cluster's default.
                           maxLength: 253
@@ -504,7 +520,7 @@ spec:
                       type: object
                       x-kubernetes-validations:
                       - message: "storage.size: may only grow"
-                        rule: "!isQuantity(string(self.size)) || quantity(string(self.size)).compareTo(quantity(string(oldSelf.size))) >= 0"
+                        rule: "[string(self.size)].all(amount, !isQuantity(amount) || quantity(amount).compareTo(quantity(string(oldSelf.size))) >= 0)"
                       - message: "storageClassName: cannot change; add a set with the new class, then remove this one"
                         rule: "has(self.storageClassName) == has(oldSelf.storageClassName) && (!has(self.storageClassName) || self.storageClassName == oldSelf.storageClassName)"
                   required:
@@ -616,18 +632,20 @@ spec:
                     default: "64Mi"
                     description: Most of one database; then its writes wait.
                     maxLength: 32
+                    pattern: "^[+]?([0-9]+([.][0-9]*)?|[.][0-9]+)(([KMGTPE]i)|[numkMGTPE]|([eE][-+]?[0-9]+))?$"
                     x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
                     - message: write an amount as 10Gi, 500Mi, 500m or 1024
-                      rule: "string(self).matches('^[+]?([0-9]+([.][0-9]*)?|[.][0-9]+)(([KMGTPE]i)|[numkMGTPE]|([eE][-+]?[0-9]+))?$')"
+                      rule: isQuantity(string(self))
                   nodeBytes:
                     default: "512Mi"
                     description: Most of one node.
                     maxLength: 32
+                    pattern: "^[+]?([0-9]+([.][0-9]*)?|[.][0-9]+)(([KMGTPE]i)|[numkMGTPE]|([eE][-+]?[0-9]+))?$"
                     x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
                     - message: write an amount as 10Gi, 500Mi, 500m or 1024
-                      rule: "string(self).matches('^[+]?([0-9]+([.][0-9]*)?|[.][0-9]+)(([KMGTPE]i)|[numkMGTPE]|([eE][-+]?[0-9]+))?$')"
+                      rule: isQuantity(string(self))
                 type: object
                 x-kubernetes-validations:
                 - message: "overlay.databaseBytes: at least 8Mi, from which on pages go to the object store"
@@ -668,12 +686,48 @@ spec:
                     additionalProperties:
                       maxLength: 4096
                       type: string
-                    description: Of the Services for clients.
+                    description: "The annotations of that Service. With the type ClusterIP they are also the default for `-rw` and `-ro`."
                     maxProperties: 64
+                    type: object
+                  readOnly:
+                    description: "The Service `<group>-ro`, which reaches the followers. By default its type is ClusterIP."
+                    properties:
+                      annotations:
+                        additionalProperties:
+                          maxLength: 4096
+                          type: string
+                        description: Its annotations.
+                        maxProperties: 64
+                        type: object
+                      type:
+                        default: ClusterIP
+                        description: Its type.
+                        enum:
+                        - ClusterIP
+                        - LoadBalancer
+                        type: string
+                    type: object
+                  readWrite:
+                    description: "The Service `<group>-rw`, which reaches the leader. By default its type is ClusterIP."
+                    properties:
+                      annotations:
+                        additionalProperties:
+                          maxLength: 4096
+                          type: string
+                        description: Its annotations.
+                        maxProperties: 64
+                        type: object
+                      type:
+                        default: ClusterIP
+                        description: Its type.
+                        enum:
+                        - ClusterIP
+                        - LoadBalancer
+                        type: string
                     type: object
                   type:
                     default: ClusterIP
-                    description: Of the Services for clients.
+                    description: The type of the Service that has the group's name and reaches every node.
                     enum:
                     - ClusterIP
                     - LoadBalancer

@@ -20,12 +20,15 @@ app.kubernetes.io/instance: {{ .Release.Name | quote }}
 app.kubernetes.io/part-of: orion
 {{- end -}}
 
-{{/* In the spec of each pod that runs the operator's image. */}}
+{{/* The start of both image names. */}}
+{{- define "orion.registry" -}}
+{{- with .Values.registry }}{{ trimSuffix "/" . }}/{{ end -}}
+{{- end -}}
+
+{{/* In the spec of each pod that runs the operator's image. It names no user: the image has one, and OpenShift assigns another. */}}
 {{- define "orion.pod" -}}
 securityContext:
   runAsNonRoot: true
-  runAsUser: 65532
-  runAsGroup: 65532
   seccompProfile:
     type: RuntimeDefault
 {{- range $key := list "imagePullSecrets" "priorityClassName" "nodeSelector" "tolerations" }}
@@ -46,7 +49,7 @@ affinity:
 
 {{/* In their container. */}}
 {{- define "orion.container" -}}
-image: "{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
+image: "{{ include "orion.registry" . }}{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
 imagePullPolicy: {{ .Values.image.pullPolicy }}
 resources:
   {{- toYaml .Values.resources | nindent 2 }}

@@ -22,7 +22,7 @@ spec:
   - expression: oldObject.?status.?databases.?total.orValue(0) == 0
     message: >-
       the group holds databases, and deletion in the foreground would stop its pods at once; use --cascade=background
-      (Argo CD: PrunePropagationPolicy=background)
+      (Argo CD: annotate the group with argocd.argoproj.io/sync-options=Prune=false,Delete=false to keep it)
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

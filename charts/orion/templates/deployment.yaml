@@ -28,7 +28,7 @@ spec:
         {{- include "orion.container" . | nindent 8 }}
         env:
         - name: ORION_IMAGE
-          value: "{{ .Values.nodeImage.repository }}:{{ .Values.nodeImage.tag | default .Chart.AppVersion }}"
+          value: "{{ include "orion.registry" . }}{{ .Values.nodeImage.repository }}:{{ .Values.nodeImage.tag | default .Chart.AppVersion }}"
         {{- with .Values.namespaces }}
         - name: ORION_NAMESPACES
           value: {{ join "," . | quote }}

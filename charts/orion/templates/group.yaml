@@ -12,6 +12,7 @@ metadata:
   annotations:
     # The group outlives the release: it could not go after its operator, and it holds databases.
     helm.sh/resource-policy: keep
+    argocd.argoproj.io/sync-options: Prune=false,Delete=false
 spec:
   {{- toYaml .Values.group.spec | nindent 2 }}
 {{- end }}

@@ -98,11 +98,14 @@ impl Kind {
         let status = object.as_object_mut().and_then(|object| object.remove("status"));
         let mut wrong = Vec::new();
         structural::check(&self.schema, &mut object, "", &mut wrong);
+        if !wrong.iter().any(|error| structural::blocks_rules(error))
+            && let Err(errors) = Validator::new().validate_compiled(&self.rules, &object, before)
+        {
+            wrong.extend(errors.iter().map(ToString::to_string));
+        }
         if !wrong.is_empty() {
             return Err(Refusal(wrong));
         }
-        let kept = Validator::new().validate_compiled(&self.rules, &object, before);
-        kept.map_err(|errors| Refusal(errors.iter().map(ToString::to_string).collect()))?;
         if let Some(status) = status {
             object["status"] = status;
         }

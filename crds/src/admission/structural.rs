@@ -9,6 +9,14 @@ use serde_json::{Map, Value};
 /// Fields that every object has, whatever its schema says of them.
 const OF_ALL: [&str; 3] = ["apiVersion", "kind", "metadata"];
 
+const PATTERN_MISMATCH: &str = ": should match '";
+
+/// Whether an error of [`check`] keeps the CEL rules from running. As in the API server, a mismatched pattern
+/// does not.
+pub(super) fn blocks_rules(error: &str) -> bool {
+    !error.contains(PATTERN_MISMATCH)
+}
+
 /// Fills in defaults below `value` and appends what is wrong.
 pub(super) fn check(schema: &Value, value: &mut Value, path: &str, wrong: &mut Vec<String>) {
     if schema["x-kubernetes-int-or-string"] == true {
@@ -116,7 +124,7 @@ fn bounds(schema: &Value, value: &Value, path: &str, wrong: &mut Vec<String>) {
             && !Regex::new(pattern).is_ok_and(|pattern| pattern.is_match(text))
         {
             wrong.push(format!(
-                "{path}: Invalid value: {text:?}: should match '{pattern}'"
+                "{path}: Invalid value: {text:?}{PATTERN_MISMATCH}{pattern}'"
             ));
         }
     }

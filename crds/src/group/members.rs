@@ -18,8 +18,9 @@ const RULES: [Rule; 1] = [rule(
 )];
 
 const STORAGE_RULES: [Rule; 2] = [
+    // The one-element list converts the size once, which keeps the rule within the cost limit of Kubernetes 1.30.
     rule(
-        "!isQuantity(string(self.size)) || quantity(string(self.size)).compareTo(quantity(string(oldSelf.size))) >= 0",
+        "[string(self.size)].all(amount, !isQuantity(amount) || quantity(amount).compareTo(quantity(string(oldSelf.size))) >= 0)",
         "storage.size: may only grow",
     ),
     rule(
@@ -178,6 +179,11 @@ pub struct Pod {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 253))]
     pub scheduler_name: Option<String>,
+    /// Replaces the default security context of the pod, which runs it with user, group and fsGroup 65532. On
+    /// OpenShift, which assigns these itself, write `{runAsNonRoot: true, seccompProfile: {type: RuntimeDefault}}`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "schema::any_object")]
+    pub security_context: Option<Value>,
     /// How long a node may take to hand over and to stop, with the 5 s for which it goes on until the Services know.
     #[serde(default = "grace")]
     #[schemars(range(min = 10, max = 3600))]
@@ -200,6 +206,7 @@ impl Default for Pod {
             priority_class_name: None,
             runtime_class_name: None,
             scheduler_name: None,
+            security_context: None,
             termination_grace_period_seconds: grace(),
         }
     }

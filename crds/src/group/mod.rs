@@ -8,8 +8,8 @@ mod store;
 pub use members::{AntiAffinity, Location, MemberSet, OnScaleDown, Pod, Resources, Role, Storage};
 pub use settings::{
     AllowedNamespaces, Auth, AuthMode, Automation, Bootstrap, BootstrapPolicy, Cache, Failover, From,
-    GroupLimits, Issuer, IssuerKind, IssuerRef, Log, Overlay, Peers, ServiceType, Services, StandbyGroup,
-    Tls, TlsPolicy, Update,
+    GroupLimits, Issuer, IssuerKind, IssuerRef, Log, Overlay, Peers, ServiceSettings, ServiceType, Services,
+    StandbyGroup, Tls, TlsPolicy, Update,
 };
 pub use status::{
     Databases, Lag, Leader, Member, MemberState, Phase, ReplicationGroupStatus, reason, type_ as condition,

@@ -186,6 +186,10 @@ pub struct Auth {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 8), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["name"]))]
     pub trusted_keys: Vec<LocalRef>,
+    /// The names by which a token's `aud` claim may address this group. A token for any other audience is refused.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 8), inner(length(min = 1, max = 253)))]
+    pub audience: Vec<String>,
     /// How long tokens of the operator live, ten minutes at least; absent for ever.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub token_lifetime: Option<Duration>,
@@ -202,6 +206,7 @@ impl Default for Auth {
         Auth {
             mode: AuthMode::default(),
             trusted_keys: Vec::new(),
+            audience: Vec::new(),
             token_lifetime: None,
             key_lifetime: None,
             rotation_overlap: day(),
@@ -441,13 +446,32 @@ pub enum Automation {
     Manual,
 }
 
-/// What is common to the Services.
+/// The Services for clients.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
 pub struct Services {
-    /// Of the Services for clients.
+    /// The type of the Service that has the group's name and reaches every node.
     #[serde(default, rename = "type")]
     pub type_: ServiceType,
-    /// Of the Services for clients.
+    /// The annotations of that Service. With the type ClusterIP they are also the default for `-rw` and `-ro`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[schemars(schema_with = "schema::annotations")]
+    pub annotations: BTreeMap<String, String>,
+    /// The Service `<group>-rw`, which reaches the leader. By default its type is ClusterIP.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub read_write: Option<ServiceSettings>,
+    /// The Service `<group>-ro`, which reaches the followers. By default its type is ClusterIP.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub read_only: Option<ServiceSettings>,
+}
+
+/// The settings of one Service.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct ServiceSettings {
+    /// Its type.
+    #[serde(default, rename = "type")]
+    pub type_: ServiceType,
+    /// Its annotations.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(schema_with = "schema::annotations")]
     pub annotations: BTreeMap<String, String>,

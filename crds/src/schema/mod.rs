@@ -47,8 +47,8 @@ pub(crate) fn annotations(_: &mut SchemaGenerator) -> Schema {
 }
 
 /// Amounts by name of the resource.
-pub(crate) fn quantities(generator: &mut SchemaGenerator) -> Schema {
-    map_schema(generator.subschema_for::<crate::Quantity>().into())
+pub(crate) fn quantities(_: &mut SchemaGenerator) -> Schema {
+    map_schema(crate::quantity::schema_without_rule().into())
 }
 
 /// An object that Kubernetes itself checks once it is in a pod's template: its own schema would be half a megabyte.

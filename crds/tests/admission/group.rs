@@ -114,6 +114,12 @@ async fn groups_are_taken_or_refused_with_a_sentence() {
             Some("write an amount as 10Gi"),
         ),
         (
+            with_sets(json!([{
+                "name": "a", "replicas": 3, "storage": {"size": "1Gi"}, "resources": {"limits": {"cpu": "two"}}
+            }])),
+            Some("should match"),
+        ),
+        (
             with_sets(json!([{"name": "a", "replicas": 3, "role": "Leader", "storage": {"size": "1Gi"}}])),
             Some("Unsupported value: \"Leader\""),
         ),
@@ -297,6 +303,11 @@ async fn what_may_not_change_does_not() {
         (of_a(json!({"replicas": 5})), None),
         (of_a(json!({"storage": {"size": "20Gi"}})), None),
         (of_a(json!({"storage": {"size": "10240Mi"}})), None),
+        (of_a(json!({"storage": {"size": 20_000_000_000u64}})), None),
+        (
+            of_a(json!({"storage": {"size": 1024}})),
+            Some("storage.size: may only grow"),
+        ),
         (
             of_a(json!({"storage": {"size": "9Gi"}})),
             Some("storage.size: may only grow"),

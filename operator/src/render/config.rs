@@ -133,6 +133,9 @@ fn lasting(context: &Context<'_>, node: NodeConfig<'_>) -> Value {
     }
     if spec.auth.mode == AuthMode::Token {
         config["auth"] = json!({ "public_keys": context.public_keys });
+        if !spec.auth.audience.is_empty() {
+            config["auth"]["audience"] = json!(spec.auth.audience);
+        }
     }
     config
 }

@@ -3,7 +3,7 @@
 use super::{Context, merge};
 use crate::names::{self, HTTP_PORT, PEER_PORT};
 use orion_crds::ReplicationGroup;
-use orion_crds::group::TlsPolicy;
+use orion_crds::group::{ServiceSettings, ServiceType, TlsPolicy};
 use serde_json::{Value, json};
 
 /// All Services: for any node, for the one that leads, for the others, and for the nodes themselves.
@@ -12,18 +12,29 @@ pub(super) fn services(context: &Context<'_>, has_followers: bool) -> Vec<Value>
     let leads = |leads: &str| json!({ (names::LEADER): leads });
     // A group of one has nobody else to read from.
     let readers = if has_followers { leads("false") } else { json!({}) };
-    let mut all = for_clients(context, name, json!({}));
+    let spec = &context.group.spec.services;
+    let main = ServiceSettings {
+        type_: spec.type_,
+        annotations: spec.annotations.clone(),
+    };
+    // A load balancer costs money, and its annotations may name an address that only one Service can have.
+    let inherited = match main.type_ {
+        ServiceType::ClusterIP => main.clone(),
+        ServiceType::LoadBalancer => ServiceSettings::default(),
+    };
+    let [read_write, read_only] =
+        [&spec.read_write, &spec.read_only].map(|own| own.as_ref().unwrap_or(&inherited));
+    let mut all = for_clients(context, name, &main, json!({}));
     all["metadata"]["labels"][names::SERVICE] = json!("all");
     vec![
         all,
-        for_clients(context, &format!("{name}-rw"), leads("true")),
-        for_clients(context, &format!("{name}-ro"), readers),
+        for_clients(context, &format!("{name}-rw"), read_write, leads("true")),
+        for_clients(context, &format!("{name}-ro"), read_only, readers),
         for_peers(context),
     ]
 }
 
-fn for_clients(context: &Context<'_>, name: &str, narrower: Value) -> Value {
-    let spec = &context.group.spec.services;
+fn for_clients(context: &Context<'_>, name: &str, spec: &ServiceSettings, narrower: Value) -> Value {
     let mut selector = context.selector();
     merge(&mut selector, narrower);
     let mut service = context.object(

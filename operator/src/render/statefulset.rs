@@ -181,6 +181,9 @@ fn optional(context: &Context<'_>, member: MemberTemplate<'_>) -> Map<String, Va
             json!(context.group.spec.image_pull_secrets),
         );
     }
+    if let Some(security) = &pod.security_context {
+        fields.insert("securityContext".into(), security.clone());
+    }
     let texts = [
         ("priorityClassName", &pod.priority_class_name),
         ("runtimeClassName", &pod.runtime_class_name),

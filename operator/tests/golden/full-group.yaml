@@ -107,8 +107,6 @@ spec:
 apiVersion: v1
 kind: Service
 metadata:
-  annotations:
-    internal: "true"
   labels:
     app.kubernetes.io/instance: main
     app.kubernetes.io/managed-by: orion-operator
@@ -133,13 +131,11 @@ spec:
     app.kubernetes.io/name: orion
     orion-db.dev/group: main
     orion-db.dev/leader: "true"
-  type: LoadBalancer
+  type: ClusterIP
 ---
 apiVersion: v1
 kind: Service
 metadata:
-  annotations:
-    internal: "true"
   labels:
     app.kubernetes.io/instance: main
     app.kubernetes.io/managed-by: orion-operator
@@ -164,7 +160,7 @@ spec:
     app.kubernetes.io/name: orion
     orion-db.dev/group: main
     orion-db.dev/leader: "false"
-  type: LoadBalancer
+  type: ClusterIP
 ---
 apiVersion: v1
 kind: Service

@@ -347,6 +347,39 @@ fn pods_keep_to_the_restricted_profile() {
 }
 
 #[test]
+fn a_set_can_leave_the_user_to_openshift() {
+    let mut group = small();
+    let own = json!({"runAsNonRoot": true, "seccompProfile": {"type": "RuntimeDefault"}});
+    group.spec.member_sets[0].pod.security_context = Some(own);
+    let object = statefulset(&context(&group), template(&group, &member("a", 0))).to_string();
+    assert!(object.contains("runAsNonRoot"), "{object}");
+    for fixed in ["runAsUser", "runAsGroup", "fsGroup"] {
+        assert!(!object.contains(fixed), "{fixed}");
+    }
+}
+
+#[test]
+fn each_load_balancer_is_asked_for_by_itself() {
+    let balancers = |services: Value| {
+        let mut group = small();
+        group.spec.services = serde_json::from_value(services).expect("valid");
+        let wanted = group_objects(&context(&group), &[], 3).wanted.into_iter();
+        let chosen = wanted.filter(|object| object["spec"]["type"] == "LoadBalancer");
+        json!(Vec::from_iter(chosen.map(|it| json!([
+            it["metadata"]["name"],
+            it["metadata"]["annotations"]
+        ]))))
+    };
+    let mut services = json!({"type": "LoadBalancer", "annotations": {"host": "a"}});
+    assert_eq!(balancers(services.clone()), json!([["main", {"host": "a"}]]));
+    services["readOnly"] = json!({"type": "LoadBalancer", "annotations": {"host": "b"}});
+    assert_eq!(
+        balancers(services),
+        json!([["main", {"host": "a"}], ["main-ro", {"host": "b"}]])
+    );
+}
+
+#[test]
 fn only_what_needs_a_restart_changes_the_template() {
     let name = member("a", 0);
     let hash = |group: &ReplicationGroup| template_hash(&context(group), template(group, &name));
