@@ -125,20 +125,27 @@ for (const [transport, createClient] of Object.entries(transports)) {
             assert.equal(await count(client, "child"), 1);
         });
 
-        test("a rebuild that forgets foreign keys is rolled back", async (t) => {
+        test("a rebuild without the pragma keeps the rows", async (t) => {
             const client = await connect(t, { createClient });
             await client.migrate(tables);
-            const error = await errorOf(client.batch(rebuild, "write"));
-            assert.match(error.message, /send PRAGMA foreign_keys=OFF/);
+            await client.batch(rebuild, "write");
             assert.equal(await count(client, "child"), 1);
         });
 
-        test("a rebuild by single statements is stopped before it loses rows", async (t) => {
+        test("a rebuild by single statements keeps the rows", async (t) => {
             const client = await connect(t, { createClient });
-            await client.execute("PRAGMA foreign_keys=OFF");
             await client.migrate(tables);
-            const error = await errorOf(client.execute("PRAGMA foreign_keys=OFF"));
-            assert.match(error.message, /ends with its stream/);
+            for (const sql of ["PRAGMA foreign_keys=OFF", ...rebuild]) await client.execute(sql);
+            assert.equal(await count(client, "child"), 1);
+        });
+
+        test("a rebuild that leaves out a referenced row is rolled back", async (t) => {
+            const client = await connect(t, { createClient });
+            await client.migrate(tables);
+            const partial = rebuild.map((sql) => (sql.startsWith("INSERT") ? `${sql} WHERE id > 1` : sql));
+            const error = await errorOf(client.batch(partial, "write"));
+            assert.match(error.message, /send PRAGMA foreign_keys=OFF/);
+            assert.equal(await count(client, "child"), 1);
         });
 
         test("a failing migration leaves everything as it was", async (t) => {

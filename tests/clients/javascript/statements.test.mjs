@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { LibsqlError, createClient as createDefaultClient } from "@libsql/client";
-import { connect, connectTo, createDatabase, errorOf, server, transports } from "./support.mjs";
+import { connect, connectTo, createDatabase, errorOf, send, server, transports } from "./support.mjs";
 
 const PARSE = /^SQL_PARSE_ERROR$/;
 
@@ -260,3 +260,13 @@ for (const [transport, createClient] of Object.entries(transports)) {
         });
     });
 }
+
+test("stray slashes in a URL do no harm", async (t) => {
+    const { name, url } = await createDatabase();
+    await connectTo(t, { url }).execute("CREATE TABLE t AS SELECT 7 AS v");
+    for (const path of [`/${name}//`, `//${name}/`]) {
+        const { rows } = await connectTo(t, { url: server + path }).execute("SELECT v FROM t");
+        assert.equal(rows[0].v, 7, path);
+    }
+    assert.equal((await send({ url }, "v2/pipeline/", { requests: [] })).status, 200);
+});

@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
+import { createClient as createLocalClient } from "@libsql/client";
 import { connect, createDatabase, errorOf, execute, close, pipeline, rowsOf, send, transports } from "./support.mjs";
 
 const I64_MAX = 9223372036854775807n;
@@ -173,10 +174,10 @@ describe("Hrana's JSON", () => {
         assert.deepEqual([reply.status, reply.body?.code], [400, "HRANA_PROTO_ERROR"], reply.text);
     });
 
-    test("floats that JSON does not know are null", async () => {
+    test("infinity is a float", async () => {
         const database = await createDatabase();
         const { results } = await pipeline(database, [execute("SELECT 9e999, -9e999, 1.5"), close]);
-        assert.deepEqual(rowsOf(results[0]), [[null, null, 1.5]]);
+        assert.deepEqual(rowsOf(results[0]), [[Infinity, -Infinity, 1.5]]);
     });
 
     test("a column tells the type that it was declared with", async () => {
@@ -193,4 +194,16 @@ describe("Hrana's JSON", () => {
             { name: "1 + 1", decltype: null },
         ]);
     });
+});
+
+test("what JavaScript can hold is bound and read as with a local file", async (t) => {
+    const [remote, local] = [await connect(t), createLocalClient({ url: ":memory:" })];
+    t.after(() => local.close());
+    const values = ["", "a\0b", "😀", "half \ud83d", "\ude00 half", 5e-324, 1.7976931348623157e308, 2 ** 63, 0.1];
+    for (const value of values) {
+        const statement = { sql: "SELECT typeof(?1), iif(typeof(?1) = 'text', hex(?1), ?1)", args: [value] };
+        const [got, expected] = [await remote.execute(statement), await local.execute(statement)];
+        assert.deepEqual(Array.from(got.rows[0]), Array.from(expected.rows[0]), JSON.stringify(value));
+    }
+    assert.deepEqual(Array.from((await remote.execute("SELECT 9e999, -9e999")).rows[0]), [Infinity, -Infinity]);
 });

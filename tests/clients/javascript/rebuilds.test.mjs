@@ -1,0 +1,116 @@
+// Migration tools rebuild a parent table, and the rows that refer to it must survive.
+
+import assert from "node:assert/strict";
+import { execFile } from "node:child_process";
+import { mkdtemp, rm, writeFile } from "node:fs/promises";
+import { join } from "node:path";
+import { test } from "node:test";
+import { fileURLToPath } from "node:url";
+import { promisify } from "node:util";
+import knex from "knex";
+import BetterSqlite3Client from "knex/lib/dialects/better-sqlite3/index.js";
+import { Kysely, Migrator, sql } from "kysely";
+import { LibsqlDialect } from "kysely-libsql";
+import Libsql from "libsql";
+import { connect } from "./support.mjs";
+
+const ROWS = [
+    "INSERT INTO author (id, name, age) VALUES (1, 'Ann', 40), (2, 'Bob', 50)",
+    "INSERT INTO book (id, author) VALUES (10, 1), (11, 2)",
+    "INSERT INTO review (id, author) VALUES (20, 2)",
+];
+
+async function library(t) {
+    const client = await connect(t);
+    await client.batch([
+        "CREATE TABLE author (id INTEGER PRIMARY KEY, name TEXT, age INTEGER)",
+        "CREATE TABLE book (id INTEGER PRIMARY KEY, author INTEGER REFERENCES author (id) ON DELETE CASCADE)",
+        "CREATE TABLE review (id INTEGER PRIMARY KEY, author INTEGER REFERENCES author (id) ON DELETE SET NULL)",
+        ...ROWS,
+    ]);
+    return client;
+}
+
+async function rows(client, query) {
+    return (await client.execute(query)).rows.map((row) => Array.from(row));
+}
+
+/** Checks the new columns of `author`, that its children are there, and that their actions still work. */
+async function assertRebuilt(client, columns) {
+    assert.deepEqual(await rows(client, `SELECT name, "notnull" FROM pragma_table_info('author') WHERE pk = 0`), columns);
+    const children = "SELECT id, author FROM book UNION ALL SELECT id, author FROM review ORDER BY id";
+    assert.deepEqual(await rows(client, children), [[10, 1], [11, 2], [20, 2]]);
+    await client.execute("DELETE FROM author WHERE id = 2");
+    assert.deepEqual(await rows(client, children), [[10, 1], [20, null]]);
+}
+
+test("Kysely's Migrator rebuilds a parent table", async (t) => {
+    const client = await library(t);
+    const db = new Kysely({ dialect: new LibsqlDialect({ url: client.databaseUrl }) });
+    t.after(() => db.destroy());
+    const up = async ({ schema }) => {
+        await schema
+            .createTable("author_new")
+            .addColumn("id", "integer", (column) => column.primaryKey())
+            .addColumn("name", "text", (column) => column.notNull())
+            .execute();
+        await sql`INSERT INTO author_new SELECT id, name FROM author`.execute(db);
+        await schema.dropTable("author").execute();
+        await schema.alterTable("author_new").renameTo("author").execute();
+    };
+    const provider = { getMigrations: async () => ({ "001_rebuild": { up } }) };
+    const { error, results } = await new Migrator({ db, provider }).migrateToLatest();
+    assert.ifError(error);
+    assert.deepEqual(results.map((result) => result.status), ["Success"]);
+    await assertRebuilt(client, [["name", 1]]);
+});
+
+/** Knex's dialect for better-sqlite3, on the `libsql` package, which has the same API and takes a URL. */
+class LibsqlClient extends BetterSqlite3Client {
+    _driver() {
+        return Libsql;
+    }
+}
+
+for (const inTransaction of [false, true]) {
+    test(`Knex drops a column of a parent table ${inTransaction ? "in a migration" : "directly"}`, async (t) => {
+        const client = await library(t);
+        const db = knex({ client: LibsqlClient, connection: { filename: client.databaseUrl }, useNullAsDefault: true });
+        t.after(() => db.destroy());
+        const up = ({ schema }) => schema.alterTable("author", (table) => table.dropColumn("age"));
+        const migrationSource = {
+            getMigrations: async () => ["001_drop_age"],
+            getMigrationName: (name) => name,
+            getMigration: () => ({ up, down: async () => {} }),
+        };
+        await (inTransaction ? db.migrate.latest({ migrationSource }) : up(db));
+        await assertRebuilt(client, [["name", 0]]);
+    });
+}
+
+test("drizzle-kit push rebuilds a parent table", async (t) => {
+    const client = await connect(t);
+    // The schema imports drizzle-orm, so it must lie below this package.
+    const here = fileURLToPath(new URL(".", import.meta.url));
+    const folder = await mkdtemp(join(here, "drizzle-push-"));
+    t.after(() => rm(folder, { recursive: true }));
+    const push = async (name) => {
+        const schema = join(folder, "schema.ts");
+        await writeFile(
+            schema,
+            `import { integer, sqliteTable, text } from "drizzle-orm/sqlite-core";
+            const id = () => integer("id").primaryKey();
+            export const author = sqliteTable("author", { id: id(), name: ${name}, age: integer("age") });
+            const child = (name, onDelete) =>
+                sqliteTable(name, { id: id(), author: integer("author").references(() => author.id, { onDelete }) });
+            export const book = child("book", "cascade");
+            export const review = child("review", "set null");`,
+        );
+        const options = ["--dialect=sqlite", `--schema=${schema}`, `--url=${client.databaseUrl}`, "--force"];
+        await promisify(execFile)(join(here, "node_modules/.bin/drizzle-kit"), ["push", ...options], { cwd: here });
+    };
+    await push(`text("name")`);
+    await client.batch(ROWS);
+    await push(`text("name").notNull().default("")`);
+    await assertRebuilt(client, [["name", 1], ["age", 0]]);
+});
