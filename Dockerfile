@@ -17,10 +17,13 @@ RUN --mount=type=cache,target=/usr/local/cargo/registry --mount=type=cache,targe
          echo 'hosts: files dns' >$root/etc/nsswitch.conf; \
          echo 'orion:x:65532:65532::/:/' >$root/etc/passwd; \
          echo 'orion:x:65532:' >$root/etc/group; \
-       done
+       done \
+    && mkdir -p /out/volumes/data /out/volumes/objects
 
 FROM scratch AS orion
 COPY --from=build /out/orion/ /
+# A new named volume takes its owner from the directory that it is mounted on.
+COPY --from=build --chown=65532:65532 /out/volumes/ /var/lib/orion/
 USER 65532:65532
 ENTRYPOINT ["/usr/bin/orion"]
 

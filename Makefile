@@ -3,16 +3,24 @@
 
 CARGO ?= cargo
 DATA ?= orion-data
+# The registry and path of the images, as in `make push REGISTRY=example.com/team`.
+REGISTRY ?=
+VERSION := $(shell sed -n 's/^version = "\(.*\)"$$/\1/p' Cargo.toml)
+IMAGES := orion orion-operator
+image = $(if $(REGISTRY),$(REGISTRY:/=)/)$(1):$(VERSION)
+# The oldest Kubernetes that the chart allows.
+OLDEST_KUBERNETES := 1.30.3
 TOOLS := $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/orion/tools
 export PATH := $(TOOLS)/languages/bin:$(PATH)
 
 CARGO_TEST = $(CARGO) test --workspace --features orion/failpoints
-CLIENT_TESTS = ORION_BIN=$${CARGO_TARGET_DIR:-$(CURDIR)/target}/debug/orion tests/clients/run
+TEST_BINARY = ORION_BIN=$${CARGO_TARGET_DIR:-$(CURDIR)/target}/debug/orion
+CLIENT_TESTS = $(TEST_BINARY) tests/clients/run
 # Tests that are ignored for a reason other than "long": measurements, a child process of another test, and
 # the tests that tests/stores/run starts with their emulators.
 NOT_LONG := sql::tests::speed:: what_counting_costs fifty_groups_and_5000 heap_limit_alone clouds::
 
-.PHONY: run tools test-build test test-long e2e-short e2e check fix generate manifests lint deny images bench clean-data
+.PHONY: run tools test-build test test-long e2e-short e2e check fix generate manifests lint deny images push package bench clean-data
 
 run: ## Build and start a server; data in $(DATA)
 	$(CARGO) run --release --bin orion -- server --data-dir $(DATA)
@@ -26,10 +34,14 @@ test-build: ## Compile the tests without running them
 test: tools ## The short tier, which CI runs; installs what it needs from the package registries
 	$(CARGO_TEST)
 	$(CLIENT_TESTS)
+	$(TEST_BINARY) tests/packaging/run
 
 test-long: tools ## Every test with its full number of cases, the store emulators and all e2e scenarios
 	ORION_TEST_LONG=1 $(CARGO_TEST) -- --include-ignored $(addprefix --skip ,$(NOT_LONG))
 	$(CLIENT_TESTS)
+	$(TEST_BINARY) tests/packaging/run
+	ORION_TEST_KUBERNETES=$(OLDEST_KUBERNETES) $(CARGO_TEST) --test admission
+	tests/packaging/cargo-install
 	tests/stores/run
 	e2e/run
 
@@ -41,7 +53,8 @@ e2e: ## Scenarios on a Kubernetes cluster of three nodes: by kind where Docker r
 
 check: lint deny manifests test e2e-short ## What CI runs
 
-lint:
+lint: tools
+	tests/lint
 	$(CARGO) fmt --all --check
 	$(CARGO) clippy --workspace --all-targets --features orion/failpoints -- -D warnings
 
@@ -57,9 +70,17 @@ generate: ## The definitions of the kinds from crds/src, and config/rbac and con
 manifests: ## The chart, and that kustomize installs what it does
 	config/generate --check
 
-images: ## With Docker: orion:0.1.0 and orion-operator:0.1.0
-	docker build --target orion --tag orion:0.1.0 .
-	docker build --target orion-operator --tag orion-operator:0.1.0 .
+images: ## With Docker: the images of the server and the operator
+	$(foreach name,$(IMAGES),docker build --target $(name) --tag $(call image,$(name)) . &&) true
+
+push: ## Build the images and push them to $(REGISTRY)
+	@test -n "$(REGISTRY)" || { echo "Name the registry: make push REGISTRY=example.com/team" >&2; exit 1; }
+	$(MAKE) images
+	$(foreach name,$(IMAGES),docker push $(call image,$(name)) &&) true
+
+package: ## An archive of the server for this platform in target/package, which install.sh installs
+	$(CARGO) build --locked --release --bin orion
+	dataplane/package $${CARGO_TARGET_DIR:-target}/release/orion target/package
 
 fix: generate ## Format, generate, and mend what clippy can
 	$(CARGO) fmt --all
