@@ -1,0 +1,26 @@
+name: CI
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+
+permissions:
+  contents: read
+
+concurrency:
+  group: ${{ github.workflow }}-${{ github.ref }}
+  cancel-in-progress: true
+
+jobs:
+  ci:
+    runs-on: ubuntu-latest
+    timeout-minutes: 90
+    # The end-to-end tests install Debian's packages, and start kubelets as root in network namespaces.
+    container:
+      image: rust:1.95-bookworm
+      options: --privileged --cgroupns=host
+    steps:
+    - uses: actions/checkout@v4
+    - run: git config --global --add safe.directory "$PWD"
+    - run: .ci/run
