@@ -2,7 +2,7 @@
 //!
 //! A table is a copy of the *parent* if all of these hold:
 //! - No other table refers to it.
-//! - It is not a child of the parent, directly or through other tables.
+//! - It is not a child of the parent, directly or through other tables. `Parent::has_child` has the exceptions.
 //! - It has the columns that the parent's children refer to, under the same names.
 //! - It has every key of the parent that a child row refers to.
 //!
@@ -115,10 +115,17 @@ impl Parent<'_> {
     /// The copy of a table that refers to itself, or that is part of a cycle, also refers to the family. It
     /// does so by columns that the parent has too, by renamed ones, or by new columns that are still NULL.
     fn has_child(&self, sqlite: &Connection, candidate: &Table, columns: &[String]) -> Result<bool> {
+        let count = |table: &Table| format!("(SELECT count(*) FROM {})", table.path());
+        let has_as_many = || {
+            has_rows(
+                sqlite,
+                &format!("SELECT 1 WHERE {} = {}", count(candidate), count(self.table)),
+            )
+        };
         let keys = candidate.foreign_keys.iter();
         for key in keys.filter(|key| candidate.is_main() && self.family.contains(key.parent.as_str())) {
             let is_parents_key = self.references.iter().any(|it| has_all(it.to, &key.from));
-            let is_renamed = key.parent == self.table.name && self.is_tree_like(columns);
+            let is_renamed = key.parent == self.table.name && self.is_tree_like(columns) && has_as_many()?;
             let is_copied = (is_renamed || has_all(&self.columns, &key.from)) && !is_parents_key;
             if is_copied || key.parent == candidate.name {
                 continue;

@@ -212,6 +212,19 @@ fn a_rebuild_may_rename_the_column_by_which_a_table_refers_to_itself() {
     assert_eq!(integer(&mut connection, "SELECT count(*) FROM staff, pay"), 2);
 }
 
+#[test]
+fn a_child_that_resembles_its_tree_is_no_copy() {
+    let (_memory, mut connection) = writer();
+    script(
+        &mut connection,
+        "CREATE TABLE category (id INTEGER PRIMARY KEY, name, up REFERENCES category ON DELETE CASCADE);
+         CREATE TABLE product (id INTEGER PRIMARY KEY, name, category REFERENCES category ON DELETE CASCADE);
+         INSERT INTO category VALUES (1, 'a', NULL); INSERT INTO product VALUES (1, 'b', 1), (2, 'c', 1);
+         DROP TABLE category",
+    );
+    assert_eq!(integer(&mut connection, "SELECT count(*) FROM product"), 0);
+}
+
 /// This copy lacks a referenced key, so it does not spare the children.
 const COPY: &str =
     "BEGIN; CREATE TABLE anew (id INTEGER PRIMARY KEY); INSERT INTO anew SELECT id FROM parent WHERE id = 1";

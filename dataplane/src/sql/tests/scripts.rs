@@ -58,11 +58,17 @@ fn conflict() -> impl Strategy<Value = &'static str> {
     select(CONFLICTS.to_vec())
 }
 
-/// A table with constraints of every kind.
+/// A table with constraints of every kind. Only `t0` has the referenced column, so no other table counts as its
+/// copy, and a DROP does what it does in stock SQLite.
 pub(crate) fn create(table: &str) -> String {
+    let key = if table == "t0" {
+        ", k AS (id) STORED UNIQUE"
+    } else {
+        ""
+    };
     format!(
         "CREATE TABLE IF NOT EXISTS {table}(id INTEGER PRIMARY KEY, u UNIQUE, n NOT NULL DEFAULT 0, \
-         c CHECK (c < 40), p REFERENCES t0(id) ON DELETE SET NULL DEFERRABLE INITIALLY DEFERRED)"
+         c CHECK (c < 40), p REFERENCES t0(k) ON DELETE SET NULL DEFERRABLE INITIALLY DEFERRED{key})"
     )
 }
 
