@@ -310,8 +310,23 @@ async fn still_resolves(address: &str, resolves: fn(&str) -> std::io::Result<boo
     }
 }
 
+/// The absolute name of a host of a Kubernetes Service. A relative name that does not exist is also sent to the
+/// upstream resolver, and so its lookup fails in a cluster that has none.
+fn name_in_cluster(host: &str, resolv_conf: &str) -> Option<String> {
+    let mut search = resolv_conf
+        .lines()
+        .filter_map(|line| line.strip_prefix("search"))
+        .flat_map(str::split_whitespace);
+    let domain = search.find_map(|entry| entry.strip_prefix("svc."))?;
+    host.ends_with(".svc")
+        .then(|| format!("{host}.{}.", domain.trim_end_matches('.')))
+}
+
 fn resolves(host: &str) -> std::io::Result<bool> {
-    match dns_lookup::getaddrinfo(Some(host), None, None) {
+    // Without the file there is no search list.
+    let resolv_conf = std::fs::read_to_string("/etc/resolv.conf").unwrap_or_default();
+    let absolute = name_in_cluster(host, &resolv_conf);
+    match dns_lookup::getaddrinfo(Some(absolute.as_deref().unwrap_or(host)), None, None) {
         Ok(_) => Ok(true),
         Err(error) if matches!(error.kind(), LookupErrorKind::NoName | LookupErrorKind::NoData) => Ok(false),
         Err(error) => Err(error.into()),
@@ -434,6 +449,15 @@ mod tests {
             accepted.expect_err("it is not TLS that comes");
         });
         assert!(answers(&address, CONNECT).await);
+    }
+
+    #[test]
+    fn names_of_pods_are_looked_up_in_the_cluster_only() {
+        let conf = "search data.svc.cluster.local svc.cluster.local cluster.local\nnameserver 10.96.0.10\n";
+        let name = name_in_cluster("a.peers.data.svc", conf);
+        assert_eq!(name.as_deref(), Some("a.peers.data.svc.cluster.local."));
+        assert_eq!(name_in_cluster("node1.example.com", conf), None);
+        assert_eq!(name_in_cluster("a.peers.data.svc", "search example.com\n"), None);
     }
 
     #[tokio::test(start_paused = true)]
