@@ -3,7 +3,6 @@
 //! Who serves a connection knows whether anybody else asks anything; who could wait for a disk on the request's own thread, because that
 //! is the shortest way, asks here ([`is_alone`]). What takes long lets the others go on elsewhere ([`aside_if`]).
 
-use crate::cores;
 use std::cell::Cell;
 use tokio::runtime::{Handle, RuntimeFlavor};
 
@@ -28,13 +27,7 @@ pub(crate) fn aside_if<T>(is_large: bool, work: impl FnOnce() -> T) -> T {
         return work();
     }
     match Handle::try_current().map(|handle| handle.runtime_flavor()) {
-        Ok(RuntimeFlavor::MultiThread) => {
-            // Its core is for the thread that goes on in its place.
-            if cores::is_bound() {
-                cores::unbind();
-            }
-            tokio::task::block_in_place(work)
-        }
+        Ok(RuntimeFlavor::MultiThread) => tokio::task::block_in_place(work),
         // Threads without a runtime, and tests with one thread, have nobody who waits.
         _ => work(),
     }

@@ -22,7 +22,6 @@ const GROUND: &[&str] = &[
     "port",
     "seed",
     "signals",
-    "tick",
     "tier",
 ];
 

@@ -54,7 +54,6 @@ pub mod server;
 mod signals;
 pub mod sql;
 pub mod store;
-mod tick;
 #[cfg(test)]
 #[path = "../tests/support/tier.rs"]
 mod tier;

@@ -41,7 +41,7 @@ fn serve(
     #[cfg(feature = "failpoints")]
     crate::failpoints::arm()?;
     small_pages();
-    let runtime = crate::cores::runtime("orion-io", crate::cores::count(), || ()).build()?;
+    let runtime = crate::cores::runtime("orion-io", crate::cores::count()).build()?;
     let result = runtime.block_on(crate::server::run(config, load));
     // Whatever still waits for an object store must not hold up the end.
     runtime.shutdown_timeout(Duration::from_secs(5));

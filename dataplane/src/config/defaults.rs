@@ -65,11 +65,6 @@ pub(super) fn http() -> Http {
     }
 }
 
-/// About twice what an entry takes to land, so that it has by the next tick, and the cores rest in between. Measured: docs/benchmarks.md.
-pub(super) fn tick(cluster: Option<&node::Cluster>) -> Duration {
-    Duration::from_millis(if cluster.is_some() { 2 } else { 1 })
-}
-
 pub(super) fn transactions() -> Transactions {
     let options = database();
     Transactions {

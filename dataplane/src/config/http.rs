@@ -8,9 +8,6 @@ use serde::Deserialize;
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// Timers and requests of a loop are late by up to a tick.
-const TICK_MS_MAX: u64 = 10;
-
 /// What connects: its limits, and where this very node is reached.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Http {
@@ -22,7 +19,7 @@ pub struct Http {
     pub idle: Duration,
     /// Time for a request's head.
     pub head: Duration,
-    /// Between the rounds of an event loop that many writers keep busy, where the configuration says it.
+    /// The value of `http.tick_ms`, which is accepted and ignored.
     pub tick: Option<Duration>,
     /// Streams with a connection of their own, of the node.
     pub streams_total: usize,
@@ -99,12 +96,6 @@ impl RawHttp {
         }
         let streams_total = limits.streams_total.unwrap_or(default.streams_total);
         at_least("limits.streams_total", streams_total as u64, 1)?;
-        if self.tick_ms.is_some_and(|tick| tick > TICK_MS_MAX) {
-            return Err(Error::value(
-                "http.tick_ms",
-                format!("must be at most {TICK_MS_MAX}"),
-            ));
-        }
         let base_url = self.base_url.map(|text| http_url("http.base_url", &text));
         Ok(Http {
             base_url: base_url

@@ -210,10 +210,10 @@ impl Config {
         format!("{scheme}://{address}")
     }
 
-    /// Between the rounds of an event loop that many writers keep busy; zero if it never waits for one.
+    /// Always zero: event loops handle each request as it arrives.
+    #[deprecated(note = "`http.tick_ms` is ignored")]
     pub fn tick(&self) -> Duration {
-        let default = || defaults::tick(self.cluster.as_ref());
-        self.http.tick.unwrap_or_else(default)
+        Duration::ZERO
     }
 
     /// How the node is run.

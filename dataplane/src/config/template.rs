@@ -89,8 +89,6 @@ http:
   head_timeout_ms: {head_ms}                 # from the first byte of a request's head to the last
   stall_timeout_ms: {stall_ms}                # without a byte, while a body is sent or a reply is read
   bytes_per_second_min: {rate}           # and so fast on the whole
-  # tick_ms: 1                           # thousands of writes a second by clients that pause are taken up so often, which
-  #                                        spares CPU and flushes. Without it 1, with a `cluster` 2; 0 for each at once
 
 transactions:
   idle_timeout_ms: {idle_ms}                  # an open transaction waits so long for its next request

@@ -46,16 +46,9 @@ fn sizes_may_have_units() {
 }
 
 #[test]
-fn ticks_are_longer_in_a_cluster_unless_they_are_set() {
-    let cluster = "cluster: {listen: '127.0.0.1:1'}";
-    for (text, millis) in [
-        ("http: {}".to_owned(), 1),
-        (cluster.to_owned(), 2),
-        (format!("{cluster}\nhttp: {{tick_ms: 0}}"), 0),
-    ] {
-        let config = Config::parse(&text).expect("valid");
-        assert_eq!(config.tick(), Duration::from_millis(millis), "{text}");
-    }
+fn the_obsolete_key_tick_ms_is_accepted() {
+    let config = Config::parse("http: {tick_ms: 2}").expect("valid");
+    assert_eq!(config.http.tick, Some(Duration::from_millis(2)));
 }
 
 #[test]
@@ -192,7 +185,6 @@ fn values_that_cannot_be_used_are_refused_with_their_key() {
         ("http:\n  tls:\n  # certificate: tls.crt\n", "http.tls"),
         ("http: {base_url: node1}", "http.base_url"),
         ("http: {base_url: 'ftp://node1/'}", "http.base_url"),
-        ("http: {tick_ms: 11}", "http.tick_ms"),
         ("http: {head_timeout_ms: 0}", "http.head_timeout_ms"),
         ("http: {bytes_per_second_min: 0}", "http.bytes_per_second_min"),
         (

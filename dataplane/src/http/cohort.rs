@@ -93,7 +93,7 @@ mod tests {
         };
         let requests: Vec<_> = (0..requests).map(request).collect();
         // Of the kind that a loop has: tokio does not promise this order.
-        let runtime = cores::runtime("loop", 1, || ()).build().expect("a thread");
+        let runtime = cores::runtime("loop", 1).build().expect("a thread");
         let all = async { futures::future::try_join_all(requests.into_iter().map(tokio::spawn)).await };
         runtime
             .block_on(runtime.spawn(all))

@@ -193,8 +193,8 @@ impl Numbers {
         counter(
             encoder,
             "orion_http_tick_sleep_microseconds",
-            "Time for which event loops slept, to take up many writes at once",
-            crate::tick::slept_micros(),
+            "Obsolete, always 0",
+            0,
         )?;
         counter(
             encoder,

@@ -19,7 +19,7 @@ impl Threads {
     /// Raft's, so that a heartbeat never waits behind queries. Few: an entry goes through a dozen tasks, and each that
     /// runs on another thread than the one before costs more than what it does.
     pub(super) fn of_raft() -> io::Result<Threads> {
-        let mut builder = cores::runtime("orion-raft", (cores::count() / 4).clamp(1, 4), || ());
+        let mut builder = cores::runtime("orion-raft", (cores::count() / 4).clamp(1, 4));
         builder.event_interval(RAFT_TASKS_BETWEEN_EVENTS);
         Ok(Threads(Some(builder.build()?)))
     }
@@ -27,13 +27,14 @@ impl Threads {
     /// For the TLS handshakes of whoever calls the port of peers: each costs a signature, and needs no certificate until then.
     pub(super) fn of_handshakes() -> io::Result<Threads> {
         Ok(Threads(Some(
-            cores::runtime("orion-handshake", 1, || ()).build()?,
+            cores::runtime("orion-handshake", 1).build()?,
         )))
     }
 
     /// Those that bring pages and the log into the object store, with what SlateDB does there.
     pub(super) fn of_upkeep() -> io::Result<Threads> {
-        let mut builder = cores::runtime("orion-upkeep", cores::count().clamp(1, 4), || {
+        let mut builder = cores::runtime("orion-upkeep", cores::count().clamp(1, 4));
+        builder.on_thread_start(|| {
             pause::begin_upkeep();
             if let Err(error) = rustix::process::setpriority_process(None, UPKEEP) {
                 tracing::warn!(%error, "the priority of a thread that materializes cannot be lowered");

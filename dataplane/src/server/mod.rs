@@ -182,7 +182,7 @@ impl Server {
         let address = listener
             .local_addr()
             .map_err(|source| Error::Listen { address, source })?;
-        let loops = Arc::new(Loops::start(config.tick()).map_err(Error::Threads)?);
+        let loops = Arc::new(Loops::per_core().map_err(Error::Threads)?);
         let mut options = config.node_options();
         options.database.temp_files = descriptors::temp_files(descriptors);
         let node = Node::start(options).await?;

@@ -37,7 +37,6 @@ use super::threads::SqlThreads;
 use super::{Error, Options};
 use crate::group::{self, Group, Groups};
 use crate::sql::Observer;
-use crate::tick;
 use keys::Key;
 use orion_api::{Code, Version};
 use parking_lot::Mutex;
@@ -269,7 +268,6 @@ impl Queue {
         let boards = matches!(job, Job::Request { .. }) && state.begin_boarding(self.options.merge_time);
         let place = state.jobs.join(job);
         drop(state);
-        tick::note_write();
         if boards {
             self.end_boarding_with_round();
         }

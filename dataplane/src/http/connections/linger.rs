@@ -10,7 +10,6 @@
 
 use super::slot::{Phase, Stay};
 use crate::backoff::Backoff;
-use crate::tick::{self, Haste};
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -43,7 +42,6 @@ pub(super) struct Linger {
     guesses: bool,
     /// Of guesses that were wrong, in requests.
     backoff: Backoff<2, PAUSE_MAX>,
-    haste: Haste,
 }
 
 impl Linger {
@@ -58,7 +56,6 @@ impl Linger {
             was_alone: false,
             guesses: false,
             backoff: Backoff::default(),
-            haste: Haste::default(),
         }
     }
 
@@ -86,7 +83,6 @@ impl Linger {
         if self.stay != Some(stay) {
             let answered = self.answered.fetch_add(1, Relaxed) + 1;
             let now = Instant::now();
-            tick::note_answer(&mut self.haste, self.waited, now - self.since);
             if self.guesses {
                 self.backoff.tried(self.waited >= AWAKE);
             }

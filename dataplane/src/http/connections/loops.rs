@@ -4,30 +4,17 @@
 //! begins on one core and ends on another, because each event wakes a thread that looks for work, and a core that sleeps takes longer to
 //! wake than a short request lasts. What is not brief leaves these threads anyway (`database`), so none of them holds up the connections
 //! beside it, and there is nothing to take over.
-//!
-//! A busy loop with many connections stays on a core of its own. On a machine that was nearly full the kernel let all loops and their
-//! clients share one, for tenths of a second, while the other ran upkeep or nothing.
-//! With few connections a loop is quicker where the kernel puts it, near the disk's interrupt.
 
-use crate::clock::thread_time;
 use crate::cores;
 use crate::http::fair::Scheduler;
-use crate::tick;
-use std::cell::Cell;
 use std::future::Future;
 use std::io;
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tokio::runtime::Runtime;
 use tokio_util::task::TaskTracker;
-
-/// How much a loop works is measured over so long.
-const WINDOW: Duration = Duration::from_millis(100);
-
-/// Share of a core, and connections, from which a loop is bound. It stays so down to half of each.
-const BOUND_FROM: (f64, usize) = (0.2, 16);
 
 /// The loops. They end when this is dropped, with what runs on them.
 #[derive(Debug)]
@@ -51,12 +38,16 @@ impl Drop for Guest {
 }
 
 impl Loops {
-    /// As many as the machine has cores. Beside many writers they work every `tick` (`tick.rs`), unless that is zero.
-    pub fn start(tick: Duration) -> io::Result<Loops> {
-        (0..cores::count())
-            .map(|number| Loop::start(number, tick))
-            .collect::<io::Result<_>>()
-            .map(Loops)
+    /// Starts one event loop for each core.
+    pub fn per_core() -> io::Result<Loops> {
+        let loops = (0..cores::count()).map(|_| Loop::start());
+        loops.collect::<io::Result<_>>().map(Loops)
+    }
+
+    /// The same as [`Loops::per_core`]. The argument is ignored.
+    #[deprecated(note = "use `Loops::per_core`")]
+    pub fn start(_tick: Duration) -> io::Result<Loops> {
+        Loops::per_core()
     }
 
     /// No thread of their own: connections live on the runtime that lets them in.
@@ -83,18 +74,10 @@ impl Loops {
 }
 
 impl Loop {
-    fn start(number: usize, tick: Duration) -> io::Result<Loop> {
-        let connections = Arc::new(AtomicUsize::new(0));
-        let guests = Arc::clone(&connections);
-        let mut builder = cores::runtime("orion-http", 1, || ());
-        builder.on_thread_park(move || {
-            // Also where it cannot be bound now: a container's cores may become its own later.
-            settle(number, &guests);
-            tick::rest(tick);
-        });
+    fn start() -> io::Result<Loop> {
         Ok(Loop {
-            runtime: Some(builder.build()?),
-            connections,
+            runtime: Some(cores::runtime("orion-http", 1).build()?),
+            connections: Arc::default(),
             scheduler: Scheduler::default(),
         })
     }
@@ -106,49 +89,5 @@ impl Drop for Loop {
         if let Some(runtime) = self.runtime.take() {
             runtime.shutdown_background();
         }
-    }
-}
-
-/// Binds this thread to the core of loop `number`, or lets it go, by what it did lately.
-fn settle(number: usize, connections: &AtomicUsize) {
-    thread_local! {
-        /// When it was last looked at, and its CPU time until then.
-        static LOOKED: Cell<(Instant, Duration)> = Cell::new((Instant::now(), thread_time()));
-    }
-    let (then, before) = LOOKED.get();
-    let now = Instant::now();
-    if now < then + WINDOW {
-        return;
-    }
-    let used = thread_time();
-    LOOKED.set((now, used));
-    let share = used.saturating_sub(before).div_duration_f64(now - then);
-    let is_bound = cores::is_bound();
-    match (is_bound, wants_core(share, connections.load(Relaxed), is_bound)) {
-        (false, true) => cores::bind(number),
-        (true, false) => cores::unbind(),
-        _ => {}
-    }
-}
-
-fn wants_core(share: f64, connections: usize, is_bound: bool) -> bool {
-    let (least_share, least_connections) = BOUND_FROM;
-    match is_bound {
-        true => share >= least_share / 2.0 && connections >= least_connections / 2,
-        false => share >= least_share && connections >= least_connections,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_a_busy_loop_with_many_connections_is_bound() {
-        assert!(wants_core(0.3, 32, false));
-        assert!(!wants_core(0.9, 1, false), "a lone client");
-        assert!(!wants_core(0.01, 1000, false), "idle ones");
-        assert!(!wants_core(0.15, 32, false) && wants_core(0.15, 32, true));
-        assert!(!wants_core(0.05, 32, true) && !wants_core(0.9, 1, true));
     }
 }
