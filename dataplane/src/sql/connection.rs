@@ -57,8 +57,6 @@ pub struct Connection {
     pub(super) has_written: Cell<bool>,
     pub(super) opening: RefCell<Opening>,
     in_doubt: RefCell<Option<Error>>,
-    /// FTS5's functions of ours are on it.
-    pub(super) has_auxiliaries: Cell<bool>,
     counters: Counters,
 }
 
@@ -114,7 +112,6 @@ impl Connection {
             is_to_write: Cell::new(false),
             opening: RefCell::default(),
             in_doubt: RefCell::default(),
-            has_auxiliaries: Cell::new(false),
             counters,
             link: Arc::clone(&link),
         };
@@ -188,7 +185,6 @@ impl Connection {
                 // It came out of the cache and was no more what was known of it, or runs statements that nobody saw. Nothing ran.
                 let limited = Facts {
                     compares_polygons: true,
-                    asks_auxiliaries: true,
                     ..Facts::default()
                 };
                 result = connection.execute_once(sql, args, wanted, budget, limited, began);
@@ -219,7 +215,6 @@ impl Connection {
         let mut prepared = prepared.map_err(|error| self.loss_or(error))?;
         let mut facts = prepared.facts;
         facts.compares_polygons |= more.compares_polygons;
-        facts.asks_auxiliaries |= more.asks_auxiliaries;
         arguments::bind(&mut prepared, args, |error| self.failed(error))?;
         let result = self.run_prepared(&mut prepared, facts, wanted, budget, began);
         if result.is_err() && self.policy.is_outgrown() {
@@ -259,8 +254,6 @@ impl Connection {
         let began = Instant::now();
         let result = self.enter(|connection| {
             connection.admit(sql, For::Running, budget, began)?;
-            // A module's own statements may ask for them, and none of a script is tried twice.
-            connection.internally(|_| connection.need_auxiliaries())?;
             // Behind a zero SQLite does not look: else it copies all that is left for each statement, and takes its length for the
             // statement's.
             let left = [&sql[*ran..], "\0"].concat();

@@ -1,6 +1,6 @@
 //! What a statement is, put together from the questions that SQLite asks its authorizer. No text is looked at.
 
-use super::functions::{self, polygons};
+use super::functions::polygons;
 use super::pragmas;
 use super::savepoints::Name;
 use rusqlite::hooks::{AuthAction, AuthContext, TransactionOperation};
@@ -51,8 +51,6 @@ pub(super) struct Facts {
     pub(super) may_hold: bool,
     /// It compares polygons, in a time that grows with their square.
     pub(super) compares_polygons: bool,
-    /// It asks FTS5 for ranks or marks.
-    pub(super) asks_auxiliaries: bool,
     pub(super) inserts: bool,
     pub(super) selects: bool,
     /// It is about the schema, statistics or a transaction: no query, INSERT, UPDATE or DELETE.
@@ -195,7 +193,6 @@ pub(super) fn note(facts: &mut Facts, context: &AuthContext<'_>, runs: bool) {
         );
     facts.touches_connection |= touches_connection(&context.action);
     facts.asks_counters |= asks_counters(&context.action);
-    facts.asks_auxiliaries |= asks_auxiliaries(&context.action);
 }
 
 /// Pragmas too: a module has some of its own when a statement is the first to meet it.
@@ -302,15 +299,6 @@ pub(super) fn written_by<'a>(action: &AuthAction<'a>) -> Option<&'a str> {
         | AuthAction::Delete { table_name }
         | AuthAction::Update { table_name, .. } => Some(table_name),
         _ => None,
-    }
-}
-
-pub(super) fn asks_auxiliaries(action: &AuthAction<'_>) -> bool {
-    match *action {
-        AuthAction::Function { function_name } => functions::is_auxiliary(function_name),
-        // FTS5's column, which calls one of them.
-        AuthAction::Read { column_name, .. } => column_name.eq_ignore_ascii_case("rank"),
-        _ => false,
     }
 }
 

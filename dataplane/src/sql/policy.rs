@@ -5,7 +5,7 @@
 //! ATTACH is prepared in `Prepare` and always denied; in `Step` only the empty name passes, which no client can
 //! get there, because its ATTACH was already denied.
 
-use super::facts::{Facts, Instead, asks_auxiliaries, note, written_by};
+use super::facts::{Facts, Instead, note, written_by};
 use super::functions::polygons;
 use super::pragmas::{self, Rule};
 use super::targets::Targets;
@@ -82,12 +82,11 @@ struct State {
 
 impl State {
     /// INVARIANT: what has limits of its own runs within them, also where a view got it after the statement was prepared. Tested by
-    /// `a_view_that_changed_under_a_cached_statement_has_its_limits` and `a_view_that_has_come_to_rank_does_so_by_our_functions`.
+    /// `a_view_that_changed_under_a_cached_statement_has_its_limits`.
     fn outgrows(&self, action: &AuthAction<'_>) -> bool {
         let compares_polygons = matches!(*action, AuthAction::Function { function_name } if polygons::are_compared_by(function_name));
         self.phase == Phase::Step
-            && ((compares_polygons && !self.runs.compares_polygons)
-                || (asks_auxiliaries(action) && !self.runs.asks_auxiliaries))
+            && compares_polygons && !self.runs.compares_polygons
     }
 }
 
@@ -229,8 +228,7 @@ impl Policy {
         }
         if phase == Phase::Step && matches!(context.action, AuthAction::Attach { filename: "" }) {
             // VACUUM prepares the whole schema anew, and runs nothing of what it calls.
-            let runs = &mut self.state.lock().runs;
-            (runs.compares_polygons, runs.asks_auxiliaries) = (true, true);
+            self.state.lock().runs.compares_polygons = true;
         }
         match self.objection(phase, &context.action) {
             None if phase == Phase::Look && acts_when_prepared(&context.action) => Authorization::Ignore,

@@ -4,7 +4,7 @@ use super::budget::{Budget, Ended, reply_bytes};
 use super::connection::Connection;
 use super::error::Circumstances;
 use super::facts::{Facts, TransactionStep};
-use super::functions::{self, polygons};
+use super::functions::polygons;
 use super::quietly::quietly;
 use super::result::{Column, StatementResult};
 use super::schema;
@@ -81,9 +81,6 @@ impl Connection {
             self.next_look.set(began + TIME_BETWEEN_LOOKS);
             self.link.backend().goes_on();
         }
-        if facts.asks_auxiliaries {
-            self.need_auxiliaries()?;
-        }
         // Only with the turn, if it needs one: this takes the snapshot of an open transaction.
         if facts.checks_integrity {
             self.refresh_modules();
@@ -104,11 +101,7 @@ impl Connection {
         if facts.transaction.is_none() {
             self.watch.include_reads();
         }
-        let runs = Facts {
-            asks_auxiliaries: self.has_auxiliaries.get(),
-            ..facts
-        };
-        self.policy.begin_run(runs, is_brief);
+        self.policy.begin_run(facts, is_brief);
         let was_open = !self.inner.is_autocommit();
         if !was_open {
             self.has_analyzed.set(false);
@@ -190,16 +183,6 @@ impl Connection {
             rows_written: written,
             duration: began.elapsed(),
         })
-    }
-
-    /// FTS5's functions are ours from now on.
-    pub(super) fn need_auxiliaries(&self) -> Result<(), Error> {
-        if !self.has_auxiliaries.get() {
-            let installed = functions::install_auxiliaries(&self.inner, &self.watch);
-            installed.map_err(|error| self.failed(error))?;
-            self.has_auxiliaries.set(true);
-        }
-        Ok(())
     }
 
     /// After a statement that succeeded. SQLite says of some pragmas that only answer, and of BEGIN IMMEDIATE, that they write.

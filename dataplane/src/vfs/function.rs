@@ -3,6 +3,10 @@
 //! What a function does is safe code elsewhere ([`Function::run`]); here its arguments are read the way SQLite's
 //! own function reads them, and its answer is handed over. Not here: aggregates, functions with a state.
 //!
+//! rusqlite's `create_scalar_function` cannot take its place. It offers neither SQLite's conversion of an argument
+//! to text (of numbers, and of blobs in a UTF-16 database) nor the connection's length limit, and a replacement
+//! needs both to return what the built-in function returns.
+//!
 //! Each is INNOCUOUS, and DETERMINISTIC unless it answers by chance, as SQLite's own are: indexes, generated columns, CHECKs, views and triggers
 //! may call them. SQLite looks for functions of the connection before its own, wherever a name stands.
 //!

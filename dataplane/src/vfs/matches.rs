@@ -330,6 +330,7 @@ struct Bound {
 }
 
 /// Puts the functions in the place of FTS5's own, before anything is prepared that calls them.
+#[deprecated(note = "Orion runs FTS5's own auxiliary functions")]
 pub fn add_auxiliaries(
     connection: &Connection,
     functions: &[&'static Auxiliary],

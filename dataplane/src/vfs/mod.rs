@@ -54,6 +54,7 @@ pub(crate) use function::without_sqlites_chance;
 pub use function::{Answer, Answers, Argument, Buffer, Call, Failure, Function, IsOver, Reads, add_function};
 pub use heap::{Held, STACK_BYTES, for_nobody};
 pub use link::{Fault, Link, Settings};
+#[allow(deprecated, reason = "released API")]
 pub use matches::{Auxiliary, FoundRow, Match, add_auxiliaries};
 pub use quota::{Quota, TempSpace};
 pub use registry::open;

@@ -3,8 +3,7 @@
 //! Each thread that asks has a connection in memory for it, on which nothing was replaced. It is made when it is first
 //! needed, belongs to no database and keeps no data; what an answer takes counts for the connection that runs.
 
-use crate::sql::statement::value_of;
-use crate::vfs::{self, Argument, Buffer, Call, Failure};
+use crate::vfs::{self, Argument, Call, Failure};
 use rusqlite::limits::Limit;
 use rusqlite::types::{Assign, ToSql, ValueRef};
 use rusqlite::{Connection, Row, ffi, params_from_iter};
@@ -14,21 +13,10 @@ use std::cell::OnceCell;
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) struct Question(&'static str);
 
-pub(super) const JSON_PATCH: Question = Question("SELECT json_patch(?1, ?2)");
-pub(super) const JSONB_PATCH: Question = Question("SELECT jsonb_patch(?1, ?2)");
-pub(super) const BOTH_AS_JSONB: Question = Question("SELECT jsonb(?1), jsonb(?2)");
-pub(super) const JSON: Question = Question("SELECT json(?1)");
 pub(super) const GEOPOLY_OVERLAP: Question = Question("SELECT geopoly_overlap(?1, ?2)");
 pub(super) const GEOPOLY_WITHIN: Question = Question("SELECT geopoly_within(?1, ?2)");
 
-const QUESTIONS: [Question; 6] = [
-    JSON_PATCH,
-    JSONB_PATCH,
-    BOTH_AS_JSONB,
-    JSON,
-    GEOPOLY_OVERLAP,
-    GEOPOLY_WITHIN,
-];
+const QUESTIONS: [Question; 2] = [GEOPOLY_OVERLAP, GEOPOLY_WITHIN];
 
 thread_local! {
     static CONNECTION: OnceCell<Connection> = const { OnceCell::new() };
@@ -67,24 +55,6 @@ fn open() -> rusqlite::Result<Connection> {
         connection.prepare_cached(question.0)?;
     }
     Ok(connection)
-}
-
-/// The bytes of a text or a blob; none of NULL.
-pub(super) fn bytes<'r>(row: &'r Row<'_>, column: usize) -> Result<Option<&'r [u8]>, Failure> {
-    Ok(match value_of(row, column)? {
-        ValueRef::Text(bytes) | ValueRef::Blob(bytes) => Some(bytes),
-        _ => None,
-    })
-}
-
-/// A copy of them.
-pub(super) fn copy(row: &Row<'_>, column: usize) -> Result<Option<Buffer>, Failure> {
-    let Some(bytes) = bytes(row, column)? else {
-        return Ok(None);
-    };
-    let mut copy = Buffer::with_room(bytes.len())?;
-    copy.push(bytes)?;
-    Ok(Some(copy))
 }
 
 impl ToSql for Argument<'_> {

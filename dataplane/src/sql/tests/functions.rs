@@ -27,16 +27,10 @@ impl ToSql for Any {
 /// Type and bytes of a value, or SQLite's code.
 pub(super) type Outcome = Result<(String, Vec<u8>), i32>;
 
-const CALLS: [&str; 10] = [
+const CALLS: [&str; 4] = [
     "instr(?1, ?2)",
     "replace(?1, ?2, ?3)",
     "replace(?1, ?2, '')",
-    "trim(?1, ?2)",
-    "ltrim(?1, ?2)",
-    "rtrim(?1, ?2)",
-    "unhex(?1, ?2)",
-    "unhex(?1)",
-    "trim(?1)",
     // Reading an argument leaves it as it was for who reads it next.
     "(SELECT instr(x, y) || typeof(x) || typeof(y) || hex(x) || hex(y) FROM (SELECT ?1 AS x, ?2 AS y LIMIT 1))",
 ];
@@ -219,27 +213,16 @@ fn functions_of_the_largest_values_end_within_their_time() {
     let half = connection.options().limits.value_bytes as usize / 2;
     let mut needle = "a".repeat(half);
     needle.push('b');
-    // As many characters as trim takes; the one that fits comes last.
-    let mut set: String = (0..half as u32 / 8)
-        .filter_map(|number| char::from_u32(0x400 + number % 0x8000))
-        .collect();
-    set.push('a');
     let values = [
         Value::Text("a".repeat(2 * half - 100)),
         Value::Text(needle),
-        Value::Text(set),
+        Value::Text("c".repeat(half / 4)),
     ];
     let args = Args::positional(values.to_vec());
     for call in [
         "instr(?1, ?2)",
         "instr(CAST(?1 AS BLOB), CAST(?2 AS BLOB))",
         "length(replace(?1, ?2, ?3))",
-        "length(trim(?1, ?3))",
-        "length(ltrim(?1, ?3))",
-        "length(rtrim(?1, ?3))",
-        "unhex(replace(?1, 'a', '-'), ?3 || '-')",
-        // Few are trimmed of what is left, a byte at a time.
-        "length(rtrim(CAST(x'c3' || replace(zeroblob(1000000), x'00', x'80') AS TEXT), ?3))",
     ] {
         let sql = format!("SELECT {call}, ?1, ?2, ?3");
         let began = CpuTime::now();
@@ -264,13 +247,9 @@ fn a_function_that_is_ended_ends_its_transaction_as_any_statement() {
         &mut connection,
         "CREATE TABLE t (v); BEGIN; INSERT INTO t VALUES (1)",
     );
-    let set = "\u{400}".repeat(1 << 20);
-    let args = Args::positional(vec![
-        Value::Text(set.clone() + "a"),
-        Value::Text("a".repeat(16 << 20)),
-    ]);
+    let args = Args::positional(vec![Value::Integer(30 << 20)]);
     let budget = &mut Budget::lasting(Duration::from_secs(60), u64::MAX);
-    let sql = "INSERT INTO t SELECT trim(?2, ?1) FROM (VALUES (1), (2), (3), (4), (5), (6), (7), (8))";
+    let sql = "INSERT INTO t SELECT length(randomblob(?1)) FROM (WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 99) SELECT i FROM n)";
     let error = connection.execute(sql, &args, false, budget).expect_err("ends");
     assert_eq!(
         (error.code(), error.kind()),
@@ -297,14 +276,4 @@ fn what_grows_with_two_lengths_and_is_sqlites_own_has_limits() {
     let paths = |count: usize| format!("SELECT json_extract('[1]'{})", ", '$[0]'".repeat(count));
     assert_eq!(error(&mut connection, &paths(1000)).kind(), Kind::Invalid);
     run(&mut connection, &paths(999)).expect("it is allowed");
-}
-
-#[test]
-fn the_set_of_a_trim_counts_for_the_heap() {
-    let (_, mut connection) = writer_with(|limits| limits.heap_bytes = 20 << 20);
-    let trim = |characters: u32| format!("SELECT trim('aé', printf('%.*c', {characters}, 'é'))");
-    assert_eq!(rows(&mut connection, &trim(100_000)), [[text("a")]]);
-    // Of 4 MB, and twelve times as much as a set.
-    let refused = error(&mut connection, &trim(2_000_000));
-    assert_eq!(refused.code(), Code::Sqlite(ffi::SQLITE_NOMEM), "{refused}");
 }

@@ -3,11 +3,10 @@
 mod denied;
 mod dump;
 mod fixture;
+mod full_text;
 mod functions;
 mod limits;
-mod matches;
 mod migrations;
-mod patch;
 mod polygons;
 mod pragmas;
 mod properties;
