@@ -44,11 +44,6 @@ pub(crate) fn thread_time_about(now: Instant, error: Duration) -> Duration {
     used + (now - at)
 }
 
-/// What all threads of this process have had of the cores, so far.
-pub(crate) fn process_time() -> Duration {
-    cpu_time(ClockId::ProcessCPUTime)
-}
-
 /// Keeps this thread busy until it has had so much more of the cores.
 #[cfg(test)]
 pub(crate) fn work_for(time: Duration) {

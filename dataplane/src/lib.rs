@@ -11,6 +11,7 @@ mod authority;
 #[path = "../tests/support/away.rs"]
 #[allow(dead_code, reason = "shared with other tests")]
 mod away;
+mod background_io;
 mod backoff;
 pub mod base;
 pub mod bench;
@@ -41,7 +42,6 @@ pub mod node;
 pub(crate) mod overlay;
 pub mod owner;
 pub mod page;
-pub(crate) mod pause;
 pub(crate) mod peer;
 pub(crate) mod placement;
 mod port;
@@ -57,5 +57,6 @@ pub mod store;
 #[cfg(test)]
 #[path = "../tests/support/tier.rs"]
 mod tier;
+mod token_bucket;
 pub mod vfs;
 pub mod views;

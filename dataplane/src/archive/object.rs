@@ -22,7 +22,6 @@ use super::Error;
 use crate::entry::Kind;
 use crate::log::{self, LogIdMessage};
 use crate::owner::Incarnation;
-use crate::pause;
 use crate::raft::{Entry, LogId};
 use bytes::{BufMut, Bytes, BytesMut};
 use object_store::path::Path;
@@ -162,7 +161,6 @@ pub(crate) fn encode(life: &Life, entries: &[Entry], complete_until_ms: u64) -> 
     let mut bytes = HEADER + FOOTER_PART;
     let mut parts: BTreeMap<Option<DatabaseId>, Part<'_>> = BTreeMap::new();
     for entry in entries {
-        pause::give_way();
         let (database, commit) = place(entry);
         parts.entry(database).or_default().add(entry, commit);
         bytes += ENTRY_PREFIX + log::entry_size(entry);
@@ -300,7 +298,6 @@ impl<'a> Part<'a> {
     fn write(self, database: Option<DatabaseId>, out: &mut BytesMut) -> BlockMessage {
         let offset = out.len();
         for entry in self.entries {
-            pause::give_way();
             let stored = log::encode_entry(GROUP, entry);
             out.put_u64_le(entry.index());
             out.put_u32_le(stored.len() as u32);

@@ -13,13 +13,15 @@ use super::Error;
 use super::object::Life;
 use crate::durable;
 use crate::owner::Recovered;
-use crate::store::{Store, read_in_pieces};
+use crate::store::Store;
 use bytes::{BufMut, Bytes, BytesMut};
 use object_store::path::Path;
 use prost::Message;
 use std::fs::File;
 use std::io::Write;
+use std::num::NonZeroU64;
 use std::ops::Range;
+use std::os::unix::fs::FileExt;
 use std::sync::Arc;
 use uuid::Uuid;
 use xxhash_rust::xxh3::{Xxh3, xxh3_64_with_seed};
@@ -126,9 +128,12 @@ fn path_of(folder: &Path, part: u64) -> Path {
 /// With `sum` continued over it.
 async fn next_part(file: Arc<File>, range: Range<u64>, mut sum: Xxh3) -> std::io::Result<(Bytes, Xxh3)> {
     let read = durable::aside(move || {
-        let part = read_in_pieces(&file, range)?;
+        let len = range.end - range.start;
+        let mut part = vec![0; len as usize];
+        file.read_exact_at(&mut part, range.start)?;
+        durable::uncache(&file, range.start, NonZeroU64::new(len));
         sum.update(&part);
-        Ok((part, sum))
+        Ok((part.into(), sum))
     });
     read.await?
 }

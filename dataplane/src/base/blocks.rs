@@ -5,7 +5,6 @@
 //! size in LZ4, and their merge took gigabytes. So such a block is compressed less well. It is still plain LZ4
 //! (<https://github.com/lz4/lz4/blob/dev/doc/lz4_Block_format.md>), after its length as four bytes, and nothing is undone when it is read.
 
-use crate::pause;
 use bytes::Bytes;
 use slatedb::BlockTransformer;
 
@@ -21,12 +20,10 @@ pub(super) struct Blocks;
 #[async_trait::async_trait]
 impl BlockTransformer for Blocks {
     async fn encode(&self, block: Bytes) -> Result<Bytes, slatedb::Error> {
-        pause::give_way();
         Ok(loosened(&block).map_or(block, Bytes::from))
     }
 
     async fn decode(&self, block: Bytes) -> Result<Bytes, slatedb::Error> {
-        pause::give_way();
         Ok(block)
     }
 }

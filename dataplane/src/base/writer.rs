@@ -18,7 +18,6 @@ use super::sealed::Sealed;
 use super::{Error, Tables, compaction};
 use crate::clock::now_ms;
 use crate::page::{Image, PageNo};
-use crate::pause;
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
 use orion_api::{DatabaseId, Epoch, Version};
@@ -121,7 +120,6 @@ impl Writer {
     ) -> Result<(), Error> {
         let mut batch = Batch::default();
         for (no, version, image) in pages {
-            pause::give_way();
             let value = format::encode_page(self.database, no, version, &image);
             batch.bytes += value.len();
             batch.writes.put_bytes(format::page_key(no.get()), value);

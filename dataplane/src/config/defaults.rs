@@ -1,7 +1,6 @@
 //! Defaults of the process, with their reasons. Those of parts are taken from the parts.
 
 use std::path::PathBuf;
-use std::time::Duration;
 
 use super::{Http, Limits, Log, LogFormat, Materialize, Transactions, memory};
 use crate::hrana::StreamLimits;
@@ -37,6 +36,12 @@ pub(super) fn limits() -> Limits {
     // The others are for overlays, caches, bodies and replies.
     let a_quarter = memory::available().map_or(u64::MAX, |bytes| bytes / 4);
     Limits {
+        // Four busy databases fill the node. With four or more cores a single query is never throttled.
+        cpu_percent: 25,
+        // About the throughput of a basic cloud volume.
+        background_io_bytes_per_second: 128 << 20,
+        // One database can hold this many with reads alone.
+        stuck_threads: 8,
         size_bytes: options.database_bytes,
         transaction_bytes: options.sql.transaction_bytes,
         statement_time: options.sql.statement_time,

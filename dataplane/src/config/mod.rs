@@ -115,6 +115,12 @@ pub struct Limits {
     pub heap_bytes_total: u64,
     /// Databases of a group.
     pub databases: usize,
+    /// The percentage of the node's cores that one database may use while others are active. Zero means no quota.
+    pub cpu_percent: u8,
+    /// The rate of background writes to local disks, for the whole node. Zero means no limit.
+    pub background_io_bytes_per_second: u64,
+    /// `/livez` fails when stuck statements hold more threads than this. Zero means never.
+    pub stuck_threads: usize,
 }
 
 /// Times of open transactions and of commits.
@@ -252,6 +258,7 @@ impl Config {
         options.sql.statement_time = self.limits.statement_time;
         options.sql.result_bytes = self.limits.result_bytes;
         options.streams_max = self.limits.streams;
+        options.cpu_quota_cores = crate::cores::count() as f64 * f64::from(self.limits.cpu_percent) / 100.0;
         options.heap_quota = Quota::new(self.limits.heap_bytes_total, None);
         options.transaction_idle = self.transactions.idle;
         options.transaction_total = self.transactions.total;

@@ -131,6 +131,10 @@ struct RawLimits {
     #[serde(deserialize_with = "super::size::size")]
     heap_bytes_total: Option<u64>,
     databases: Option<usize>,
+    cpu_percent: Option<u8>,
+    #[serde(deserialize_with = "super::size::size")]
+    background_io_bytes_per_second: Option<u64>,
+    stuck_threads: Option<usize>,
 }
 
 #[derive(Debug, Default, Deserialize)]
@@ -355,8 +359,21 @@ impl RawLimits {
                 self.heap_bytes_total.unwrap_or(default.heap_bytes_total),
                 defaults::HEAP_BYTES_MIN,
             )?,
+            cpu_percent: self.cpu_percent.unwrap_or(default.cpu_percent),
+            background_io_bytes_per_second: self
+                .background_io_bytes_per_second
+                .unwrap_or(default.background_io_bytes_per_second),
+            stuck_threads: self.stuck_threads.unwrap_or(default.stuck_threads),
         };
         at_least("limits.streams", limits.streams as u64, 1)?;
+        if limits.cpu_percent > 100 {
+            return Err(Error::value("limits.cpu_percent", "must be between 0 and 100"));
+        }
+        // A writer waits at most a second for each MiB, so a lower rate could not be enforced.
+        if (1..1 << 20).contains(&limits.background_io_bytes_per_second) {
+            let message = "must be at least 1MiB, or 0 for no limit";
+            return Err(Error::value("limits.background_io_bytes_per_second", message));
+        }
         Ok(limits)
     }
 

@@ -71,7 +71,10 @@ limits:
   result_bytes: {result}
   streams: {streams}                           # with an open transaction, temporary tables or the like
   databases: {databases}                     # of a group; a further one is refused. Read again every few seconds
+  cpu_percent: {cpu_percent}   # of the node's cores, while other databases are active; 0 for no quota
   # Of the whole node:
+  background_io_bytes_per_second: {background_io}   # snapshots, log preallocation and a file:// store; 0 for no limit
+  stuck_threads: {stuck_threads}   # /livez fails when stuck statements hold more threads than this; 0 for never
   streams_total: {streams_total}
   body_bytes_total: {bodies}            # requests that arrive or run; past it larger ones wait, then ORION_OVERLOADED
   reply_bytes_total: {replies}           # results that are made, or not yet read by their clients; likewise
@@ -159,6 +162,9 @@ log:
         result = limits.result_bytes,
         streams = limits.streams,
         databases = limits.databases,
+        cpu_percent = limits.cpu_percent,
+        background_io = limits.background_io_bytes_per_second,
+        stuck_threads = limits.stuck_threads,
         connections = crate::http::connections::Limits::default().most,
         streams_total = http.streams_total,
         replies = http.reply_bytes_total,

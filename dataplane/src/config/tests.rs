@@ -181,6 +181,11 @@ fn values_that_cannot_be_used_are_refused_with_their_key() {
         ("limits: {body_bytes_total: 1000000}", "limits.body_bytes_total"),
         ("limits: {reply_bytes_total: 1000000}", "limits.reply_bytes_total"),
         ("limits: {heap_bytes_total: 1000000}", "limits.heap_bytes_total"),
+        ("limits: {cpu_percent: 101}", "limits.cpu_percent"),
+        (
+            "limits: {background_io_bytes_per_second: 1000}",
+            "limits.background_io_bytes_per_second",
+        ),
         ("cluster: {role: read_replica}", "cluster.listen"),
         ("http:\n  tls:\n  # certificate: tls.crt\n", "http.tls"),
         ("http: {base_url: node1}", "http.base_url"),

@@ -3,10 +3,10 @@
 
 use super::Error;
 use super::brief::Stalls;
-use super::crowd::{self, Task};
 use super::overrun;
 use super::queue::Queue;
 use super::settings::Quotas;
+use super::throttle::CpuMeter;
 use crate::overlay::{Footprint, Patience, SnapshotView};
 use crate::sql::{self, Connection};
 use crate::vfs::{Backend, Batch, ReadError, Refusal, View};
@@ -14,14 +14,16 @@ use orion_api::Version;
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// Backend of one connection.
 pub(super) struct ConnectionBackend {
     queue: Arc<Queue>,
     has_turn: AtomicBool,
-    /// In the present task; with the writer's turn, since the task before it, which opened the connection or asked for the turn.
-    rested_micros: AtomicU64,
+    /// How long the throttle has slept in the current task, or since the connection took the write lock.
+    slept_micros: AtomicU64,
+    /// Present while a task runs on an SQL thread.
+    meter: Mutex<Option<CpuMeter>>,
     /// Views must not wait for the object store.
     is_brief: AtomicBool,
     /// A write was refused because something came between where its transaction began and it.
@@ -49,7 +51,8 @@ impl ConnectionBackend {
         Arc::new(ConnectionBackend {
             queue,
             has_turn: AtomicBool::new(false),
-            rested_micros: AtomicU64::new(0),
+            slept_micros: AtomicU64::new(0),
+            meter: Mutex::default(),
             is_brief: AtomicBool::new(false),
             is_overtaken: AtomicBool::new(false),
             is_crowded: AtomicBool::new(false),
@@ -72,7 +75,7 @@ impl ConnectionBackend {
     pub(super) fn set_turn(&self, has_turn: bool) {
         self.has_turn.store(has_turn, Ordering::Release);
         if !has_turn {
-            self.rested_micros.store(0, Ordering::Relaxed);
+            self.slept_micros.store(0, Ordering::Relaxed);
         }
     }
 
@@ -141,68 +144,53 @@ impl ConnectionBackend {
         opened.map_err(|error| Error::sql(&error))
     }
 
-    /// On an SQL thread: does work on the connection, out of the database's allowance, and within a statement's time.
+    /// Runs `work` on this SQL thread, charged to the database's CPU quota and within the statement time limit.
     pub(super) fn spend<T>(&self, work: impl FnOnce() -> T) -> T {
         self.spend_for(None, work)
     }
 
-    /// The same for work that may have a `time` of its own.
+    /// Like [`Self::spend`], for work that may have a time limit of its own.
     pub(super) fn spend_for<T>(&self, time: Option<Duration>, work: impl FnOnce() -> T) -> T {
         if !self.holds_turn() {
-            self.rested_micros.store(0, Ordering::Relaxed);
+            self.slept_micros.store(0, Ordering::Relaxed);
         }
-        let _spending = self
-            .queue
-            .allowance
-            .spend(&self.queue.counters.crowd, self.holds_turn());
         let time = time.unwrap_or_else(|| self.queue.statement_time());
         let _timed = overrun::timed(self.queue.database.id, time, self.queue.options.overrun);
+        *self.meter.lock() = Some(CpuMeter::start());
         let done = work();
-        // Within one operation, as a function of a large value is, SQLite calls nobody.
-        self.rest_after(crowd::end_stint(true));
+        // SQLite does not call the progress handler during one long operation, so charge the remainder.
+        self.throttle();
+        *self.meter.lock() = None;
         done
     }
 
-    /// A long task of a greedy database steps aside where others need the cores, and what is set aside rests.
+    /// Charges for the time slice that has ended, if any, and sleeps while the database is over its quota.
     ///
-    /// INVARIANT: for half of a statement's time at most, so that rests alone end no query that needs less than the other half. Tested by
-    /// `rests_leave_a_query_half_of_its_time`.
-    /// INVARIANT: who has the writer's turn rests only while its database is greedy, and for a tenth of the time that other writes wait
-    /// for it at most. Tested by `one_heavy_write_takes_no_rest` and `the_rests_of_a_turn_are_bounded`.
-    ///
-    /// LIMIT: that is each turn's. Where many wait, the last are told that the database is busy: else many connections would escape all rests.
-    fn rest_after(&self, stint: Option<Duration>) {
-        let Some(worked) = stint else { return };
-        let Queue {
-            counters,
-            options,
-            allowance,
-            threads,
-            ..
-        } = &*self.queue;
-        // A read that is aside rests for whatever reason it got there.
-        if self.holds_turn() || !crowd::is_aside() {
-            if !allowance.is_spent(&counters.crowd) {
-                return;
-            }
-            if !crowd::is_aside() && !threads.step_aside() {
-                return;
-            }
-        }
-        let most = self.queue.statement_time() / 2;
-        let (task, most) = match self.holds_turn() {
-            true => (Task::Writes, most.min(options.writer_rest_max())),
-            false => (
-                Task::Reads {
-                    runs: allowance.runs(),
-                },
-                most,
-            ),
+    /// INVARIANT: a request sleeps for at most half of its time limit, so throttling alone never fails a query
+    /// that needs less than the other half. Tested by `throttling_leaves_a_query_half_of_its_time`.
+    /// INVARIANT: the holder of the write lock sleeps for at most a tenth of the time that other writes may
+    /// wait for it. Tested by `the_holder_of_the_write_lock_sleeps_for_a_bounded_time`.
+    fn throttle(&self) {
+        let Some(used) = self.meter.lock().as_mut().and_then(CpuMeter::end_slice) else {
+            return;
         };
-        let rested = Duration::from_micros(self.rested_micros.load(Ordering::Relaxed));
-        let rest = counters.crowd.rest(worked, task, most.saturating_sub(rested));
-        self.rested_micros
-            .fetch_add(rest.as_micros() as u64, Ordering::Relaxed);
+        let debt = self.queue.throttle.charge(used, Instant::now());
+        if debt.is_zero() {
+            return;
+        }
+        let mut most = self.queue.statement_time() / 2;
+        if self.holds_turn() {
+            most = most.min(self.queue.options.writer_sleep_max());
+        }
+        let slept = Duration::from_micros(self.slept_micros.load(Ordering::Relaxed));
+        let sleep = debt.min(most.saturating_sub(slept));
+        // A sleeping thread must not occupy a place in the pool.
+        if !sleep.is_zero() && self.queue.threads.step_aside() {
+            self.queue.counters.count_throttled(sleep);
+            self.slept_micros
+                .fetch_add(sleep.as_micros() as u64, Ordering::Relaxed);
+            std::thread::sleep(sleep);
+        }
     }
 
     fn holds_turn(&self) -> bool {
@@ -246,6 +234,8 @@ impl Backend for ConnectionBackend {
         if !self.holds_turn() {
             return Err(Refusal::NoTurn);
         }
+        let bytes = batch.pages.iter().map(|(_, image)| image.len() as u64);
+        self.queue.throttle.charge_commit(bytes.sum());
         let mut began = self.began.lock();
         let step = overrun::unless_dismissed(|| self.queue.step(*began, batch, self.patience()));
         // Nobody hears why.
@@ -261,6 +251,6 @@ impl Backend for ConnectionBackend {
         if self.holds_turn() {
             self.queue.goes_on();
         }
-        self.rest_after(crowd::end_stint(false));
+        self.throttle();
     }
 }

@@ -2,13 +2,13 @@
 //!
 //! SQLite cannot be stopped everywhere: a text of 4 KB with a thousand terms of ORDER BY takes it 30 ms to prepare, and a view can hide that
 //! behind a few bytes. Who is served on that thread stands still meanwhile. So a database pays for such [`Stalls`]: for a while none of its
-//! requests is tried there, and on SQL threads its allowance holds it back (`allowance.rs`).
+//! requests is tried there, and on SQL threads its CPU quota applies (`throttle.rs`).
 
 use super::Progress;
 use super::backend::ConnectionBackend;
-use super::moment::Moment;
 use crate::clock::{thread_time, thread_time_about};
 use crate::sql::Connection;
+use crate::token_bucket::TokenBucket;
 use std::time::{Duration, Instant};
 
 /// How long a request may hold up the thread that serves its connection.
@@ -26,32 +26,25 @@ pub(super) const TOLERATED: Duration = Duration::from_millis(20);
 /// LIMIT: of what is held against a database. One that is idle for so long is closed, and forgets it anyway.
 const HELD_FOR_MOST: Duration = Duration::from_secs(60);
 
-/// Of one database, as a leaky bucket.
+/// The stalls that one database has caused recently.
 #[derive(Debug)]
-pub(super) struct Stalls {
-    since: Instant,
-    /// When all are forgiven.
-    forgiven_at: Moment,
-}
+pub(super) struct Stalls(TokenBucket);
 
 impl Stalls {
     pub(super) fn new() -> Stalls {
-        Stalls {
-            since: Instant::now(),
-            forgiven_at: Moment::default(),
-        }
+        let capacity = TOLERATED * FORGIVEN_AFTER;
+        Stalls(TokenBucket::new(capacity, HELD_FOR_MOST - capacity))
     }
 
-    /// Whether the database's requests may be tried where they are.
+    /// Whether the database's requests may run inline.
     pub(super) fn are_tolerated(&self, now: Instant) -> bool {
-        self.since + self.forgiven_at.get() <= now + TOLERATED * FORGIVEN_AFTER
+        self.0.debt(now).is_zero()
     }
 
-    /// A try has `used` so much CPU time.
+    /// Charges for an inline run that has `used` this much CPU time.
     fn charge(&self, used: Duration, now: Instant) {
-        let (now, stall) = (now - self.since, used.saturating_sub(STALLS_FROM));
-        self.forgiven_at
-            .replace(|at| (at.max(now) + stall * FORGIVEN_AFTER).min(now + HELD_FOR_MOST));
+        self.0
+            .take(used.saturating_sub(STALLS_FROM) * FORGIVEN_AFTER, now);
     }
 
     /// Does `work`, and charges for it. A thread that loses its core does not stall by that.
@@ -90,16 +83,16 @@ mod tests {
 
     #[test]
     fn stalls_add_up_and_are_forgiven_in_time() {
-        let stalls = Stalls::new();
-        let tolerates_after = |time: Duration| stalls.are_tolerated(stalls.since + time);
+        let (stalls, began) = (Stalls::new(), Instant::now());
+        let tolerates_after = |time: Duration| stalls.are_tolerated(began + time);
         for _ in 0..1000 {
-            stalls.charge(STALLS_FROM, stalls.since);
+            stalls.charge(STALLS_FROM, began);
         }
-        stalls.charge(STALLS_FROM + TOLERATED, stalls.since);
+        stalls.charge(STALLS_FROM + TOLERATED, began);
         assert!(tolerates_after(Duration::ZERO));
-        stalls.charge(STALLS_FROM + 4 * MS, stalls.since);
+        stalls.charge(STALLS_FROM + 4 * MS, began);
         assert_eq!([1023 * MS, 1024 * MS].map(tolerates_after), [false, true]);
-        stalls.charge(Duration::from_secs(3600), stalls.since);
+        stalls.charge(Duration::from_secs(3600), began);
         assert!(tolerates_after(HELD_FOR_MOST));
     }
 

@@ -16,8 +16,6 @@ use crate::raft::Applied;
 use parking_lot::{Mutex, MutexGuard};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::{Duration, Instant};
-use tokio::runtime::Handle;
 
 /// Parts in the air: one is made durable while the next one is sent.
 const IN_THE_AIR: usize = 2;
@@ -34,8 +32,6 @@ struct State {
     parts: std::vec::IntoIter<Part>,
     /// Parts that may be proposed.
     permits: usize,
-    /// When the last pause ends.
-    paused_until: Instant,
     /// Somebody proposes parts, and goes on with whatever comes to be permitted.
     is_proposing: bool,
     /// From then on nothing more is proposed.
@@ -57,7 +53,6 @@ impl Convoy {
             state: Mutex::new(State {
                 parts: parts.into_iter(),
                 permits: IN_THE_AIR,
-                paused_until: Instant::now(),
                 is_proposing: false,
                 failed: None,
                 end: Some(Box::new(end)),
@@ -77,13 +72,10 @@ impl Convoy {
         {
             state.permits -= 1;
             let proposal = Proposal::new(Kind::Pages(part));
-            let (convoy, entry) = (
-                Arc::clone(self),
-                self.queue.proposed(proposal.len(), proposal.len()),
-            );
+            let convoy = Arc::clone(self);
             // An outcome may come before this returns.
             let proposed = MutexGuard::unlocked(&mut state, || {
-                let outcome = move |outcome| convoy.arrived(outcome, convoy.queue.pause_after(&entry));
+                let outcome = move |outcome| convoy.arrived(outcome);
                 self.queue.group.propose(proposal, outcome)
             });
             if let Err(why) = proposed {
@@ -105,31 +97,12 @@ impl Convoy {
         }
     }
 
-    fn permit(self: &Arc<Convoy>, mut state: MutexGuard<'_, State>) {
-        state.permits += 1;
-        self.go_on(state);
-    }
-
-    fn arrived(self: &Arc<Convoy>, outcome: Outcome, pause: Duration) {
+    fn arrived(self: &Arc<Convoy>, outcome: Outcome) {
         let mut state = self.state.lock();
         match outcome {
             Outcome::Applied(Applied::Done(_) | Applied::Nothing) => {
                 self.queue.parts_arrived.fetch_add(1, Ordering::Relaxed);
-                if !pause.is_zero()
-                    && !state.parts.as_slice().is_empty()
-                    && let Ok(runtime) = Handle::try_current()
-                {
-                    self.queue.counters.count_pause(pause);
-                    let until = end_of_pause(Instant::now(), pause, state.paused_until);
-                    state.paused_until = until;
-                    let convoy = Arc::clone(self);
-                    runtime.spawn(async move {
-                        tokio::time::sleep_until(until.into()).await;
-                        convoy.permit(convoy.state.lock());
-                    });
-                    return;
-                }
-                return self.permit(state);
+                state.permits += 1;
             }
             Outcome::Applied(_) => state.failed = landing(&self.queue.group, outcome).err(),
             // Without its parts the commit could only be refused: it is not proposed, if it was not yet.
@@ -140,11 +113,6 @@ impl Convoy {
         }
         self.go_on(state);
     }
-}
-
-/// Parts that arrive together would pause and go on together, and hold others up twice as long each time: they are spread over the pause.
-fn end_of_pause(now: Instant, pause: Duration, end_of_last: Instant) -> Instant {
-    (now + pause).max(end_of_last + pause / IN_THE_AIR as u32)
 }
 
 /// A first part of a transaction that has no other: whoever applies it drops the parts of the one before.
@@ -170,20 +138,5 @@ impl Abandonment {
     /// `the_parts_of_a_commit_that_is_refused_are_dropped`.
     pub(super) fn propose(self, group: &Group) {
         let _ = group.propose(Proposal::new(Kind::Pages(*self.0)), drop);
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn parts_that_arrive_together_go_on_apart_and_no_slower() {
-        let (began, pause) = (Instant::now(), Duration::from_millis(500));
-        let first = end_of_pause(began, pause, began);
-        let second = end_of_pause(began, pause, first);
-        let third = end_of_pause(first, pause, second);
-        let ends = [first, second, third].map(|end| (end - began).as_millis());
-        assert_eq!(ends, [500, 750, 1000]);
     }
 }

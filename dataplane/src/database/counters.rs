@@ -1,7 +1,7 @@
 //! What the databases of the node count, for metrics. Labels are bounded: never a database's name.
 
-use super::crowd::Crowd;
 use super::pins::Pins;
+use super::throttle::Contention;
 use super::unpublished::Unpublished;
 use crate::sql::Statistics;
 use prometheus_client::encoding::EncodeLabelSet;
@@ -30,12 +30,14 @@ pub struct Counters {
     pub given_up: AtomicU64,
     /// Times that work went to an SQL thread because its database had stalled those that serve connections.
     pub kept_off: AtomicU64,
-    /// Small commits: what large ones leave the disk to.
+    /// Obsolete, always 0.
     pub small: AtomicU64,
-    /// Microseconds for which databases that write much left the disk to others.
+    /// Obsolete, always 0.
     pub pauses_micros: AtomicU64,
-    /// Whether large work is to rest.
-    pub(crate) crowd: Arc<Crowd>,
+    /// Microseconds for which databases slept because they were over their CPU quota.
+    pub throttled_micros: AtomicU64,
+    /// Whether the CPU quotas apply.
+    pub(super) contention: Arc<Contention>,
     /// What open transactions keep of old versions.
     pub(super) pins: Arc<Pins>,
     /// What large commits have on their way.
@@ -81,10 +83,9 @@ impl Counters {
         self.unpublished.bytes()
     }
 
-    /// A pause begins.
-    pub(super) fn count_pause(&self, pause: Duration) {
-        let micros = u64::try_from(pause.as_micros()).unwrap_or(u64::MAX);
-        self.pauses_micros.fetch_add(micros, Ordering::Relaxed);
+    pub(super) fn count_throttled(&self, sleep: Duration) {
+        self.throttled_micros
+            .fetch_add(sleep.as_micros() as u64, Ordering::Relaxed);
     }
 
     fn connections(&self) -> usize {
@@ -121,15 +122,8 @@ impl Drop for Counted {
     }
 }
 
-#[cfg(test)]
 impl Default for Counters {
     fn default() -> Counters {
-        Counters::new(Arc::new(Crowd::new(2)))
-    }
-}
-
-impl Counters {
-    pub(super) fn new(crowd: Arc<Crowd>) -> Counters {
         Counters {
             units: AtomicU64::new(0),
             reads: AtomicU64::new(0),
@@ -137,7 +131,8 @@ impl Counters {
             kept_off: AtomicU64::new(0),
             small: AtomicU64::new(0),
             pauses_micros: AtomicU64::new(0),
-            crowd,
+            throttled_micros: AtomicU64::new(0),
+            contention: Arc::default(),
             pins: Arc::default(),
             unpublished: Arc::default(),
             // 50 µs to 26 s.

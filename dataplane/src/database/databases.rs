@@ -49,7 +49,7 @@ impl Databases {
         options: Options,
         tasks: TaskTracker,
     ) -> Arc<Databases> {
-        let counters = Counters::new(Arc::clone(threads.crowd()));
+        let counters = Counters::default();
         Arc::new(Databases {
             groups,
             threads,

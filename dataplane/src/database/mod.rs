@@ -3,13 +3,11 @@
 //! The path of a write: [`Database::run`] → commit queue (`queue`) → SQLite on an SQL thread (`threads`) →
 //! pages of the transaction (`backend`, `head`) → one entry (`queue`) → Raft → `Queue::landed` → answer.
 
-mod allowance;
 mod answer;
 mod backend;
 mod brief;
 mod convoy;
 mod counters;
-mod crowd;
 mod databases;
 mod deadline;
 mod error;
@@ -20,7 +18,6 @@ mod idempotency;
 mod interrupt;
 mod lane;
 mod line;
-mod moment;
 mod options;
 mod overrun;
 mod pins;
@@ -32,6 +29,7 @@ mod stream;
 #[cfg(test)]
 mod tests;
 mod threads;
+mod throttle;
 mod unpublished;
 mod work;
 

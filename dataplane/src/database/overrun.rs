@@ -6,16 +6,14 @@
 //! 1. What runs on an SQL thread is [`timed`]. Past its time the relief thread (`threads.rs`) [looks](Stopwatch::look) whether it still computes;
 //!    to wait for the object store is no overrun.
 //! 2. After [`LOOKS`] such looks it is *stuck*. Whoever waits for it is told, and so is whoever would wait behind it (`lane.rs`).
-//! 3. Its thread is written off: it has the lowest priority, another one takes its place for good, and what it uses crowds nobody ([`Usage`]).
+//! 3. Its thread is written off: it has the lowest priority, and another one takes its place for good.
 //!
 //! It keeps its place in its database's lane, its heap, and the writer's turn if it has that: only its own database pays.
 
 use super::lane::{Blockage, Dismissal, Lane};
 use orion_api::DatabaseId;
 use parking_lot::Mutex;
-use rustix::process::Pid;
 use std::cell::OnceCell;
-use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
@@ -25,9 +23,6 @@ const LOOKS: u32 = 8;
 
 /// CPU time between two looks that is more than a thread needs to wait.
 const COMPUTES: Duration = Duration::from_millis(1);
-
-/// What stuck threads use is measured over so long.
-const WINDOW: Duration = Duration::from_secs(1);
 
 thread_local! {
     /// On SQL threads only.
@@ -180,35 +175,6 @@ impl Run {
     }
 }
 
-/// What threads that are written off take of the cores. They do not report it, as those do that rest.
-#[derive(Debug)]
-pub(super) struct Usage {
-    at: Instant,
-    used: HashMap<Pid, Duration>,
-}
-
-impl Usage {
-    pub(super) fn new(now: Instant) -> Usage {
-        Usage {
-            at: now,
-            used: HashMap::new(),
-        }
-    }
-
-    pub(super) fn is_due(&self, now: Instant) -> bool {
-        now >= self.at + WINDOW
-    }
-
-    /// Cores since the last time, by the CPU time that each thread has `used`.
-    pub(super) fn measure(&mut self, now: Instant, used: HashMap<Pid, Duration>) -> f64 {
-        let since = |(thread, used): (&Pid, &Duration)| used.checked_sub(*self.used.get(thread)?);
-        let all: Duration = used.iter().filter_map(since).sum();
-        let cores = all.div_duration_f64(now - self.at);
-        *self = Usage { at: now, used };
-        cores
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -241,19 +207,5 @@ mod tests {
         assert_eq!(stuck_at((0..100).map(waits)), None, "for the object store");
         let stood_still = [0, 1, 5000, 5001, 5002];
         assert_eq!(stuck_at(stood_still.map(busy)), None);
-    }
-
-    #[test]
-    fn a_thread_counts_from_its_second_measurement() {
-        let began = Instant::now();
-        let mut usage = Usage::new(began);
-        let mut measure = |second: u32, used: &[(i32, u64)]| {
-            let of = |(id, ms): &(i32, u64)| (Pid::from_raw(*id).expect("an id"), Duration::from_millis(*ms));
-            usage.measure(began + second * SECOND, used.iter().map(of).collect())
-        };
-        assert_eq!(measure(1, &[(1, 40_000)]), 0.0);
-        assert_eq!(measure(2, &[(1, 40_500), (2, 90_000)]), 0.5);
-        assert_eq!(measure(4, &[(1, 41_500), (2, 92_000)]), 1.5);
-        assert_eq!(measure(5, &[]), 0.0);
     }
 }

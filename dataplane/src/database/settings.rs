@@ -26,6 +26,8 @@ pub struct Options {
     pub commit_deadline: Duration,
     /// How long a statement may go on computing after its time before it is given up.
     pub overrun: Duration,
+    /// The cores that one database may use while other databases are active. Zero means no quota.
+    pub cpu_quota_cores: f64,
     /// How long an open transaction may wait for its next request.
     pub transaction_idle: Duration,
     /// How long a transaction may be open.
@@ -97,6 +99,7 @@ impl Options {
             commit_deadline: Duration::from_secs(5),
             // More than a statement needs that can be ended, with its rollback.
             overrun: Duration::from_secs(10),
+            cpu_quota_cores: 0.0,
             transaction_idle: Duration::from_secs(5),
             transaction_total: Duration::from_secs(60),
             database_bytes: 10 << 30,
@@ -121,8 +124,8 @@ impl Options {
         }
     }
 
-    /// How long a greedy database's writer is held back at a time: its other writes wait meanwhile, against the commit's deadline.
-    pub(super) fn writer_rest_max(&self) -> Duration {
+    /// How long the throttle may delay one holder of the write lock. The database's other writes wait meanwhile.
+    pub(super) fn writer_sleep_max(&self) -> Duration {
         self.commit_deadline / 10
     }
 

@@ -17,18 +17,16 @@
 //! A task that has used [`HEAVY`] of CPU is a query that nobody expects an answer from at once, or a hostile one.
 //! From then on its thread is nicer by [`NICER`] (setpriority(2)), so that on a full machine it has a tenth of what another thread has.
 //! It is *set aside*: another one takes its place at once. Without privileges there is no way back, so it ends with its task.
-//! A thread that is set aside also sleeps, as far as others need the cores (`crowd.rs`). For that alone, and much sooner,
-//! those step aside that run long tasks of a greedy database (`allowance.rs`). They come back, and take the place of the next ones:
-//! starting a thread costs as much as such a task.
+//! A thread also steps aside before it sleeps for its database's CPU quota (`throttle.rs`). It keeps its priority
+//! and returns to the pool afterwards, because starting a thread costs as much as a short task.
 //!
 //! A thread whose statement is stuck (`overrun.rs`) is *written off*: it is none of these any more.
 //!
 //! LIMIT: threads that are set aside, beyond which a task goes on as any other; and so all threads, at those that were started, [`ASIDE_MAX`],
 //! [`WAITING_MAX`] and [`WRITTEN_OFF_MAX`].
 
-use super::crowd::{self, Crowd, Standing};
 use super::lane::{Awaited, Dismissal, Lane, Task};
-use super::overrun::{Stopwatch, Usage};
+use super::overrun::Stopwatch;
 use parking_lot::{Condvar, Mutex, MutexGuard};
 use rustix::process::{Pid, getpriority_process, setpriority_process};
 use std::collections::{BTreeMap, HashMap, VecDeque};
@@ -90,8 +88,6 @@ struct Shared {
     /// [`HEAVY_LOOK`].
     look: Duration,
     busy: AtomicUsize,
-    /// Is told of threads that are set aside, with the lock of `state`.
-    crowd: Arc<Crowd>,
     /// Tasks that were heavy, so far.
     gave_way: AtomicU64,
     /// Threads that are not set aside, at least.
@@ -114,6 +110,8 @@ struct State {
     crew: BTreeMap<usize, Member>,
     /// Those that were in the crew, and are left to their statements.
     written_off: BTreeMap<usize, Pid>,
+    /// How many threads of the crew are set aside.
+    aside: usize,
     /// Number of the next thread.
     next: usize,
     /// Threads with a long task, without those set aside.
@@ -140,10 +138,21 @@ struct Member {
     runs: Running,
     /// Once it is up.
     id: Option<Pid>,
-    standing: Arc<Standing>,
+    standing: Standing,
     stopwatch: Arc<Stopwatch>,
     /// It does not give way for now, whatever it uses.
     is_urgent: bool,
+}
+
+/// Whether a thread occupies a place in the pool during its current task.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Standing {
+    #[default]
+    InPool,
+    /// Another thread has taken its place, so it may sleep.
+    Aside,
+    /// It is aside and has a low priority. It ends with its task.
+    Demoted,
 }
 
 /// What a thread is at.
@@ -179,7 +188,6 @@ impl SqlThreads {
             relief: Condvar::new(),
             look,
             busy: AtomicUsize::new(0),
-            crowd: Arc::new(Crowd::new(cores)),
             gave_way: AtomicU64::new(0),
             count,
             cores: cores.min(count),
@@ -269,6 +277,12 @@ impl SqlThreads {
         self.shared.gave_way.load(Ordering::Relaxed)
     }
 
+    /// Threads that are set aside.
+    #[cfg(test)]
+    pub(super) fn aside(&self) -> usize {
+        self.shared.state.lock().aside
+    }
+
     /// Threads that are left to a stuck statement.
     pub(crate) fn written_off(&self) -> usize {
         self.shared.state.lock().written_off.len()
@@ -305,11 +319,6 @@ impl SqlThreads {
         if left_alone > 0 {
             tracing::warn!(left_alone, "statements did not end; they are left alone");
         }
-    }
-
-    /// Among whom those rest that are set aside.
-    pub(super) fn crowd(&self) -> &Arc<Crowd> {
-        &self.shared.crowd
     }
 }
 
@@ -363,13 +372,12 @@ impl Shared {
     fn relieve(self: Arc<Self>) {
         let mut state = self.state.lock();
         let (mut last_busy, mut looked) = (Instant::now(), Instant::now());
-        let mut usage = Usage::new(looked);
         let mut was_called = false;
         while !state.stopped {
             let now = Instant::now();
             // A thread that has just taken a task is awake, and not yet busy. Nobody would call for that task again.
             let is_busy = !state.ready.is_empty() || state.awake > 0 || self.busy.load(Ordering::Relaxed) > 0;
-            if is_busy || self.crowd.written_off_cores() > 0.0 {
+            if is_busy {
                 last_busy = now;
             } else if now - last_busy >= LINGER {
                 state.watch = Watch::Asleep;
@@ -389,7 +397,6 @@ impl Shared {
                 looked = Instant::now();
                 self.make_way(&mut state);
                 self.give_up_on_stuck(&mut state, looked);
-                self.measure_written_off(&mut state, &mut usage, looked);
             }
             let state = &mut *state;
             for _ in 0..state.ready.len() {
@@ -406,7 +413,7 @@ impl Shared {
         let is_wanted = !state.ready.is_empty() && state.asleep.is_empty() && self.may_wake(state);
         if is_wanted
             && !state.stopped
-            && state.crew.len() - self.crowd.aside() < self.count + (self.waiting)().min(WAITING_MAX)
+            && state.crew.len() - state.aside < self.count + (self.waiting)().min(WAITING_MAX)
             && let Err(error) = Shared::hire(self, state)
         {
             tracing::debug!(%error, "cannot start a thread in place of one that waits for the object store");
@@ -416,7 +423,9 @@ impl Shared {
     /// Lowers the priority of threads with heavy tasks, and puts others in their place.
     fn make_way(self: &Arc<Self>, state: &mut State) {
         let used_much = |(number, member): (&usize, &Member)| match (member.runs, member.id) {
-            (Running::Long(before), Some(tid)) if !member.standing.gives_way() && !member.is_urgent => {
+            (Running::Long(before), Some(tid))
+                if member.standing != Standing::Demoted && !member.is_urgent =>
+            {
                 let used = cpu_time(tid)?.saturating_sub(before);
                 (used >= HEAVY).then_some((*number, tid))
             }
@@ -427,7 +436,7 @@ impl Shared {
             let Some(member) = self.set_aside(state, number) else {
                 continue;
             };
-            self.crowd.note_gives_way(&member.standing);
+            member.standing = Standing::Demoted;
             if let Err(error) = be_nicer(thread) {
                 tracing::warn!(%error, "cannot lower the priority of a heavy query");
             }
@@ -443,37 +452,27 @@ impl Shared {
         };
         let stuck: Vec<(usize, Arc<Lane>)> = state.crew.iter().filter_map(look).collect();
         for (number, lane) in stuck {
-            state.write_off(number, &self.crowd);
+            state.write_off(number);
             MutexGuard::unlocked(state, || lane.dismiss_if_blocked());
         }
-    }
-
-    /// Not under the lock: it reads a file for each.
-    fn measure_written_off(&self, state: &mut MutexGuard<'_, State>, usage: &mut Usage, now: Instant) {
-        if !usage.is_due(now) {
-            return;
-        }
-        let threads: Vec<Pid> = state.written_off.values().copied().collect();
-        let of = |thread: Pid| Some((thread, cpu_time(thread)?));
-        let used = MutexGuard::unlocked(state, || threads.into_iter().filter_map(of).collect());
-        self.crowd.set_written_off_cores(usage.measure(now, used));
     }
 
     /// Puts another thread in the place of this one, unless that was done. None if it cannot be.
     fn set_aside<'s>(self: &Arc<Self>, state: &'s mut State, number: usize) -> Option<&'s mut Member> {
         let member = state.crew.get(&number)?;
-        let (standing, runs) = (Arc::clone(&member.standing), member.runs);
-        if !member.standing.is_aside() {
-            if self.crowd.aside() >= ASIDE_MAX {
+        let runs = member.runs;
+        if member.standing == Standing::InPool {
+            if state.aside >= ASIDE_MAX {
                 return None;
             }
-            if state.crew.len() - self.crowd.aside() <= self.count
+            if state.crew.len() - state.aside <= self.count
                 && let Err(error) = Shared::hire(self, state)
             {
                 tracing::warn!(%error, "cannot start a thread in place of one with a long query");
                 return None;
             }
-            self.crowd.set_aside(&standing);
+            state.crew.get_mut(&number)?.standing = Standing::Aside;
+            state.aside += 1;
             state.awake -= 1;
             state.long -= usize::from(matches!(runs, Running::Long(_)));
             if !state.ready.is_empty() && self.may_wake(state) {
@@ -489,7 +488,6 @@ impl Shared {
         if let Some(member) = self.state.lock().crew.get_mut(&thread) {
             member.id = Some(rustix::thread::gettid());
             member.stopwatch = Arc::clone(&stopwatch);
-            crowd::enlist(Arc::clone(&member.standing));
         }
         let bed = Arc::new(Condvar::new());
         while let Some(lane) = self.next(thread, &bed) {
@@ -512,7 +510,7 @@ impl Shared {
     /// The next lane with a task; none if the thread is to end.
     fn next(&self, thread: usize, bed: &Arc<Condvar>) -> Option<Arc<Lane>> {
         let mut state = self.state.lock();
-        if state.finish(thread, &self.crowd).is_break() {
+        if state.finish(thread).is_break() {
             return None;
         }
         loop {
@@ -541,19 +539,19 @@ impl State {
     }
 
     /// A thread's task is over. It is to end if it gave way, or was written off.
-    fn finish(&mut self, thread: usize, crowd: &Crowd) -> ControlFlow<()> {
+    fn finish(&mut self, thread: usize) -> ControlFlow<()> {
         let Some(member) = self.crew.get_mut(&thread) else {
             self.written_off.remove(&thread);
             return ControlFlow::Break(());
         };
         let ran = std::mem::take(&mut member.runs);
         member.is_urgent = false;
-        if !member.standing.is_aside() {
+        if member.standing == Standing::InPool {
             self.long -= usize::from(matches!(ran, Running::Long(_)));
             return ControlFlow::Continue(());
         }
-        crowd.leave(&member.standing);
-        if member.standing.gives_way() {
+        self.aside -= 1;
+        if std::mem::take(&mut member.standing) == Standing::Demoted {
             // Nobody waits for it: it ends by itself.
             self.joins.remove(&thread);
             self.crew.remove(&thread);
@@ -567,8 +565,8 @@ impl State {
     ///
     /// INVARIANT: what is stuck takes no thread from other databases, nor a place of those that are set aside. Tested by
     /// `a_stuck_statement_leaves_other_databases_their_threads`.
-    fn write_off(&mut self, thread: usize, crowd: &Crowd) {
-        let gives_way = |member: &&Member| member.standing.gives_way();
+    fn write_off(&mut self, thread: usize) {
+        let gives_way = |member: &&Member| member.standing == Standing::Demoted;
         let id = self
             .crew
             .get(&thread)
@@ -578,7 +576,7 @@ impl State {
             return;
         };
         // To all others it is as if its task were over.
-        let _ = self.finish(thread, crowd);
+        let _ = self.finish(thread);
         self.written_off.insert(thread, id);
         if let Err(error) = setpriority_process(Some(id), NICEST) {
             tracing::warn!(%error, "cannot lower the priority of a stuck statement");
@@ -591,7 +589,7 @@ impl State {
                 && at.elapsed() >= RELIEF
             {
                 member.runs = Running::Long(cpu_time(tid).unwrap_or_default());
-                self.long += usize::from(!member.standing.is_aside());
+                self.long += usize::from(member.standing == Standing::InPool);
             }
         }
     }

@@ -3,7 +3,6 @@
 use super::snapshot_file::Opened;
 use super::{Error, Group};
 use crate::log;
-use crate::pause;
 use crate::raft::{Entry, SnapshotFile};
 use openraft::entry::RaftEntry;
 use std::fs::File;
@@ -31,7 +30,6 @@ impl Group {
                 next = entry.index() + 1;
                 entries.push(entry);
             }
-            pause::give_way();
         }
         Ok(entries)
     }

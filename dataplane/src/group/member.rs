@@ -4,16 +4,13 @@ use super::handle::lacks;
 use super::{Error, Group};
 use crate::causes;
 use crate::durable;
-use crate::entry::Kind;
 use crate::owner::Incarnation;
-use crate::pause;
 use crate::peer::wire::{Join, Joined, KnownGroup, KnownMember, ReadAt, ReadIndex, Stored};
 use crate::peer::{Gone, Member};
-use crate::raft::{Entry, SnapshotFile, Types, Vote};
+use crate::raft::{SnapshotFile, Types, Vote};
 use async_trait::async_trait;
 use futures::StreamExt;
 use futures::stream::BoxStream;
-use openraft::EntryPayload;
 use openraft::raft::{
     AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
     VoteRequest, VoteResponse,
@@ -29,15 +26,6 @@ const EAGER: Duration = Duration::from_secs(1);
 
 fn gone(error: &(dyn StdError + 'static)) -> Gone {
     Gone(causes::text(error))
-}
-
-/// LIMIT: an entry does not say how many requests are in it, so that very many small ones look like a large one. The entry behind the
-/// parts of a large one counts as small.
-fn is_small_commit(entry: &Entry) -> bool {
-    let EntryPayload::Normal(proposal) = &entry.payload else {
-        return false;
-    };
-    matches!(proposal.command.kind, Some(Kind::Commit(_))) && proposal.len() < pause::LARGE
 }
 
 #[async_trait]
@@ -71,9 +59,6 @@ impl Member for Group {
         let calls = Arc::clone(&self.calls);
         let requests = requests.inspect(move |request| {
             calls.note(request.leader_commit.map(|id| id.index));
-            // Clients wait for this disk as for the leader's, and all members write their snapshots at about the same time.
-            let small = request.entries.iter().filter(|entry| is_small_commit(entry));
-            small.for_each(|_| pause::count_small());
         });
         let answers = self.raft.stream_append(requests);
         answers.map(|answer| answer.map_err(|error| gone(&error))).boxed()
@@ -171,29 +156,5 @@ impl Member for Group {
 
     async fn join(&self, join: Join) -> Result<Joined, Gone> {
         self.take_in(join).await.map_err(|error| gone(&error))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::entry::{Commit, Pages, Proposal};
-    use openraft::entry::RaftEntry;
-
-    #[test]
-    fn a_follower_gives_way_to_small_commits_only() {
-        let is_small = |payload| is_small_commit(&Entry::new(crate::log::log_id(1, 1, 1), payload));
-        let of = |kind| EntryPayload::Normal(Proposal::new(kind));
-        let commit = |bytes| {
-            let (body, chain) = (vec![1; bytes].into(), vec![1; 16].into());
-            of(Kind::Commit(Commit { body, chain }))
-        };
-        assert!(is_small(commit(400)));
-        assert!(!is_small(commit(pause::LARGE)));
-        assert!(
-            !is_small(of(Kind::Pages(Pages::default()))),
-            "a part of a large one"
-        );
-        assert!(!is_small(EntryPayload::Blank));
     }
 }

@@ -8,7 +8,7 @@
 
 use super::Group;
 use super::membership::is_majority;
-use crate::pause::Urgent;
+use crate::background_io::Urgent;
 use orion_api::NodeId;
 use std::convert::identity;
 use std::sync::atomic::Ordering;

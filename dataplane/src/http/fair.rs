@@ -3,7 +3,7 @@
 //! A loop runs its tasks in the order in which they became ready, so a database with a hundred connections would have a hundred short
 //! requests before each step of another one's. In a *round*, from one look at the sockets to the next, it has as many as fit into
 //! [`QUANTUM`] by what its last ones cost. The others wait for the next round, which begins at once if there is nothing else to do: no
-//! core is left idle. What is not short is the allowance's matter (`database/allowance.rs`).
+//! core is left idle. What is not short is charged to the database's CPU quota (`database/throttle.rs`).
 //!
 //! LIMIT: a flow for each database that asked lately; a connection has one request in them. What a peer has passed on was in line there.
 

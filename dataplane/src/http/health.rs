@@ -24,11 +24,17 @@ pub(super) async fn alive() -> StatusCode {
     StatusCode::OK
 }
 
+pub(super) async fn live<D: Databases>(State(http): State<Arc<Http<D>>>) -> Result<StatusCode, HttpError> {
+    probe(&http.liveness)
+}
+
 pub(super) async fn ready<D: Databases>(State(http): State<Arc<Http<D>>>) -> Result<StatusCode, HttpError> {
-    match (http.readiness)() {
-        Ok(()) => Ok(StatusCode::OK),
-        Err(reason) => Err(HttpError::new(Code::Unavailable, reason)),
-    }
+    probe(&http.readiness)
+}
+
+fn probe(check: &Readiness) -> Result<StatusCode, HttpError> {
+    check().map_err(|reason| HttpError::new(Code::Unavailable, reason))?;
+    Ok(StatusCode::OK)
 }
 
 pub(super) async fn version<D: Databases>(State(http): State<Arc<Http<D>>>) -> Json<VersionReply> {

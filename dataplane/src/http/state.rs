@@ -72,6 +72,8 @@ pub struct Http<D: Databases> {
     pub service: Service<D::Database>,
     /// Checks tokens.
     pub auth: SharedAuth,
+    /// Answers `/livez`.
+    pub liveness: Readiness,
     /// Answers `/readyz`.
     pub readiness: Readiness,
     /// Room of the bodies that arrive and of what was made of them.

@@ -2,7 +2,7 @@
 
 use super::Error;
 use super::frame::{u32_at, u64_at};
-use crate::{durable, pause};
+use crate::{background_io, durable};
 use std::collections::HashMap;
 use std::fs::{File, OpenOptions};
 use std::os::unix::fs::FileExt;
@@ -170,7 +170,7 @@ fn write_zeros(path: &Path, len: u64, rest: &dyn Fn(u64) -> bool) -> Result<(), 
         // reads them and each frame that is written past it would have to remove them.
         file.sync_data().map_err(Error::io_or_full("sync", path))?;
         durable::uncache(&file, 0, None);
-        pause::give_way();
+        background_io::throttle(part);
     }
     file.sync_all().map_err(Error::io("sync", path))
 }
@@ -185,7 +185,6 @@ pub(super) fn empty(blank: &Path) -> Result<(), Error> {
     while len > 0 {
         len = len.saturating_sub(PIECE as u64);
         file.set_len(len).map_err(Error::io("truncate", blank))?;
-        pause::give_way();
     }
     Ok(())
 }

@@ -13,8 +13,8 @@
 
 use super::disk::SMALL_SEGMENT_BYTES;
 use super::{Error, segment};
+use crate::background_io::Urgent;
 use crate::causes;
-use crate::pause::Urgent;
 use parking_lot::{Condvar, Mutex, MutexGuard};
 use std::collections::VecDeque;
 use std::path::{Path, PathBuf};

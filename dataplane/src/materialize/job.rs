@@ -7,7 +7,6 @@ use crate::entry::{self, Kind};
 use crate::group::{self, Group};
 use crate::overlay::{Pages, Snapshot};
 use crate::page::{Image, PageNo, PageSize};
-use crate::pause;
 use bytes::Bytes;
 use orion_api::Version;
 use std::sync::Arc;
@@ -270,7 +269,6 @@ async fn resolve(
     let (pages, snapshot) = (Arc::clone(pages), Arc::clone(snapshot));
     let resolved = tokio::task::spawn_blocking(move || {
         let image = |(no, version)| {
-            pause::give_way();
             let image = cold.remove(&no).map_or_else(|| pages.page(&snapshot, no), Ok)?;
             Ok((no, version, image))
         };

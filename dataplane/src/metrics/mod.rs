@@ -187,8 +187,8 @@ impl Numbers {
         counter(
             encoder,
             "orion_commit_pauses_microseconds",
-            "Time for which databases that write much left the disk to others",
-            counters.pauses_micros.load(Relaxed),
+            "Obsolete, always 0",
+            0,
         )?;
         counter(
             encoder,
@@ -211,8 +211,14 @@ impl Numbers {
         counter(
             encoder,
             "orion_sql_heavy_rest_microseconds",
-            "Time for which long queries, large bodies and large results rested, for short requests or for heavy queries",
-            counters.crowd.rested_micros(),
+            "Time that databases slept because they were over their CPU quota (limits.cpu_percent)",
+            counters.throttled_micros.load(Relaxed),
+        )?;
+        counter(
+            encoder,
+            "orion_background_io_throttled_microseconds",
+            "Time that background writes waited for limits.background_io_bytes_per_second",
+            crate::background_io::waited_micros(),
         )?;
         errors(encoder, &counters.statements.errors())?;
         gauge(

@@ -1,6 +1,6 @@
 //! Threads of a node beside those that serve clients and run SQLite.
 
-use crate::{cores, pause};
+use crate::cores;
 use std::io;
 use tokio::runtime::{Handle, Runtime};
 
@@ -26,16 +26,13 @@ impl Threads {
 
     /// For the TLS handshakes of whoever calls the port of peers: each costs a signature, and needs no certificate until then.
     pub(super) fn of_handshakes() -> io::Result<Threads> {
-        Ok(Threads(Some(
-            cores::runtime("orion-handshake", 1).build()?,
-        )))
+        Ok(Threads(Some(cores::runtime("orion-handshake", 1).build()?)))
     }
 
     /// Those that bring pages and the log into the object store, with what SlateDB does there.
     pub(super) fn of_upkeep() -> io::Result<Threads> {
         let mut builder = cores::runtime("orion-upkeep", cores::count().clamp(1, 4));
         builder.on_thread_start(|| {
-            pause::begin_upkeep();
             if let Err(error) = rustix::process::setpriority_process(None, UPKEEP) {
                 tracing::warn!(%error, "the priority of a thread that materializes cannot be lowered");
             }

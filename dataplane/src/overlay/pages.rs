@@ -12,7 +12,7 @@ use super::warming::Warming;
 use crate::base::{self, Bases, Checkpoint, StoredPage};
 use crate::page::{self, Delta, Extent, Image, PageNo};
 use crate::vfs::{ReadError, View};
-use crate::{causes, durable, pause};
+use crate::{causes, durable};
 use bytes::Bytes;
 use orion_api::{DatabaseId, Version};
 use std::sync::Arc;
@@ -185,11 +185,7 @@ impl Pages {
         }
         self.runtime.spawn(async move {
             tokio::time::sleep(DISCARD_AFTER).await;
-            let freed = durable::aside(move || {
-                let slots: Vec<Arc<Slot>> = before.slots().map(|(_, slot)| Arc::clone(slot)).collect();
-                drop(before);
-                slots.into_iter().for_each(|_| pause::give_way());
-            });
+            let freed = durable::aside(move || drop(before));
             // The runtime ends, and frees it too.
             let _ = freed.await;
         });

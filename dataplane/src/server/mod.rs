@@ -183,6 +183,7 @@ impl Server {
             .local_addr()
             .map_err(|source| Error::Listen { address, source })?;
         let loops = Arc::new(Loops::per_core().map_err(Error::Threads)?);
+        crate::background_io::set_bytes_per_second(config.limits.background_io_bytes_per_second);
         let mut options = config.node_options();
         options.database.temp_files = descriptors::temp_files(descriptors);
         let node = Node::start(options).await?;
@@ -337,6 +338,17 @@ impl Server {
     }
 }
 
+/// Only a restart ends a stuck statement. The failing probe makes Kubernetes send SIGTERM, on which the node hands
+/// over its leadership and exits without waiting for those threads.
+fn liveness(node: Arc<Node>, stuck_max: usize) -> http::Readiness {
+    Arc::new(move || match node.threads.written_off() {
+        stuck if stuck_max > 0 && stuck > stuck_max => Err(format!(
+            "stuck statements hold {stuck} threads, more than limits.stuck_threads ({stuck_max}); restart this node"
+        )),
+        _ => Ok(()),
+    })
+}
+
 fn front(
     node: &Arc<Node>,
     config: &Config,
@@ -362,6 +374,7 @@ fn front(
         databases: Arc::clone(&node.databases),
         service,
         auth,
+        liveness: liveness(Arc::clone(node), config.limits.stuck_threads),
         readiness: Arc::new(move || {
             if let Some(why) = ready.hosted().iter().find_map(|hosted| hosted.group.retired()) {
                 return Err(why.to_owned());

@@ -85,8 +85,7 @@ impl State {
     /// `a_view_that_changed_under_a_cached_statement_has_its_limits`.
     fn outgrows(&self, action: &AuthAction<'_>) -> bool {
         let compares_polygons = matches!(*action, AuthAction::Function { function_name } if polygons::are_compared_by(function_name));
-        self.phase == Phase::Step
-            && compares_polygons && !self.runs.compares_polygons
+        self.phase == Phase::Step && compares_polygons && !self.runs.compares_polygons
     }
 }
 

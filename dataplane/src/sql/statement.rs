@@ -76,7 +76,8 @@ impl Connection {
             self.link.set_wants_patience();
             return Err(Error::interrupted());
         }
-        // INVARIANT: many short statements rest for others as one long one does. Tested by `many_short_statements_rest_as_a_long_one_does`.
+        // INVARIANT: many short statements are throttled like a long one. Tested by
+        // `many_short_statements_are_throttled_like_a_long_one`.
         if !is_brief && began >= self.next_look.get() {
             self.next_look.set(began + TIME_BETWEEN_LOOKS);
             self.link.backend().goes_on();

@@ -6,10 +6,9 @@
 //!
 //! Put-if-match here: an exclusive `flock` on the directory, compare the tag, replace, unlock. The lock holds
 //! between processes too, and ends with the process. All other requests go without the lock, fsynced:
-//! an object that is replaced under a condition is never replaced otherwise. Large objects are written in [`pieces`], and so they are read by upkeep.
+//! an object that is replaced under a condition is never replaced otherwise. Large objects are written in [`pieces`].
 
-use super::pieces::{self, CALL, PIECE, Unnamed, Upload};
-use crate::pause;
+use super::pieces::{self, PIECE, Unnamed, Upload};
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::TryFutureExt;
@@ -17,9 +16,8 @@ use futures::stream::BoxStream;
 use object_store::local::LocalFileSystem;
 use object_store::path::Path;
 use object_store::{
-    CopyOptions, GetOptions, GetResult, GetResultPayload, ListResult, MultipartUpload, ObjectMeta,
-    ObjectStore, ObjectStoreExt, PutMode, PutMultipartOptions, PutOptions, PutPayload, PutResult,
-    RenameOptions, Result, UpdateVersion,
+    CopyOptions, GetOptions, GetResult, ListResult, MultipartUpload, ObjectMeta, ObjectStore, ObjectStoreExt,
+    PutMode, PutMultipartOptions, PutOptions, PutPayload, PutResult, RenameOptions, Result, UpdateVersion,
 };
 use std::fmt;
 use std::fs::File;
@@ -36,8 +34,6 @@ const LASTING: &str = "groups";
 pub(super) struct Directory {
     inner: LocalFileSystem,
     root: PathBuf,
-    /// Held by upkeep while it reads much: one part at a time.
-    reads: tokio::sync::Mutex<()>,
     /// [`LASTING`] was there.
     was_there: Arc<AtomicBool>,
 }
@@ -51,7 +47,6 @@ impl Directory {
             inner,
             was_there: Arc::new(root.join(LASTING).exists().into()),
             root,
-            reads: Default::default(),
         })
     }
 
@@ -202,19 +197,7 @@ impl ObjectStore for Directory {
     }
 
     async fn get_opts(&self, path: &Path, options: GetOptions) -> Result<GetResult> {
-        // A whole object may be larger than memory.
-        let is_paced = pause::is_upkeep() && !pause::is_urgent() && options.range.is_some() && !options.head;
-        let mut found = self.unless_away(self.inner.get_opts(path, options).await).await?;
-        let range = found.range.clone();
-        found.payload = match found.payload {
-            GetResultPayload::File(file, _) if is_paced && range.end - range.start > CALL as u64 => {
-                let _turn = self.reads.lock().await;
-                let bytes = pieces::aside(move || pieces::read_in_pieces(&file, range)).await?;
-                GetResultPayload::Stream(Box::pin(futures::stream::iter([Ok(bytes)])))
-            }
-            payload => payload,
-        };
-        Ok(found)
+        self.unless_away(self.inner.get_opts(path, options).await).await
     }
 
     async fn get_ranges(&self, path: &Path, ranges: &[Range<u64>]) -> Result<Vec<Bytes>> {

@@ -36,7 +36,7 @@ pub use error::{Corruption, Error, Kind};
 pub(crate) use garbled::Garbled;
 pub(crate) use health::{Probe, SILENCE};
 pub use metrics::{Area, Count, Metrics, Operation};
-pub(crate) use pieces::{InPieces, read_in_pieces};
+pub(crate) use pieces::InPieces;
 pub use put_if_absent::PutOutcome;
 
 use listing::Listing;

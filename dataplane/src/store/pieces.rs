@@ -6,58 +6,22 @@
 //! CRASH: a file that had no name yet stays. No list has it, so that neither garbage collection nor a purge finds it; it goes when the
 //! directory is opened a day later ([`delete_abandoned`]).
 
-use crate::durable;
-use crate::pause::{self, Pause};
-use bytes::Bytes;
+use crate::{background_io, durable};
 use object_store::{Error, MultipartUpload, PutPayload, PutResult, Result, UploadPart};
 use parking_lot::Mutex;
-use rustix::fs::{Advice, fadvise};
 use std::ffi::OsStr;
 use std::fs::{DirEntry, File, OpenOptions};
 use std::io::{self, ErrorKind, Seek, SeekFrom, Write};
-use std::num::NonZeroU64;
-use std::ops::Range;
-use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, SystemTime};
 
 /// Bytes between two syncs.
 pub(super) const PIECE: usize = 1 << 20;
 
-/// Bytes that are written or read by one call, which takes about a tenth of a millisecond.
-pub(super) const CALL: usize = 128 << 10;
-
 /// Nobody writes a file any more that was not written to for so long. Who was stopped all the time and goes on finds it gone, and its
 /// upload fails.
 const ABANDONED_AFTER: Duration = Duration::from_secs(24 * 3600);
-
-/// After a piece: up to four fifths of the disk's time are others'. However slow it is, 50 MiB and more are written in a second besides
-/// the time that their syncs take.
-const PAUSE: Pause = Pause {
-    for_each: Duration::from_millis(10),
-    times: 4,
-    most: Duration::from_millis(20),
-};
-
-/// Who has it syncs a piece: one at a time, however many objects are written.
-static TURN: Mutex<()> = Mutex::new(());
-
-/// Nobody waits longer for that: an upload has its time-out, however slow the disk is.
-const TURN_WAIT: Duration = Duration::from_millis(100);
-
-/// Makes a piece durable, and leaves the disk to others for a while, unless writers wait for what is written here.
-fn sync(file: &File) -> io::Result<()> {
-    if pause::is_urgent() {
-        return file.sync_data();
-    }
-    let _turn = TURN.try_lock_for(TURN_WAIT);
-    let (begun, small) = (Instant::now(), pause::small());
-    file.sync_data()?;
-    let others = pause::small() - small;
-    std::thread::sleep(PAUSE.after(PIECE, begun.elapsed(), others));
-    Ok(())
-}
 
 /// Writes a large file in pieces. The last one is left for its owner to sync.
 pub(crate) struct InPieces<'a> {
@@ -73,11 +37,13 @@ impl InPieces<'_> {
 
 impl Write for InPieces<'_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        pause::give_way();
-        let written = self.file.write(&bytes[..bytes.len().min(CALL)])?;
+        let written = self
+            .file
+            .write(&bytes[..bytes.len().min(PIECE - self.unsynced)])?;
         self.unsynced += written;
         if self.unsynced >= PIECE {
-            sync(self.file)?;
+            self.file.sync_data()?;
+            background_io::throttle(self.unsynced);
             durable::uncache(self.file, 0, None);
             self.unsynced = 0;
         }
@@ -93,23 +59,6 @@ impl Seek for InPieces<'_> {
     fn seek(&mut self, to: SeekFrom) -> io::Result<u64> {
         self.file.seek(to)
     }
-}
-
-/// Reads a part of a file that nobody waits for, as merges and the archive do. Read at once, and with the system's read-ahead, such parts kept the
-/// disk from the log for 5 ms and took both cores.
-pub(crate) fn read_in_pieces(file: &File, range: Range<u64>) -> io::Result<Bytes> {
-    // Advice only: no more than is asked for.
-    let _ = fadvise(file, 0, None, Advice::Random);
-    let len = range.end.saturating_sub(range.start);
-    let mut bytes = Vec::with_capacity(usize::try_from(len).map_err(io::Error::other)?);
-    for at in range.clone().step_by(CALL) {
-        pause::give_way();
-        let done = bytes.len();
-        bytes.resize(done + (range.end - at).min(CALL as u64) as usize, 0);
-        file.read_exact_at(&mut bytes[done..], at)?;
-    }
-    durable::uncache(file, range.start, NonZeroU64::new(len));
-    Ok(bytes.into())
 }
 
 /// An object's file that has no name yet; gone when it is dropped without one.

@@ -223,23 +223,6 @@ async fn a_list_that_is_not_answered_is_trouble_until_it_is() {
     assert_eq!(trouble(), None);
 }
 
-#[tokio::test]
-async fn upkeep_reads_in_pieces_what_others_read_at_once() {
-    let (store, _directory) = directory();
-    let (objects, path) = (store.objects(), Path::from("db/x/1/table"));
-    let content: Bytes = (0..1_000_000u32).map(|at| (at % 251) as u8).collect();
-    objects.put(&path, content.clone().into()).await.expect("put");
-    crate::pause::begin_upkeep();
-    for range in [0..1_000_000, 7..400_001, 999_000..1_000_000, 300_000..2_000_000] {
-        let read = objects.get_range(&path, range.clone()).await.expect("read");
-        let end = content.len().min(range.end as usize);
-        assert!(read == content[range.start as usize..end], "{range:?}");
-    }
-    let file = tempfile::tempfile().expect("an empty file");
-    let short = read_in_pieces(&file, 0..1).expect_err("it is not so long");
-    assert_eq!(short.kind(), std::io::ErrorKind::UnexpectedEof);
-}
-
 fn with_keys(url: &str) -> Config {
     let mut config = Config::new(url.parse().expect("a URL"));
     config.credentials = Credentials::Keys {

@@ -371,3 +371,34 @@ async fn a_node_without_an_archive_claims_no_loss_window() {
         node.stop().await;
     }
 }
+
+#[test]
+#[ignore = "long"]
+fn livez_fails_when_statements_are_stuck_and_the_process_still_stops() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let mut command = server(dir.path(), "limits: {statement_time_ms: 2000, stuck_threads: 1}");
+    let mut child = command.stdout(Stdio::piped()).spawn().expect("it runs");
+    let mut said = BufReader::new(child.stdout.take().expect("piped"));
+    let endpoint = line_with(&mut said, "endpoint");
+    let (_, address) = endpoint.split_once("http://").expect("a URL");
+    let send = |request: &str, body: &str| {
+        let mut client = TcpStream::connect(address).expect("it listens");
+        let length = body.len();
+        let text = format!("{request} HTTP/1.1\r\nhost: localhost\r\ncontent-length: {length}\r\n\r\n{body}");
+        client.write_all(text.as_bytes()).expect("sent");
+        BufReader::new(client)
+    };
+    let livez = || line_with(&mut send("GET /livez", ""), "HTTP/1.1");
+    // One call of trim() that takes the product of two lengths, and that SQLite cannot interrupt.
+    let sql = "SELECT trim(printf('%.*c', 4000000, 'a'), printf('%.*c', 1000000, 'b') || 'a')";
+    let body = format!(r#"{{"requests":[{{"type":"execute","stmt":{{"sql":"{sql}"}}}}]}}"#);
+    line_with(&mut send("POST /v2/pipeline", &body), "HTTP/1.1");
+    assert!(livez().contains("200"), "one stuck thread is within the limit");
+    line_with(&mut send("POST /v2/pipeline", &body), "HTTP/1.1");
+    let until = std::time::Instant::now() + std::time::Duration::from_secs(30);
+    while !livez().contains("503") {
+        assert!(std::time::Instant::now() < until, "/livez never failed");
+    }
+    kill_process(Pid::from_child(&child), Signal::TERM).expect("it is there");
+    assert_eq!(child.wait().expect("its end").code(), Some(0));
+}

@@ -224,13 +224,15 @@ impl Database {
         }
     }
 
-    /// Charges for a body or for results of so many bytes, and waits if the database is greedy and others need the cores.
+    /// Charges the CPU quota for a request body or a result, and waits if the database is over its quota.
     ///
-    /// LIMIT: a fifth of the time for which a transaction may be idle, which runs during a reply's wait and the next body's. With more requests at once
-    /// than fit into that time, only the room for bodies and replies bounds their rate.
+    /// LIMIT: the wait is at most a fifth of a transaction's idle timeout, which runs while a reply and the next
+    /// body wait. Beyond that, only the memory pools for bodies and replies bound their rate.
     pub async fn pay_for(&self, bytes: u64) {
-        let most = self.options.transaction_idle / 5;
-        if let Some(wait) = self.queue.allowance.pay_for(bytes, most, &self.counters.crowd) {
+        let debt = self.queue.throttle.charge_transfer(bytes);
+        let wait = debt.min(self.options.transaction_idle / 5);
+        if !wait.is_zero() {
+            self.counters.count_throttled(wait);
             tokio::time::sleep(wait).await;
         }
     }

@@ -33,6 +33,7 @@ impl Database {
     /// INVARIANT: what is read in one transaction is of one version. Where a page cannot be read SQLite ends the transaction, and
     /// what came next would run outside of it. Tested by `a_transaction_that_needs_a_page_of_the_base_reads_one_version`.
     pub(super) async fn read<W: Work>(&self, mut work: W, unit: Unit) -> Result<Read<W>, Error> {
+        self.queue.throttle.note_request();
         if self.hints.is_brief(unit)
             && let Some(until) = self.queue.brief_until()
             && let Some(mut reader) = self.readers.take()
@@ -46,7 +47,6 @@ impl Database {
                 return Err(no_page(leader));
             }
             if progress != Progress::NeedsPatience {
-                self.queue.allowance.note_served(&self.counters.crowd);
                 return Ok(self.read_ended(work, progress, version));
             }
             self.hints.note_long(unit);

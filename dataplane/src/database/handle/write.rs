@@ -1,13 +1,13 @@
 //! Writes as their clients see them: the wait for room, the place in the commit queue, and what is said when time runs out.
 
 use super::{Database, stopped};
+use crate::background_io::Urgent;
 use crate::database::deadline::{OfCommit, PARTS};
 use crate::database::hints::Unit;
 use crate::database::queue::disk_full;
 use crate::database::request::{Erased, GivenUp, Phase, Reply, Request, Ticket, Wait};
 use crate::database::{Error, Finished, RequestOptions, Work, WorkResult};
 use crate::group;
-use crate::pause::Urgent;
 use orion_api::Code;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};

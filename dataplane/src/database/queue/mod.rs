@@ -18,12 +18,10 @@ mod driver;
 mod entry;
 mod keys;
 mod landing;
-mod pauses;
 mod steps;
 mod takeoff;
 mod writer;
 
-use super::allowance::Allowance;
 use super::brief::Stalls;
 use super::convoy::Abandonment;
 use super::counters::Counters;
@@ -34,6 +32,7 @@ use super::line::Line;
 use super::request::Erased;
 use super::settings::Quotas;
 use super::threads::SqlThreads;
+use super::throttle::Throttle;
 use super::{Error, Options};
 use crate::group::{self, Group, Groups};
 use crate::sql::Observer;
@@ -58,7 +57,7 @@ pub(super) struct Queue {
     pub(super) groups: Arc<Groups>,
     pub(super) options: Arc<Options>,
     pub(super) counters: Arc<Counters>,
-    pub(super) allowance: Allowance,
+    pub(super) throttle: Throttle,
     pub(super) stalls: Stalls,
     pub(super) threads: Arc<SqlThreads>,
     lane: Arc<Lane>,
@@ -68,8 +67,6 @@ pub(super) struct Queue {
     transactions: AtomicU64,
     /// Parts of large transactions that were applied.
     pub(super) parts_arrived: AtomicU64,
-    /// Small commits.
-    small: AtomicU64,
     /// How many moves want the transaction that holds the write lock to be rolled back.
     evictions: watch::Sender<usize>,
 }
@@ -99,8 +96,6 @@ struct State {
     last_write: Option<Instant>,
     /// What is in the air goes in parts, and alone: nothing is proposed until it has landed. This makes members drop them if it fails.
     in_parts: Option<Abandonment>,
-    /// Pauses that are not over: nothing is proposed.
-    pauses: usize,
 }
 
 impl State {
@@ -181,12 +176,12 @@ impl Queue {
         let head = Head::new(database.published.load_full());
         Arc::new(Queue {
             quotas: Quotas::new(&options),
+            throttle: Throttle::new(options.cpu_quota_cores, Arc::clone(&counters.contention)),
             database,
             group,
             groups,
             options,
             counters,
-            allowance: Allowance::new(),
             stalls: Stalls::new(),
             threads,
             lane: Lane::new(1, usize::MAX),
@@ -201,12 +196,10 @@ impl Queue {
                 is_boarding: false,
                 last_write: None,
                 in_parts: None,
-                pauses: 0,
             }),
             writer: Mutex::new(None),
             transactions: AtomicU64::new(rand::random::<u32>().into()),
             parts_arrived: AtomicU64::new(0),
-            small: AtomicU64::new(0),
             evictions: watch::Sender::new(0),
         })
     }
@@ -268,6 +261,7 @@ impl Queue {
         let boards = matches!(job, Job::Request { .. }) && state.begin_boarding(self.options.merge_time);
         let place = state.jobs.join(job);
         drop(state);
+        self.throttle.note_request();
         if boards {
             self.end_boarding_with_round();
         }

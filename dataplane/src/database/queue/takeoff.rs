@@ -1,4 +1,4 @@
-//! When the steps so far are proposed, and the proposal itself; not during one of the `pauses`.
+//! When the steps so far are proposed, and the proposal itself.
 //!
 //! INVARIANT: entries are proposed in the order of their versions: by who set `is_driven` only, and none while a commit that goes in parts is on
 //! its way ([`Convoy`]): the parts of the next one would take the place of its own. Nor does it set out while another is in the
@@ -13,8 +13,8 @@ use crate::database::head::{Below, Flight, Head};
 use crate::entry::{Commit, Kind, Proposal};
 use crate::page::{Image, PageNo};
 use orion_api::Version;
-use prost::Message;
 use std::sync::Arc;
+use std::time::Instant;
 
 /// Bytes of pages that Raft's thread makes an entry of: some tens of microseconds' work.
 pub(super) const LIGHT: u64 = 64 << 10;
@@ -26,8 +26,6 @@ pub(super) const LIGHT: u64 = 64 << 10;
 pub(super) struct Takeoff {
     pub(super) flight: Arc<Flight>,
     pub(super) below: Below,
-    /// Merged into it.
-    requests: usize,
 }
 
 impl Queue {
@@ -49,7 +47,7 @@ impl Queue {
             }
             return None;
         }
-        if state.in_parts.is_some() || state.pauses > 0 {
+        if state.in_parts.is_some() {
             return None;
         }
         let in_the_air = state
@@ -81,11 +79,7 @@ impl Queue {
         let requests = state.head.fresh_requests;
         self.counters.entry_requests.observe(requests.max(1) as f64);
         let (flight, below) = state.head.take_off(layer);
-        Some(Takeoff {
-            flight,
-            below,
-            requests,
-        })
+        Some(Takeoff { flight, below })
     }
 
     /// A request goes on to run: what others finished before it is proposed as soon as it is due, unless the request has committed
@@ -137,43 +131,30 @@ impl Queue {
             true => self.threads.urgently(|| self.load(&takeoff)),
             false => self.load(&takeoff),
         };
-        let (version, requests) = (takeoff.flight.version, takeoff.requests.max(1));
+        let version = takeoff.flight.version;
         drop(takeoff);
         fail::fail_point!("queue::propose");
         if parts.is_empty() {
-            let bytes = commit.encoded_len() / requests;
-            return self.propose(version, commit, images, bytes);
+            return self.propose(version, commit, images);
         }
         self.state.lock().in_parts = Abandonment::of(&parts);
         let queue = Arc::clone(self);
         Convoy::set_out(Arc::clone(self), parts, move |way| match way {
-            // It counts as one more part.
-            Ok(()) => {
-                let bytes = queue.options.entry_bytes as usize / requests;
-                queue.propose(version, commit, images, bytes);
-            }
+            Ok(()) => queue.propose(version, commit, images),
             Err(error) => queue.landed(version, Err(error)),
         });
     }
 
-    /// Each of its requests had about `bytes`.
-    fn propose(
-        self: &Arc<Self>,
-        version: Version,
-        commit: Commit,
-        images: Vec<(PageNo, Image)>,
-        bytes: usize,
-    ) {
+    fn propose(self: &Arc<Self>, version: Version, commit: Commit, images: Vec<(PageNo, Image)>) {
         let images = Arc::new(images);
         let proposal = Proposal::with_images(Kind::Commit(commit), Arc::downgrade(&images));
-        let (queue, entry) = (Arc::clone(self), self.proposed(proposal.len(), bytes));
+        let (queue, proposed_at) = (Arc::clone(self), Instant::now());
         let proposed = self.group.propose_and_help(proposal, move |outcome| {
             drop(images);
             queue
                 .counters
                 .commit_seconds
-                .observe(entry.at.elapsed().as_secs_f64());
-            queue.pause(queue.pause_after(&entry));
+                .observe(proposed_at.elapsed().as_secs_f64());
             queue.landed(version, landing(&queue.group, outcome));
         });
         if let Err(why) = proposed {

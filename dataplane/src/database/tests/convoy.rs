@@ -1,13 +1,11 @@
 //! Transactions that go in parts.
 
-use super::{Setup, run, until};
-use crate::database::Database;
+use super::{Setup, until};
 use crate::database::convoy::Convoy;
-use crate::entry::{Kind, Limits, PageChange, PageContent, Pages, Proposal};
+use crate::entry::{Kind, PageChange, PageContent, Pages, Proposal};
 use bytes::Bytes;
 use orion_api::Code;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use tokio::sync::oneshot;
 
 impl Setup {
@@ -104,66 +102,6 @@ async fn a_large_transaction_waits_for_what_is_in_the_air() {
     };
     tokio::join!(small, large, released);
     assert_eq!(setup.number("SELECT sum(length(v)) FROM t").await, 3_000_001);
-    setup.node.stop().await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn who_writes_much_pauses_while_others_write_and_only_then() {
-    let dir = tempfile::tempdir().expect("a folder");
-    let setup = Setup::start(dir.path(), |_| {}).await;
-    let created = setup.node.create(None, "other", Limits::default(), None).await;
-    created.expect("created");
-    let other = setup.node.databases.find("other").expect("there");
-    run(&other, &["CREATE TABLE t (v)"]).await.expect("it runs");
-    let counters = setup.node.databases.counters();
-    let paused = || counters.pauses_micros.load(Ordering::Relaxed);
-    let write = |database: &Arc<Database>, sql: &'static str| {
-        let database = Arc::clone(database);
-        tokio::spawn(async move { run(&database, &[sql]).await.expect("it runs") })
-    };
-    let large = || write(&setup.database, "INSERT INTO t (v) VALUES (randomblob(900000))");
-    large().await.expect("no panic");
-    large().await.expect("no panic");
-    assert_eq!(paused(), 0, "nobody else writes");
-    // Others' entry is before the large one, and neither is on the disk.
-    let on_their_way = || setup.node.home.group.on_their_way();
-    let stalls = crate::failpoints::Fault::inject("log::sync_error", "pause", dir.path());
-    let others = write(&other, "INSERT INTO t VALUES (1)");
-    until("it is on its way", || on_their_way() == 1).await;
-    let beside = large();
-    until("so is the large one", || on_their_way() == 2).await;
-    drop(stalls);
-    others.await.expect("no panic");
-    beside.await.expect("no panic");
-    assert!(paused() > 0, "one commit of others came meanwhile");
-    // It goes on by itself.
-    large().await.expect("no panic");
-    assert_eq!(setup.number("SELECT count(*) FROM t").await, 4);
-    setup.node.stop().await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_convoy_pauses_between_parts_while_others_write() {
-    let dir = tempfile::tempdir().expect("a folder");
-    let setup = Setup::start(dir.path(), |_| {}).await;
-    let group = Arc::clone(&setup.node.home.group);
-    let (queue, counters) = (&setup.database.queue, &setup.database.counters);
-    let stalls = crate::failpoints::Fault::inject("log::sync_error", "pause", dir.path());
-    let (sender, ended) = oneshot::channel();
-    // Of pages enough that others notice them.
-    let mut parts = setup.parts(&[0, 1, 2, 3]);
-    parts
-        .iter_mut()
-        .for_each(|part| part.pages = vec![part.pages[0].clone(); 16]);
-    Convoy::set_out(Arc::clone(queue), parts, move |way| {
-        drop(sender.send(way));
-    });
-    until("two parts are on their way", || group.on_their_way() == 2).await;
-    counters.small.fetch_add(1_000, Ordering::Relaxed);
-    drop(stalls);
-    ended.await.expect("once").expect("all are taken");
-    assert!(counters.pauses_micros.load(Ordering::Relaxed) > 0);
-    assert_eq!(setup.database.entry.pages_in_parts(), 4 * 16);
     setup.node.stop().await;
 }
 

@@ -4,7 +4,6 @@ mod admission;
 mod brief;
 mod concurrent;
 mod convoy;
-mod crowd;
 mod failures;
 mod history;
 mod idempotency;
@@ -16,6 +15,7 @@ mod reads;
 mod sharing;
 mod streams;
 mod takeoff;
+mod throttle;
 mod turns;
 
 use super::{Access, Database, Error, RequestOptions, Stream};

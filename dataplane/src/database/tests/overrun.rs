@@ -146,17 +146,14 @@ async fn a_stuck_statement_leaves_other_databases_their_threads() {
     // It is found also where nobody waits for it.
     client.abort();
     until("it is written off", || threads.written_off() == 1).await;
-    let crowd = threads.crowd();
-    assert_eq!((crowd.aside(), crowd.has_heavy()), (0, false));
+    assert_eq!(threads.aside(), 0);
     assert_eq!(getpriority_process(hold.get().copied()), Ok(19));
-    until("its use is known", || crowd.written_off_cores() > 0.0).await;
     let created = setup.node.create(None, "other", Limits::default(), None).await;
     created.expect("created");
     let other = setup.node.databases.find("other").expect("there");
     let results = run(&other, &["CREATE TABLE t (v)", ON_A_THREAD]).await;
     assert!(results.expect("it runs").iter().all(Result::is_ok));
     release(&setup, hold).await;
-    until("it is forgotten", || crowd.written_off_cores() == 0.0).await;
     setup.node.stop().await;
 }
 

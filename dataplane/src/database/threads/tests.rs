@@ -146,7 +146,7 @@ fn a_heavy_task_gives_way_and_its_thread_is_replaced() {
         .collect();
     let waits = submit_one(&threads, &other).expect("queued");
     waits.recv_timeout(DEADLINE).expect("a thread for another one");
-    assert_eq!(threads.crowd().aside(), 3);
+    assert_eq!(threads.shared.state.lock().aside, 3);
     for id in ids {
         assert_eq!(getpriority_process(Some(id)), Ok((nice_value() + NICER).min(19)));
     }
@@ -197,14 +197,14 @@ fn a_thread_that_stepped_aside_comes_back_and_takes_the_place_of_the_next() {
     for _ in 0..20 {
         let (own, (says, hears)) = (Arc::clone(&threads), mpsc::channel());
         let task = move || {
-            let was_aside = crowd::is_aside();
+            let was_aside = own.shared.state.lock().aside > 0;
             let other = submit_one(&own, &Lane::new(1, 1)).expect("queued");
             own.step_aside();
             let _ = says.send((was_aside, other.recv_timeout(DEADLINE)));
         };
         threads.submit(&lane, task).expect("queued");
         assert_eq!(hears.recv(), Ok((false, Ok(()))));
-        until(&threads, "it comes back", |_| threads.crowd().aside() == 0);
+        until(&threads, "it comes back", |state| state.aside == 0);
     }
     assert_eq!(threads.shared.state.lock().next, 2);
     threads.stop();

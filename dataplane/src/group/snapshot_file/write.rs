@@ -13,7 +13,6 @@ use crate::group::database::{Database, State};
 use crate::log::membership_to_bytes;
 use crate::overlay::{Content, Prior, Slot, StoredRecord};
 use crate::page::{PageNo, PageSize};
-use crate::pause;
 use crate::raft::SnapshotFile;
 use crate::store::InPieces;
 use bytes::Bytes;
@@ -152,10 +151,7 @@ fn write_header(out: &mut impl Write, len: usize, checksum: u64) -> std::io::Res
 /// Protobuf reads messages that follow each other as one, with their lists joined.
 fn write_database(out: &mut (impl Write + Seek), database: &CapturedDatabase) -> std::io::Result<()> {
     let mut slots = database.snapshot.slots().map(slot_message);
-    let mut next_slots = || {
-        pause::give_way();
-        slots.by_ref().take(SLOTS_AT_ONCE).collect::<Vec<_>>()
-    };
+    let mut next_slots = || slots.by_ref().take(SLOTS_AT_ONCE).collect::<Vec<_>>();
     let message = DatabaseMessage {
         slots: next_slots(),
         ..database.message()

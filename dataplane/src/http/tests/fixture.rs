@@ -147,6 +147,7 @@ fn http<D: Databases>(databases: D, settings: HttpSettings, auth: Auth, wait: Du
         databases,
         service: Service::new(orion_api::NodeId(1), limits(), replies),
         auth: SharedAuth::new(auth),
+        liveness: Arc::new(|| Ok(())),
         readiness: Arc::new(|| Err("no leader yet".to_owned())),
         bodies: bodies(&settings, wait),
         requests: crate::hrana::Seats::new(usize::MAX, usize::MAX),
