@@ -1,16 +1,18 @@
-//! PEM armor (RFC 7468) around short keys.
+//! PEM (RFC 7468) for short keys, on top of the `pem` crate.
+//!
+//! `rustls-pki-types` cannot write PEM, and it refuses a key that YAML or a shell has folded into one line.
 
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
+use ::pem::{EncodeConfig, LineEnding, Pem};
 
-/// The bytes within armor of this label; None where the text is anything else.
+/// Decodes a text that is exactly one block with this label.
 pub fn read(text: &str, label: &str) -> Option<Vec<u8>> {
-    let body = text
-        .trim()
-        .strip_prefix(&format!("-----BEGIN {label}-----"))?
-        .strip_suffix(&format!("-----END {label}-----"))?;
-    let body: String = body.split_whitespace().collect();
-    STANDARD.decode(body).ok()
+    let text = text.trim();
+    if blocks(text).ne([text]) {
+        return None;
+    }
+    // The parser would take the lines before a blank one for headers.
+    let block = ::pem::parse(text.replace(['\r', '\n'], " ")).ok()?;
+    (block.tag() == label).then(|| block.into_contents())
 }
 
 /// Each block of armor in a text, without the comments around it. A block without an end reaches to the end
@@ -32,13 +34,10 @@ pub fn blocks(text: &str) -> impl Iterator<Item = &str> {
     })
 }
 
-/// Armor of this label.
+/// Encodes one block with this label.
 pub fn write(der: &[u8], label: &str) -> String {
-    let body = STANDARD.encode(der);
-    let lines = body.as_bytes().chunks(64);
-    let lines = lines.map(|line| String::from_utf8_lossy(line).into_owned() + "\n");
-    let lines: String = lines.collect();
-    format!("-----BEGIN {label}-----\n{lines}-----END {label}-----\n")
+    let config = EncodeConfig::new().set_line_ending(LineEnding::LF);
+    ::pem::encode_config(&Pem::new(label, der), config)
 }
 
 #[cfg(test)]
@@ -58,6 +57,10 @@ mod tests {
             let der: Vec<u8> = (0..length).collect();
             let text = write(&der, "PUBLIC KEY");
             assert!(text.lines().all(|line| line.len() <= 64), "{text}");
+            for saved in [text.replace('\n', " "), text.replace('\n', "\r\n\r\n")] {
+                assert_eq!(read(&saved, "PUBLIC KEY").as_ref(), Some(&der), "{saved:?}");
+            }
+            assert_eq!(read(&text.repeat(2), "PUBLIC KEY"), None);
             assert_eq!(read(&text, "PUBLIC KEY"), Some(der));
             assert_eq!(read(&text, "PRIVATE KEY"), None);
         }

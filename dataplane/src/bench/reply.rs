@@ -1,6 +1,7 @@
-//! Reads one HTTP/1.1 reply from a connection, as cheaply as is safe: the client shares the machine with the
-//! server it measures. It is not an HTTP library: it knows what a JSON API answers (a length or chunks, no
-//! trailers worth reading, no upgrade), and refuses everything else with an error instead of guessing.
+//! Reads HTTP/1.1 replies from a connection with `httparse`.
+//!
+//! The load generator shares the machine with the server that it measures, so it reuses one buffer and avoids a
+//! full HTTP client.
 
 use std::io;
 
@@ -86,14 +87,10 @@ impl Reader {
     }
 
     async fn read_head(&mut self, from: &mut (impl AsyncRead + Unpin)) -> io::Result<ReplyHead> {
-        let mut searched = self.start;
         loop {
-            if let Some(end) = find(&self.buffer[searched..self.filled], b"\r\n\r\n") {
-                let end = searched + end;
-                let text = &self.buffer[self.start..end];
-                return parse_head(text, end + 4);
+            if let Some(head) = parse_head(&self.buffer[..self.filled], self.start)? {
+                return Ok(head);
             }
-            searched = self.filled.saturating_sub(3).max(self.start);
             if self.filled - self.start > HEAD_BYTES_MAX {
                 return Err(malformed("the reply's head does not end"));
             }
@@ -104,9 +101,13 @@ impl Reader {
     async fn read_chunks(&mut self, from: &mut (impl AsyncRead + Unpin), mut at: usize) -> io::Result<()> {
         self.chunks.clear();
         loop {
-            let line_end = self.find_line_end(from, at).await?;
-            let size = parse_chunk_size(&self.buffer[at..line_end])?;
-            at = line_end + 2;
+            let parsed = httparse::parse_chunk_size(&self.buffer[at..self.filled]);
+            let httparse::Status::Complete((line, size)) = parsed.map_err(malformed)? else {
+                self.fill_some(from).await?;
+                continue;
+            };
+            let size = usize::try_from(size).map_err(malformed)?;
+            at += line;
             if size == 0 {
                 break;
             }
@@ -165,32 +166,24 @@ impl Reader {
     }
 }
 
-fn parse_head(text: &[u8], bytes: usize) -> io::Result<ReplyHead> {
-    let mut lines = text
-        .split(|&byte| byte == b'\n')
-        .map(|line| line.trim_ascii_end());
-    let first = lines.next().unwrap_or_default();
-    let is_http11 = first.starts_with(b"HTTP/1.1 ");
-    if !is_http11 && !first.starts_with(b"HTTP/1.0 ") {
-        return Err(malformed("the reply does not begin with HTTP/1.x"));
-    }
-    let code = first
-        .get(9..12)
-        .and_then(parse_decimal)
-        .ok_or_else(|| malformed("no status code"))?;
+/// Parses the head that begins at `start`. Returns `None` if it is incomplete.
+fn parse_head(buffer: &[u8], start: usize) -> io::Result<Option<ReplyHead>> {
+    let mut headers = [httparse::EMPTY_HEADER; 32];
+    let mut reply = httparse::Response::new(&mut headers);
+    let httparse::Status::Complete(length) = reply.parse(&buffer[start..]).map_err(malformed)? else {
+        return Ok(None);
+    };
+    let code = reply.code.unwrap_or_default();
     let mut status = Status {
-        code: code as u16,
-        keep_alive: is_http11,
+        code,
+        keep_alive: reply.version == Some(1),
     };
     let mut framing = Framing::UntilClose;
     if matches!(code, 100..=199 | 204 | 304) {
         framing = Framing::Length(0);
     }
-    for line in lines {
-        let Some(colon) = line.iter().position(|&byte| byte == b':') else {
-            continue;
-        };
-        let (name, value) = (&line[..colon], line[colon + 1..].trim_ascii());
+    for &httparse::Header { name, value } in &*reply.headers {
+        let name = name.as_bytes();
         if name.eq_ignore_ascii_case(b"content-length") {
             let length = parse_decimal(value).ok_or_else(|| malformed("content-length is no number"))?;
             if framing == Framing::UntilClose {
@@ -207,29 +200,19 @@ fn parse_head(text: &[u8], bytes: usize) -> io::Result<ReplyHead> {
         }
     }
     status.keep_alive &= framing != Framing::UntilClose;
-    Ok(ReplyHead {
+    Ok(Some(ReplyHead {
         status,
         framing,
-        bytes,
-    })
+        bytes: start + length,
+    }))
 }
 
 fn parse_decimal(digits: &[u8]) -> Option<usize> {
     std::str::from_utf8(digits).ok()?.parse().ok()
 }
 
-fn parse_chunk_size(line: &[u8]) -> io::Result<usize> {
-    let digits = line
-        .split(|&byte| byte == b';')
-        .next()
-        .unwrap_or_default()
-        .trim_ascii();
-    let text = std::str::from_utf8(digits).map_err(|_| malformed("a chunk's size is no number"))?;
-    usize::from_str_radix(text, 16).map_err(|_| malformed("a chunk's size is no number"))
-}
-
-fn malformed(what: &str) -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, what.to_owned())
+fn malformed(why: impl std::fmt::Display) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, format!("malformed HTTP reply: {why}"))
 }
 
 #[cfg(test)]
