@@ -15,10 +15,10 @@ use std::time::{Duration, Instant};
 use tower::{BoxError, Service};
 
 /// How long all writes rest when the server has too much to do and does not say how long.
-const REST: Duration = Duration::from_secs(1);
+const THROTTLE: Duration = Duration::from_secs(1);
 
 /// The longest rest that a server may ask for.
-const REST_MAX: Duration = Duration::from_secs(30);
+const THROTTLE_MAX: Duration = Duration::from_secs(30);
 
 /// A server that says nothing for so long is taken as gone.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(30);
@@ -53,7 +53,7 @@ impl Bucket {
     }
 
     /// Nothing for so long: the server said so.
-    fn rest(&self, now: Instant, time: Duration) {
+    fn throttle(&self, now: Instant, time: Duration) {
         let mut full = self.full.lock().unwrap_or_else(PoisonError::into_inner);
         *full = (*full).max(now + time + self.interval * self.burst);
     }
@@ -156,9 +156,9 @@ impl Measured {
         {
             let asked = answer.headers().get(header::RETRY_AFTER);
             let seconds = asked.and_then(|value| value.to_str().ok()?.parse().ok());
-            bucket.rest(
+            bucket.throttle(
                 Instant::now(),
-                seconds.map_or(REST, Duration::from_secs).min(REST_MAX),
+                seconds.map_or(THROTTLE, Duration::from_secs).min(THROTTLE_MAX),
             );
         }
         Ok(answer?)
@@ -232,7 +232,7 @@ mod tests {
     fn a_server_that_has_too_much_to_do_is_left_alone() {
         let bucket = Bucket::new(100);
         let now = Instant::now();
-        bucket.rest(now, Duration::from_secs(3));
+        bucket.throttle(now, Duration::from_secs(3));
         let wait = bucket.take(now) - now;
         assert!(wait >= Duration::from_secs(3), "{wait:?}");
     }

@@ -11,27 +11,27 @@ use std::sync::{Arc, Mutex, PoisonError};
 /// Whether the program can do its work, or take it over. A replica that stands by is ready too.
 #[derive(Clone)]
 pub struct Readiness {
-    trouble: Arc<Mutex<Option<String>>>,
+    problem: Arc<Mutex<Option<String>>>,
 }
 
 impl Default for Readiness {
     fn default() -> Readiness {
-        let trouble = "it has not looked at the installed kinds yet";
+        let problem = "it has not looked at the installed kinds yet";
         Readiness {
-            trouble: Arc::new(Mutex::new(Some(trouble.to_owned()))),
+            problem: Arc::new(Mutex::new(Some(problem.to_owned()))),
         }
     }
 }
 
 impl Readiness {
     /// Sets what is in the way; None: it is ready.
-    pub fn set(&self, trouble: Option<String>) {
-        *self.trouble.lock().unwrap_or_else(PoisonError::into_inner) = trouble;
+    pub fn set(&self, problem: Option<String>) {
+        *self.problem.lock().unwrap_or_else(PoisonError::into_inner) = problem;
     }
 
     fn answer(&self) -> (StatusCode, String) {
-        let trouble = self.trouble.lock().unwrap_or_else(PoisonError::into_inner);
-        match &*trouble {
+        let problem = self.problem.lock().unwrap_or_else(PoisonError::into_inner);
+        match &*problem {
             None => (StatusCode::OK, "ready\n".into()),
             Some(why) => (StatusCode::SERVICE_UNAVAILABLE, format!("{why}\n")),
         }

@@ -8,7 +8,7 @@ use crate::effects::Writes;
 use crate::lease::{Election, Gate, Times};
 use crate::metrics::{Metrics, State};
 use crate::names;
-use crate::plan::Lives;
+use crate::plan::Lifetimes;
 use crate::probes::{Readiness, router};
 use crate::schema;
 use anyhow::{Context, Result};
@@ -114,7 +114,7 @@ async fn work(
         metrics: Arc::clone(&metrics),
         events,
         identity: identity.unwrap_or_else(|| names::MANAGER.to_owned()),
-        lives: Lives::default(),
+        lifetimes: Lifetimes::default(),
         source_urls: options.source_urls.clone(),
         domain: options.domain.clone(),
     };
@@ -127,16 +127,19 @@ async fn work(
         () = stop.cancelled() => return Ok(()),
         () = controller.synced() => readiness.set(None),
     }
-    let Some(wish) = &options.election else {
+    let Some(election_options) = &options.election else {
         metrics.leader.set(1);
         controller.work(stop).await;
         return Ok(());
     };
-    let namespace = wish.namespace.as_deref().unwrap_or(client.default_namespace());
+    let namespace = election_options
+        .namespace
+        .as_deref()
+        .unwrap_or(client.default_namespace());
     let election = Election {
         api: Api::namespaced(counted, namespace),
-        name: wish.name.clone(),
-        identity: wish.identity.clone(),
+        name: election_options.name.clone(),
+        identity: election_options.identity.clone(),
         times: Times::default(),
         gate,
     };
@@ -157,11 +160,11 @@ async fn work(
 /// Waits until the installed kinds are those of this release. False: stopped before.
 async fn kinds_are_right(client: &Client, readiness: &Readiness, stop: &CancellationToken) -> bool {
     loop {
-        match schema::trouble(client).await {
+        match schema::problem(client).await {
             Ok(None) => return true,
-            Ok(Some(trouble)) => {
-                tracing::warn!(trouble, "waiting for the kinds");
-                readiness.set(Some(trouble));
+            Ok(Some(problem)) => {
+                tracing::warn!(trouble = problem, "waiting for the kinds");
+                readiness.set(Some(problem));
             }
             Err(error) => {
                 tracing::warn!(%error, "the installed kinds could not be looked at");

@@ -9,7 +9,7 @@ use serde_json::Value;
 use crate::names::MANAGER;
 
 /// What is wrong with the installed kinds, in a sentence that says what to do; None where all is well.
-pub async fn trouble(client: &Client) -> kube::Result<Option<String>> {
+pub async fn problem(client: &Client) -> kube::Result<Option<String>> {
     let installed: Api<CustomResourceDefinition> = Api::all(client.clone());
     for wanted in definitions()? {
         let name = wanted["metadata"]["name"].as_str().unwrap_or_default();
@@ -64,7 +64,7 @@ fn incompatible(found: &Value, wanted: &Value) -> Option<String> {
             ));
         };
         let schema = |version: &Value| version["schema"]["openAPIV3Schema"].clone();
-        if let Some(path) = lacking(&schema(same), &schema(version), String::new()) {
+        if let Some(path) = first_missing(&schema(same), &schema(version), String::new()) {
             return Some(format!("it lacks {path}"));
         }
     }
@@ -72,7 +72,7 @@ fn incompatible(found: &Value, wanted: &Value) -> Option<String> {
 }
 
 /// The first field or value that is wanted and not there, or of another type.
-fn lacking(found: &Value, wanted: &Value, path: String) -> Option<String> {
+fn first_missing(found: &Value, wanted: &Value, path: String) -> Option<String> {
     if wanted["type"].is_string() && found["type"] != wanted["type"] {
         return Some(path);
     }
@@ -84,14 +84,14 @@ fn lacking(found: &Value, wanted: &Value, path: String) -> Option<String> {
         return Some(format!("{value} in {path}"));
     }
     for (name, field) in wanted["properties"].as_object().into_iter().flatten() {
-        let found = lacking(&found["properties"][name], field, format!("{path}.{name}"));
+        let found = first_missing(&found["properties"][name], field, format!("{path}.{name}"));
         if found.is_some() {
             return found;
         }
     }
     for below in ["items", "additionalProperties"] {
         if wanted[below].is_object() {
-            let found = lacking(&found[below], &wanted[below], format!("{path}[]"));
+            let found = first_missing(&found[below], &wanted[below], format!("{path}[]"));
             if found.is_some() {
                 return found;
             }
@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn a_definition_that_lacks_a_field_is_refused_and_a_newer_one_is_not() {
+    fn a_crd_with_a_missing_field_is_refused_and_a_newer_one_is_not() {
         let wanted = group();
         assert_eq!(incompatible(&wanted, &wanted), None);
         let schema = "/spec/versions/0/schema/openAPIV3Schema/properties/status/properties";

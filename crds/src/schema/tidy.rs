@@ -14,8 +14,8 @@ pub(super) fn tidy(schema: &mut Value) {
         return;
     };
     node.remove("nullable");
-    mend_format(node);
-    mend_default(node);
+    normalize_format(node);
+    normalize_default(node);
     if node.get("type") == Some(&json!("array")) && !node.contains_key("x-kubernetes-list-type") {
         node.insert("x-kubernetes-list-type".into(), json!("atomic"));
     }
@@ -29,7 +29,7 @@ pub(super) fn tidy(schema: &mut Value) {
     }
 }
 
-fn mend_format(node: &mut Map<String, Value>) {
+fn normalize_format(node: &mut Map<String, Value>) {
     let known = match node.get("format").and_then(Value::as_str) {
         Some("uint8" | "uint16" | "int8" | "int16" | "uint32" | "int32") => "int32",
         Some("uint64" | "int64" | "uint" | "int") => "int64",
@@ -44,14 +44,14 @@ fn mend_format(node: &mut Map<String, Value>) {
     }
 }
 
-fn mend_default(node: &mut Map<String, Value>) {
-    let says_nothing = match node.get("default") {
+fn normalize_default(node: &mut Map<String, Value>) {
+    let is_empty_default = match node.get("default") {
         Some(Value::Null) => true,
         Some(Value::Array(list)) => list.is_empty(),
         Some(Value::Object(map)) => map.is_empty() && !node.contains_key("properties"),
         _ => return,
     };
-    match says_nothing {
+    match is_empty_default {
         true => drop(node.remove("default")),
         false if node.contains_key("properties") => drop(node.insert("default".into(), json!({}))),
         false => {}

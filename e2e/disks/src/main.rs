@@ -45,10 +45,10 @@ async fn main() -> anyhow::Result<()> {
         root: root.into(),
     });
     let claims = Controller::new(Api::all(disks.client.clone()), watcher::Config::default())
-        .run(look_at_claim, try_again, Arc::clone(&disks))
+        .run(reconcile_claim, try_again, Arc::clone(&disks))
         .for_each(report);
     let volumes = Controller::new(disks.volumes.clone(), watcher::Config::default())
-        .run(look_at_volume, try_again, disks)
+        .run(reconcile_volume, try_again, disks)
         .for_each(report);
     tokio::join!(claims, volumes);
     Ok(())
@@ -66,7 +66,7 @@ fn try_again<K>(_: Arc<K>, _: &Error, _: Arc<Disks>) -> Action {
     Action::requeue(Duration::from_millis(500))
 }
 
-async fn look_at_claim(claim: Arc<PersistentVolumeClaim>, disks: Arc<Disks>) -> Result<Action, Error> {
+async fn reconcile_claim(claim: Arc<PersistentVolumeClaim>, disks: Arc<Disks>) -> Result<Action, Error> {
     let says = |key| claim.annotations().get(key).map(String::as_str);
     if says("volume.kubernetes.io/storage-provisioner") == Some(PROVISIONER) {
         let volume = claim.spec.as_ref().and_then(|spec| spec.volume_name.as_deref());
@@ -79,7 +79,7 @@ async fn look_at_claim(claim: Arc<PersistentVolumeClaim>, disks: Arc<Disks>) -> 
     Ok(Action::await_change())
 }
 
-async fn look_at_volume(volume: Arc<PersistentVolume>, disks: Arc<Disks>) -> Result<Action, Error> {
+async fn reconcile_volume(volume: Arc<PersistentVolume>, disks: Arc<Disks>) -> Result<Action, Error> {
     if let Some(folder) = folder_to_delete(&volume).filter(|folder| folder.starts_with(&disks.root)) {
         match tokio::fs::remove_dir_all(folder).await {
             Err(error) if error.kind() != ErrorKind::NotFound => return Err(error.into()),

@@ -16,7 +16,7 @@ const READERS: i64 = 2;
 /// A request of each worker at most so often: what is measured is the pause, not the machine.
 const PACE: Duration = Duration::from_millis(50);
 /// A write that is not acknowledged by then has failed.
-const PATIENCE: Duration = Duration::from_secs(30);
+const WAIT_MAX: Duration = Duration::from_secs(30);
 
 /// Load that runs.
 pub struct Load {
@@ -147,7 +147,7 @@ async fn write(client: Client, worker: i64, stop: CancellationToken) -> Result<P
         let began = Instant::now();
         while let Err(error) = client.execute(statement.clone(), &options).await {
             ensure!(
-                began.elapsed() < PATIENCE,
+                began.elapsed() < WAIT_MAX,
                 "a write was never acknowledged: {error:?}"
             );
             part.repeated += 1;

@@ -50,13 +50,13 @@ const SCENARIOS: &[Scenario] = scenarios![
     members::the_group_scales_up_and_down,
     members::disks_grow_while_they_are_used,
     members::a_roll_fails_no_request,
-    trouble::a_killed_node_comes_back,
-    trouble::a_killed_operator_comes_back,
-    trouble::a_cut_off_node_is_done_without,
-    trouble::a_lost_disk_is_replaced,
-    trouble::a_destroyed_disk_is_made_up_for,
-    trouble::a_drain_waits_for_the_group,
-    trouble::the_object_store_may_be_away,
+    failures::a_killed_node_comes_back,
+    failures::a_killed_operator_comes_back,
+    failures::a_cut_off_node_is_done_without,
+    failures::a_lost_disk_is_replaced,
+    failures::a_destroyed_disk_is_made_up_for,
+    failures::a_drain_waits_for_the_group,
+    failures::the_object_store_may_be_away,
     install::another_operator_restarts_nothing,
     install::kustomize_takes_over_from_the_chart,
     deletion::databases_go_or_stay_as_they_say,
@@ -64,8 +64,8 @@ const SCENARIOS: &[Scenario] = scenarios![
     deletion::a_group_takes_its_data_along,
     deletion::a_namespace_goes_with_all_that_is_in_it,
     install::the_operator_was_refused_nothing,
-    anew::kustomize_alone_runs_a_group_in_three_zones,
-    anew::the_chart_brings_a_group_along,
+    clean_install::kustomize_alone_runs_a_group_in_three_zones,
+    clean_install::the_chart_brings_a_group_along,
 ];
 
 /// The scenarios that CI runs. They run in the order of [`SCENARIOS`], so each must also be listed there.
@@ -89,12 +89,12 @@ async fn main() -> Result<ExitCode> {
         let began = Instant::now();
         let outcome = Outcome::of(scenario(&stage).await, &stage);
         let seconds = began.elapsed().as_secs_f32();
-        let (word, said) = match &outcome {
+        let (word, reported) = match &outcome {
             Outcome::Passed(measured) => ("ok", measured.clone()),
             Outcome::Failed(error) => ("FAIL", format!("{error:#}\n{}", state(&stage))),
-            Outcome::Skipped(lacks) => ("skip", lacks.to_string()),
+            Outcome::Skipped(missing) => ("skip", missing.to_string()),
         };
-        writeln!(out, "{word:4} {seconds:6.1} s  {name}: {said}")?;
+        writeln!(out, "{word:4} {seconds:6.1} s  {name}: {reported}")?;
         outcomes.push(outcome);
         if let Some(Outcome::Failed(_)) = outcomes.last() {
             code = ExitCode::FAILURE;
@@ -132,15 +132,15 @@ fn chosen() -> Result<Vec<Scenario>> {
 
 /// What people would look at first.
 fn state(stage: &Stage) -> String {
-    let looks = [
+    let reconciles = [
         "get rg,db,pm,pods,pvc -A -o wide",
         "-n data get rg main -o jsonpath={.status.conditions}",
         "-n orion-system logs -l app.kubernetes.io/name=orion-operator --tail=20 --prefix",
         "-n data logs -l orion-db.dev/group=main --tail=5 --prefix",
         "-n data events --types=Warning",
     ];
-    let shown = looks
+    let shown = reconciles
         .iter()
-        .map(|look| stage.kubectl(look).unwrap_or_else(|error| error.to_string()));
+        .map(|reconcile| stage.kubectl(reconcile).unwrap_or_else(|error| error.to_string()));
     shown.collect::<Vec<_>>().join("\n")
 }

@@ -13,7 +13,7 @@ pub enum Outcome {
     /// With what did not hold.
     Failed(Error),
     /// With why it cannot run here.
-    Skipped(Lacks),
+    Skipped(MissingCapability),
 }
 
 impl Outcome {
@@ -29,15 +29,15 @@ impl Outcome {
 
 /// The error of a scenario that needs what this cluster does not have. It has changed nothing yet.
 #[derive(Debug)]
-pub struct Lacks(pub &'static str);
+pub struct MissingCapability(pub &'static str);
 
-impl fmt::Display for Lacks {
+impl fmt::Display for MissingCapability {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "this cluster lacks {}", self.0)
     }
 }
 
-impl std::error::Error for Lacks {}
+impl std::error::Error for MissingCapability {}
 
 /// The last line of a run. Scenarios after a failure are not begun, and not counted.
 pub fn summary(outcomes: &[Outcome]) -> String {

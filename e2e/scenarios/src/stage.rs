@@ -54,12 +54,12 @@ impl Stage {
                 .output()
         });
         let output = output.with_context(|| format!("cannot run {program}"))?;
-        let said = String::from_utf8_lossy(&output.stderr);
+        let reported = String::from_utf8_lossy(&output.stderr);
         ensure!(
             output.status.success(),
             "{program} {}: {}",
             arguments.join(" "),
-            said.trim()
+            reported.trim()
         );
         Ok(String::from_utf8(output.stdout)?)
     }
@@ -185,13 +185,13 @@ impl Stage {
 }
 
 /// Looks again and again. The last reason why not is in the error.
-pub async fn until<T, F>(what: &str, within: Duration, mut look: impl FnMut() -> F) -> Result<Duration>
+pub async fn until<T, F>(what: &str, within: Duration, mut reconcile: impl FnMut() -> F) -> Result<Duration>
 where
     F: Future<Output = Result<T>>,
 {
     let began = Instant::now();
     loop {
-        match look().await {
+        match reconcile().await {
             Ok(_) => return Ok(began.elapsed()),
             Err(error) if began.elapsed() > within => {
                 return Err(error.context(format!("not within {within:?}: {what}")));

@@ -8,20 +8,20 @@ use orion_crds::database::{Phase, condition, reason};
 impl Planner<'_> {
     /// Whether anything can be done in the group; what is in the way is said.
     pub(super) fn group_accepts(&mut self) -> bool {
-        match self.hindrance() {
+        match self.blocker() {
             Some((phase, reason, message)) => {
                 self.stop(phase, condition::GROUP_ACCEPTED, reason, message);
                 false
             }
             None => {
                 let message = "the group lets it in";
-                self.say(condition::GROUP_ACCEPTED, true, reason::AS_WISHED, message);
+                self.set_condition(condition::GROUP_ACCEPTED, true, reason::AS_WISHED, message);
                 true
             }
         }
     }
 
-    fn hindrance(&self) -> Option<(Phase, &'static str, String)> {
+    fn blocker(&self) -> Option<(Phase, &'static str, String)> {
         let name = present_group(&self.observed.database).name;
         let is_new = self.known_id().is_none();
         let pending = |reason, message| Some((Phase::Pending, reason, message));

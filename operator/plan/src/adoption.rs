@@ -3,7 +3,7 @@
 use crate::place::tenant_of;
 use crate::{Seen, name_in_group};
 use orion_api::DatabaseId;
-use orion_api::admin::{Database as Made, DatabaseState};
+use orion_api::admin::{Database as DatabaseInfo, DatabaseState};
 use orion_crds::Database;
 use orion_crds::database::EXISTING;
 use std::borrow::Borrow;
@@ -13,7 +13,7 @@ use std::borrow::Borrow;
 /// group, this one may be among them.
 pub fn is_adopted<All, One>(
     database: &Database,
-    made: &Seen<Option<Made>>,
+    actual: &Seen<Option<DatabaseInfo>>,
     others: impl FnOnce() -> All,
 ) -> bool
 where
@@ -21,19 +21,20 @@ where
     One: Borrow<Database>,
 {
     let is_going = database.metadata.deletion_timestamp.is_some();
-    let made = made.known().and_then(Option::as_ref);
+    let actual = actual.known().and_then(Option::as_ref);
     let recorded = recorded_id(database);
     let own = match recorded {
-        None => made.map(|made| made.id),
+        None => actual.map(|actual| actual.id),
         own => own.filter(|_| is_going || database.spec.adopt.is_some()),
     };
     let Some(own) = own else {
         return false;
     };
-    let has_created = |of: &Database| made.is_some_and(|made| made.id == own && is_made_for(made, of));
+    let has_created =
+        |of: &Database| actual.is_some_and(|actual| actual.id == own && is_made_for(actual, of));
     let names_id = |of: &Database| {
-        let wished = of.spec.adopt.as_ref();
-        wished.is_some_and(|wished| wished.parse() == Ok(own))
+        let requested = of.spec.adopt.as_ref();
+        requested.is_some_and(|requested| requested.parse() == Ok(own))
     };
     let rank = |of: &Database| {
         let age = (of.metadata.creation_timestamp.clone(), of.metadata.uid.clone());
@@ -74,16 +75,16 @@ pub(crate) fn may_adopt(database: &Database, id: DatabaseId) -> bool {
 }
 
 /// Whether `spec.adopt` names this database.
-pub(crate) fn asks_for(database: &Database, made: &Made) -> bool {
+pub(crate) fn asks_for(database: &Database, actual: &DatabaseInfo) -> bool {
     let adopt = database.spec.adopt.as_deref();
-    adopt.is_some_and(|wished| wished == EXISTING || wished.parse() == Ok(made.id))
+    adopt.is_some_and(|requested| requested == EXISTING || requested.parse() == Ok(actual.id))
 }
 
 /// Whether an object without a recorded id has created this database, or asks for it and may adopt it. A
 /// creation that has not finished does not count: the object must repeat it.
-pub fn claims(database: &Database, made: &Made) -> bool {
-    let has_created = is_made_for(made, database) && made.state != DatabaseState::Creating;
-    has_created || (may_adopt(database, made.id) && asks_for(database, made))
+pub fn claims(database: &Database, actual: &DatabaseInfo) -> bool {
+    let has_created = is_made_for(actual, database) && actual.state != DatabaseState::Creating;
+    has_created || (may_adopt(database, actual.id) && asks_for(database, actual))
 }
 
 /// The idempotency key with which an object creates its database.
@@ -96,13 +97,13 @@ pub(crate) fn creation_key(database: &Database) -> Option<String> {
 /// Whether this very object created the database, even if its status does not record that.
 ///
 /// Both forms of the key count, because the database may have moved into or out of the object's namespace.
-pub fn is_made_for(made: &Made, database: &Database) -> bool {
+pub fn is_made_for(actual: &DatabaseInfo, database: &Database) -> bool {
     let Some(uid) = database.metadata.uid.as_deref() else {
         return false;
     };
     let keys = ["", DatabaseId::TENANT_KEY_PREFIX].map(|prefix| format!("{prefix}{uid}"));
     keys.iter()
-        .any(|key| made.id == DatabaseId::of_key(&made.name, key))
+        .any(|key| actual.id == DatabaseId::of_key(&actual.name, key))
 }
 
 #[cfg(test)]
@@ -158,12 +159,12 @@ mod tests {
         assert!(adopted(&leaves, &[&object("5", json!({}), Some(ID))]));
     }
 
-    fn made(id: &str) -> Seen<Option<Made>> {
-        let made = json!({
+    fn actual(id: &str) -> Seen<Option<DatabaseInfo>> {
+        let actual = json!({
             "id": id, "name": "app", "state": "active", "group": "main", "epoch": 1, "version": 0,
             "size_bytes": 0, "created_at_ms": 0, "limits": {}
         });
-        Seen::Known(Some(from_value(made).expect("a database")))
+        Seen::Known(Some(from_value(actual).expect("a database")))
     }
 
     #[test]
@@ -174,7 +175,7 @@ mod tests {
                 object("1", json!({"adopt": EXISTING}), None),
                 object("2", creator, None),
             ];
-            let wait = [0, 1].map(|one| is_adopted(&all[one], &made(&id), || &all));
+            let wait = [0, 1].map(|one| is_adopted(&all[one], &actual(&id), || &all));
             assert_eq!(wait, [true, false]);
         }
     }
@@ -183,16 +184,16 @@ mod tests {
     fn of_two_that_have_adopted_a_database_at_once_one_keeps_it() {
         let heir = |uid, has| object(uid, json!({"adopt": EXISTING}), has);
         let all = [heir("1", None), heir("2", Some(ID)), heir("3", Some(ID))];
-        let wait = [0, 1, 2].map(|one| is_adopted(&all[one], &made(ID), || &all));
+        let wait = [0, 1, 2].map(|one| is_adopted(&all[one], &actual(ID), || &all));
         assert_eq!(wait, [true, false, true]);
     }
 
     #[test]
     fn of_those_that_would_take_a_database_one_is_to() {
-        let made = made(ID);
+        let actual = actual(ID);
         let heir = |uid, adopt| object(uid, json!({"adopt": adopt}), None);
         let mut all = vec![heir("1", EXISTING), heir("2", ID), heir("3", ID)];
-        let wait = |all: &[Database]| [0, 1, 2].map(|one| is_adopted(&all[one], &made, || all));
+        let wait = |all: &[Database]| [0, 1, 2].map(|one| is_adopted(&all[one], &actual, || all));
         assert_eq!(wait(&all), [true, false, true]);
         all.push(object("4", json!({}), Some(ID)));
         assert_eq!(wait(&all), [true; 3]);

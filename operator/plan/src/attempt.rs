@@ -7,7 +7,7 @@ use crate::obstacle::Obstacle;
 use crate::time::unix_ms;
 use aws_lc_rs::digest::{SHA256, digest};
 use orion_api::Epoch;
-use orion_api::admin::{Database as Made, Operation, OperationId, OperationStatus};
+use orion_api::admin::{Database as DatabaseInfo, Operation, OperationId, OperationStatus};
 use orion_crds::placement_move::reason;
 
 /// How long after a failed move the next attempt starts.
@@ -26,17 +26,19 @@ pub enum AfterCancel {
 /// what asks for the move, and `operations` are the records of the database's group, oldest first.
 pub fn next_attempt(
     request: &str,
-    made: &Made,
+    actual: &DatabaseInfo,
     operations: &[Operation],
     after_cancel: AfterCancel,
     now: &str,
 ) -> Result<OperationId, Obstacle> {
     let id_after = |previous: Option<&Operation>, epoch: Epoch| {
         let previous = previous.map(|previous| previous.id).unwrap_or_default();
-        operation_id(&format!("{request} {} {} {previous}", made.id, epoch.0))
+        operation_id(&format!("{request} {} {} {previous}", actual.id, epoch.0))
     };
     let mut departures = operations.iter().rev().filter(|record| {
-        record.database_id == made.id && record.source_group == made.group && record.recorded_by == made.group
+        record.database_id == actual.id
+            && record.source_group == actual.group
+            && record.recorded_by == actual.group
     });
     let (last, before_last) = (departures.next(), departures.next());
     if let Some(own) = last.filter(|last| last.id == id_after(before_last, last.source_epoch)) {
@@ -58,7 +60,7 @@ pub fn next_attempt(
             _ => {}
         }
     }
-    Ok(id_after(last, made.epoch))
+    Ok(id_after(last, actual.epoch))
 }
 
 /// A UUID of version 8 that depends on `text` alone.

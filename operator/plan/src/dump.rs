@@ -266,16 +266,16 @@ impl DumpTranslator {
                 .iter()
                 .filter(|shadow| self.tables.contains(*shadow));
             let loaded = Vec::from_iter(loaded.map(|it| (quoted(it), quoted(&format!("{it} (loading)")))));
-            for (shadow, aside) in &loaded {
-                all.push(format!("CREATE TABLE {aside} AS SELECT * FROM {shadow}"));
+            for (shadow, staging) in &loaded {
+                all.push(format!("CREATE TABLE {staging} AS SELECT * FROM {shadow}"));
                 all.push(format!("DROP TABLE {shadow}"));
             }
             all.push(table.definition);
-            for (shadow, aside) in &loaded {
+            for (shadow, staging) in &loaded {
                 all.push(format!("DELETE FROM {shadow}"));
-                all.push(format!("INSERT INTO {shadow} SELECT * FROM {aside}"));
+                all.push(format!("INSERT INTO {shadow} SELECT * FROM {staging}"));
             }
-            all.extend(loaded.iter().map(|(_, aside)| format!("DROP TABLE {aside}")));
+            all.extend(loaded.iter().map(|(_, staging)| format!("DROP TABLE {staging}")));
         }
         all
     }

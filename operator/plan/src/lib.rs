@@ -2,7 +2,7 @@
 //! says so.
 //!
 //! INVARIANT: a database is dropped only if the object is being deleted, its policy is Delete, and the database is the very
-//! one that this object made or adopted (by id). Tested by `only_the_own_database_is_dropped_and_only_by_wish`.
+//! one that this object made or adopted (by id). Tested by `only_the_own_database_is_dropped_and_only_on_request`.
 //!
 //! [`plan_move`] is the plan of a PlacementMove, and [`plan_settings`] that of a group's placement settings.
 //!
@@ -30,7 +30,7 @@ mod source;
 mod status;
 mod steps;
 mod time;
-mod wishes;
+mod unsupported;
 
 pub use adoption::{claims, is_adopted, is_made_for, recorded_id};
 pub use attempt::{AfterCancel, next_attempt};
@@ -52,7 +52,9 @@ pub use seen::Seen;
 pub use source::{SourceSeen, is_loaded};
 pub use time::now;
 
-use orion_api::admin::{ChangeDatabase, CreateDatabase, Database as Made, OperationId, StartMove, TokenKeys};
+use orion_api::admin::{
+    ChangeDatabase, CreateDatabase, Database as DatabaseInfo, OperationId, StartMove, TokenKeys,
+};
 use orion_api::{DatabaseId, DatabaseName};
 use orion_crds::Database;
 use orion_crds::database::DatabaseStatus;
@@ -66,7 +68,7 @@ pub struct DatabaseObserved {
     /// Its group.
     pub group: GroupSeen,
     /// What its group has under the name that it would get.
-    pub made: Seen<Option<Made>>,
+    pub actual: Seen<Option<DatabaseInfo>>,
     /// Its Secret and its Service; none where there are no such things.
     pub objects: Option<ObjectsSeen>,
     /// What became of the script that it begins with.
@@ -187,11 +189,11 @@ pub struct DatabasePlan {
 /// Plans one step of a database.
 pub fn plan_database(observed: &DatabaseObserved, now: &str) -> DatabasePlan {
     let mut planner = Planner::new(observed);
-    let made = match observed.database.metadata.deletion_timestamp.is_some() {
+    let actual = match observed.database.metadata.deletion_timestamp.is_some() {
         true => planner.delete(),
         false => planner.reconcile(now),
     };
-    let status = planner.status(made.as_ref(), now);
+    let status = planner.status(actual.as_ref(), now);
     DatabasePlan {
         actions: planner.actions,
         status,

@@ -1,51 +1,51 @@
 //! Sizes and limits: what a spec wishes, what differs from it, and how a size is shown.
 
-use orion_api::admin::{ChangeDatabase, Limits as Made, LimitsChange};
+use orion_api::admin::{ChangeDatabase, Limits as ApiLimits, LimitsChange};
 use orion_crds::database::Limits;
 use orion_crds::{Database, Duration, Quantity};
 
 /// What the spec wishes; what it does not name is the node's default.
-pub(super) fn wished_limits(database: &Database) -> Made {
+pub(super) fn spec_limits(database: &Database) -> ApiLimits {
     in_numbers(&database.spec.limits)
 }
 
-fn in_numbers(limits: &Limits) -> Made {
+fn in_numbers(limits: &Limits) -> ApiLimits {
     let millis = |time: &Duration| time.std().and_then(|time| u64::try_from(time.as_millis()).ok());
-    Made {
+    ApiLimits {
         size_bytes: limits.size.as_ref().and_then(Quantity::units),
         statement_time_ms: limits.statement_timeout.as_ref().and_then(millis),
         streams: limits.connections.map(u64::from),
-        ..Made::default()
+        ..ApiLimits::default()
     }
 }
 
 /// Limits that the spec names and that differ, and those that it named last and names no more. Others are whose they are: they stay.
-pub(super) fn limits_change(database: &Database, now: &Made) -> LimitsChange {
-    let wished = wished_limits(database);
+pub(super) fn limits_change(database: &Database, now: &ApiLimits) -> LimitsChange {
+    let desired = spec_limits(database);
     let status = database.status.as_ref();
     let before = status.and_then(|status| status.limits.as_ref());
     let before = before.map(in_numbers).unwrap_or_default();
-    let change = |wished: Option<u64>, before: Option<u64>, now: Option<u64>| match (wished, before) {
+    let change = |desired: Option<u64>, before: Option<u64>, now: Option<u64>| match (desired, before) {
         (None, None) => None,
         (None, before) => (now == before).then_some(None),
-        (wished, _) => (now != wished).then_some(wished),
+        (desired, _) => (now != desired).then_some(desired),
     };
     LimitsChange {
-        size_bytes: change(wished.size_bytes, before.size_bytes, now.size_bytes),
+        size_bytes: change(desired.size_bytes, before.size_bytes, now.size_bytes),
         statement_time_ms: change(
-            wished.statement_time_ms,
+            desired.statement_time_ms,
             before.statement_time_ms,
             now.statement_time_ms,
         ),
-        streams: change(wished.streams, before.streams, now.streams),
+        streams: change(desired.streams, before.streams, now.streams),
         ..LimitsChange::default()
     }
 }
 
 /// After a change that was made: what the spec names is in force, and what it does not name is no more its business. A limit that is gone may
 /// be the node's default, which looks the same.
-pub fn note_limits(database: &mut Database, made: &ChangeDatabase) {
-    if made.limits == LimitsChange::default() {
+pub fn note_limits(database: &mut Database, change: &ChangeDatabase) {
+    if change.limits == LimitsChange::default() {
         return;
     }
     let named = Some(database.spec.limits.clone()).filter(|limits| *limits != Limits::default());
@@ -53,7 +53,7 @@ pub fn note_limits(database: &mut Database, made: &ChangeDatabase) {
 }
 
 /// What the status remembers of the spec's limits, once they are in force.
-pub(super) fn limits_named(database: &Database, now: &Made) -> Option<Limits> {
+pub(super) fn limits_named(database: &Database, now: &ApiLimits) -> Option<Limits> {
     let before = database.status.as_ref().and_then(|status| status.limits.clone());
     match limits_change(database, now) == LimitsChange::default() {
         true => Some(database.spec.limits.clone()).filter(|limits| *limits != Limits::default()),

@@ -70,7 +70,7 @@ impl Load {
                 refused_script("a script runs in an empty database only".into(), before)
             }
             [Outcome::Error(error), ..] => {
-                let what = self.said(&error.code, &error.message);
+                let what = self.visible_error(&error.code, &error.message);
                 refused_script(format!("the script has an error: {what}"), before)
             }
             [
@@ -93,7 +93,7 @@ impl Load {
             // An earlier text of the script ran.
             _ if code == Some(Code::IdempotencyConflict) => Some(SourceSeen::Loaded),
             Kind::Invalid | Kind::Quota | Kind::Forbidden => {
-                let why = self.said(code.map_or("an error", Code::as_str), message);
+                let why = self.visible_error(code.map_or("an error", Code::as_str), message);
                 Some(refused_script(
                     format!("the group refuses the script: {why}"),
                     before,
@@ -105,7 +105,7 @@ impl Load {
 
     /// INVARIANT: nothing is said in public of a script that not everybody there can read: SQLite quotes what it does not understand.
     /// Tested by `an_error_says_nothing_of_a_secret`.
-    fn said<'a>(&self, code: &'a str, message: &'a str) -> &'a str {
+    fn visible_error<'a>(&self, code: &'a str, message: &'a str) -> &'a str {
         if self.is_secret { code } else { message }
     }
 }
@@ -146,14 +146,19 @@ mod tests {
             extended_code: None,
         };
         let kind = (Kind::Invalid, Some(Code::InvalidRequest));
-        let said = |is_secret| {
+        let visible_error = |is_secret| {
             let load = load(is_secret);
             let results = [Outcome::Error(error.clone())];
             let whole = load.was_refused(kind, message, Version(0));
             format!("{:?} {whole:?}", load.ran(&results, Version(3)))
         };
-        assert_eq!(said(false).matches("hunter2").count(), 2, "{}", said(false));
-        assert!(!said(true).contains("hunter2") && said(true).contains("SQLITE_ERROR"));
+        assert_eq!(
+            visible_error(false).matches("hunter2").count(),
+            2,
+            "{}",
+            visible_error(false)
+        );
+        assert!(!visible_error(true).contains("hunter2") && visible_error(true).contains("SQLITE_ERROR"));
     }
 
     #[test]

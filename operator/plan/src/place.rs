@@ -3,7 +3,7 @@
 //! `status.group` is the location, and `status.handledGroupRef` is the last `spec.groupRef` that was carried
 //! out. The two differ after a PlacementMove or a drain.
 
-use orion_api::admin::Database as Made;
+use orion_api::admin::Database as DatabaseInfo;
 use orion_crds::Database;
 use orion_crds::database::Placement;
 use orion_crds::reference::GroupRef;
@@ -44,11 +44,11 @@ pub fn wants_move(database: &Database) -> bool {
 
 /// The object with a status that says that `made` is its database and is in `group`. `handled` is the
 /// `spec.groupRef` that counts as carried out if the status was lost.
-pub fn relocated(database: &Database, group: GroupRef, made: &Made, handled: GroupRef) -> Database {
+pub fn relocated(database: &Database, group: GroupRef, actual: &DatabaseInfo, handled: GroupRef) -> Database {
     let mut database = database.clone();
     let status = database.status.get_or_insert_default();
-    status.database_id = Some(made.id.to_string());
-    status.database_name = Some(made.name.to_string());
+    status.database_id = Some(actual.id.to_string());
+    status.database_name = Some(actual.name.to_string());
     status.group = Some(group);
     status.handled_group_ref.get_or_insert(handled);
     database

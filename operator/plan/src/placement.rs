@@ -6,7 +6,7 @@ use crate::obstacle::{Obstacle, TargetSeen};
 use crate::place::{group_of, present_group, wants_move};
 use crate::steps::Planner;
 use crate::{DatabaseAction, Seen, is_loaded};
-use orion_api::admin::{Database as Made, Operation, StartMove};
+use orion_api::admin::{Database as DatabaseInfo, Operation, StartMove};
 use orion_crds::database::{Phase, condition, reason};
 use orion_crds::placement_move::reason as move_reason;
 
@@ -35,17 +35,17 @@ impl Default for PlacementSeen {
 impl Planner<'_> {
     /// Sets the condition PlacementMatchesSpec, and starts or cancels a move. `made` is None unless the
     /// present group has answered with the object's database.
-    pub(super) fn place(&mut self, made: Option<&Made>, now: &str) {
+    pub(super) fn place(&mut self, actual: Option<&DatabaseInfo>, now: &str) {
         let database = &self.observed.database;
         let (named, present) = (group_of(database), present_group(database));
-        let (reason, message) = match made {
-            Some(made) if made.operation.is_some() => (move_reason::MOVING, self.watch_move(made)),
+        let (reason, message) = match actual {
+            Some(actual) if actual.operation.is_some() => (move_reason::MOVING, self.watch_move(actual)),
             _ if named == present => {
-                if made.is_some() {
+                if actual.is_some() {
                     self.moving_to = None;
                 }
                 let message = "it is where the spec says";
-                return self.say(
+                return self.set_condition(
                     condition::PLACEMENT_MATCHES_SPEC,
                     true,
                     reason::AS_WISHED,
@@ -59,7 +59,7 @@ impl Planner<'_> {
                     present.name, named.name
                 ),
             ),
-            Some(made) => match self.start_move(made, now) {
+            Some(actual) => match self.start_move(actual, now) {
                 Ok(()) => (
                     move_reason::MOVING,
                     format!("the database is moving to {}", named.name),
@@ -77,22 +77,22 @@ impl Planner<'_> {
                 ),
             ),
         };
-        self.say(condition::PLACEMENT_MATCHES_SPEC, false, reason, message);
+        self.set_condition(condition::PLACEMENT_MATCHES_SPEC, false, reason, message);
     }
 
     /// Describes the running move. Cancels it if an earlier `spec.groupRef` asked for it.
-    fn watch_move(&mut self, made: &Made) -> String {
+    fn watch_move(&mut self, actual: &DatabaseInfo) -> String {
         if self.phase == Phase::Ready {
             self.phase = Phase::Moving;
         }
         let mut records = self.observed.placement.operations.known().into_iter().flatten();
-        let Some(record) = records.find(|record| Some(record.id) == made.operation) else {
+        let Some(record) = records.find(|record| Some(record.id) == actual.operation) else {
             return "the database is moving to another group".to_owned();
         };
         let named = group_of(&self.observed.database);
         let requested = self.moving_to.as_ref();
         if requested.is_some_and(|target| *target != named && target.name == record.target_group.as_str()) {
-            self.cancel_move(made, "spec.groupRef has changed again");
+            self.cancel_move(actual, "spec.groupRef has changed again");
         }
         match &record.reason {
             Some(error) => format!(
@@ -103,7 +103,7 @@ impl Planner<'_> {
         }
     }
 
-    fn start_move(&mut self, made: &Made, now: &str) -> Result<(), Obstacle> {
+    fn start_move(&mut self, actual: &DatabaseInfo, now: &str) -> Result<(), Obstacle> {
         let (database, seen) = (&self.observed.database, &self.observed.placement);
         let (named, present) = (group_of(database), present_group(database));
         if !is_loaded(self.observed) {
@@ -129,31 +129,31 @@ impl Planner<'_> {
             metadata.uid.as_deref().unwrap_or_default(),
             metadata.generation.unwrap_or_default()
         );
-        let operation = next_attempt(&request, made, operations, AfterCancel::Stop, now)?;
+        let operation = next_attempt(&request, actual, operations, AfterCancel::Stop, now)?;
         // CRASH: the status names the target before the move starts. The next reconcile can then find the
         // database there, and can bring it back if `spec.groupRef` was reverted meanwhile.
         if self.moving_to.replace(named.clone()) == Some(named) {
             let start = StartMove {
-                database_id: Some(made.id),
+                database_id: Some(actual.id),
                 ..StartMove::to(target)
             };
             self.actions
-                .push(DatabaseAction::StartMove(made.name.clone(), operation, start));
+                .push(DatabaseAction::StartMove(actual.name.clone(), operation, start));
         }
         seen.refusal.clone().map_or(Ok(()), Err)
     }
 
     /// Cancels the running move. A move that is too far along completes all the same.
-    pub(super) fn cancel_move(&mut self, made: &Made, why: &'static str) {
-        let cancel = |operation| DatabaseAction::CancelMove(made.name.clone(), operation, why);
-        self.actions.extend(made.operation.map(cancel));
+    pub(super) fn cancel_move(&mut self, actual: &DatabaseInfo, why: &'static str) {
+        let cancel = |operation| DatabaseAction::CancelMove(actual.name.clone(), operation, why);
+        self.actions.extend(actual.operation.map(cancel));
     }
 
     /// Reports a database that has left its group, and that the reconciler has not found at its new owner.
-    pub(super) fn await_owner(&mut self, phase: Phase, made: &Made) {
+    pub(super) fn await_owner(&mut self, phase: Phase, actual: &DatabaseInfo) {
         let message = format!(
             "the database has moved to the group {}, which is unknown here or does not answer; if this lasts, name that group in spec.groupRef",
-            made.group
+            actual.group
         );
         self.findings
             .retain(|finding| finding.type_ != condition::GROUP_ACCEPTED);

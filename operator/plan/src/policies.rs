@@ -1,12 +1,12 @@
 //! How fresh a database's reads are, and how long its objects stay once it is dropped: what a spec wishes that differs.
 
-use orion_api::admin::{ChangeDatabase, Database as Made};
+use orion_api::admin::{ChangeDatabase, Database as DatabaseInfo};
 use orion_api::hrana::ReadPolicy as Reads;
 use orion_crds::Database;
 use orion_crds::database::ReadPolicy;
 
 /// Nothing where all is as wished. Nodes that say no retention know of none.
-pub(super) fn policy_change(database: &Database, made: &Made) -> ChangeDatabase {
+pub(super) fn policy_change(database: &Database, actual: &DatabaseInfo) -> ChangeDatabase {
     let reads = match database.spec.read_policy {
         ReadPolicy::Strong => Reads::Strong,
         ReadPolicy::RevocationSafe => Reads::RevocationSafe,
@@ -16,9 +16,9 @@ pub(super) fn policy_change(database: &Database, made: &Made) -> ChangeDatabase 
     };
     let retention = database.spec.tombstone_retention.std();
     let retention = retention.and_then(|time| u64::try_from(time.as_millis()).ok());
-    let differs = made.dropped_retention_ms.is_some() && retention != made.dropped_retention_ms;
+    let differs = actual.dropped_retention_ms.is_some() && retention != actual.dropped_retention_ms;
     ChangeDatabase {
-        read_policy: (reads != made.read_policy).then_some(reads),
+        read_policy: (reads != actual.read_policy).then_some(reads),
         dropped_retention_ms: (differs && retention.is_some()).then_some(retention),
         ..ChangeDatabase::default()
     }

@@ -23,7 +23,7 @@ pub enum Rotation {
 
 impl Planner<'_> {
     /// Only where the annotation is set, or a key that was lost cannot be replaced.
-    pub(super) fn say_tokens(&mut self) {
+    pub(super) fn report_tokens(&mut self) {
         let annotations = self.observed.database.metadata.annotations.as_ref();
         let is_asked = annotations.is_some_and(|annotations| annotations.contains_key(ROTATE_TOKEN));
         let rotation = &self.observed.rotation;
@@ -53,7 +53,7 @@ impl Planner<'_> {
                 "a key of its own signs its tokens; those of before are refused",
             ),
         };
-        self.say(
+        self.set_condition(
             condition::TOKENS_ROTATED,
             *rotation == Rotation::Done,
             reason,

@@ -3,7 +3,7 @@
 
 use crate::steps::Planner;
 use crate::{DatabaseAction, DatabaseObserved};
-use orion_api::admin::Database as Made;
+use orion_api::admin::Database as DatabaseInfo;
 use orion_crds::condition::{Status, find};
 use orion_crds::database::{Phase, condition, reason};
 
@@ -24,11 +24,11 @@ pub enum SourceSeen {
 /// Whether the database holds what its spec says, or is to hold nothing.
 pub fn is_loaded(observed: &DatabaseObserved) -> bool {
     let database = &observed.database;
-    let said = database
+    let loaded = database
         .status
         .as_ref()
         .and_then(|status| find(&status.conditions, condition::SOURCE_LOADED));
-    let was_loaded = said.is_some_and(|said| said.status == Status::True);
+    let was_loaded = loaded.is_some_and(|loaded| loaded.status == Status::True);
     database.spec.source.is_none() || was_loaded || observed.source == SourceSeen::Loaded
 }
 
@@ -40,7 +40,7 @@ impl Planner<'_> {
         };
         if is_loaded(self.observed) {
             // Said whatever becomes of the rest: it is known from here only.
-            self.say(
+            self.set_condition(
                 condition::SOURCE_LOADED,
                 true,
                 reason::AS_WISHED,
@@ -68,14 +68,14 @@ impl Planner<'_> {
     }
 
     /// Runs the script if it did not yet; true once the database holds what it is to hold.
-    pub(super) fn load(&mut self, made: &Made) -> bool {
+    pub(super) fn load(&mut self, actual: &DatabaseInfo) -> bool {
         if is_loaded(self.observed) {
             return true;
         }
         // One that failed and waits for its turn goes on saying so: each other status brings another look.
         let status = self.observed.database.status.as_ref();
         let has_failed = status.is_some_and(|status| status.phase == Some(Phase::Failed));
-        let failure = self.said(condition::SOURCE_LOADED, reason::SOURCE_NOT_LOADED);
+        let failure = self.previous_message(condition::SOURCE_LOADED, reason::SOURCE_NOT_LOADED);
         let (phase, message) = match (&self.observed.source, failure) {
             (SourceSeen::Refused(why), _) => (Phase::Failed, why.as_str()),
             (_, Some(why)) if has_failed => (Phase::Failed, why),
@@ -87,7 +87,7 @@ impl Planner<'_> {
             reason::SOURCE_NOT_LOADED,
             message,
         );
-        self.actions.push(DatabaseAction::Load(made.name.clone()));
+        self.actions.push(DatabaseAction::Load(actual.name.clone()));
         false
     }
 }

@@ -5,7 +5,7 @@ use crate::limits::{limits_named, shown_size};
 use crate::place::{group_of, present_group};
 use crate::steps::Planner;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
-use orion_api::admin::Database as Made;
+use orion_api::admin::Database as DatabaseInfo;
 use orion_crds::condition::Status;
 use orion_crds::database::{DatabaseStatus, Phase, condition, reason};
 
@@ -21,17 +21,17 @@ const VERSION_KEPT: SignedDuration = SignedDuration::from_mins(10);
 
 /// LIMIT: commits alone cause one write of a status in [`VERSION_KEPT`], and an idle database none. Tested by
 /// `the_version_in_a_status_is_a_sample`.
-fn is_version_due(before: &DatabaseStatus, made: &Made, now: &str) -> bool {
+fn is_version_due(before: &DatabaseStatus, actual: &DatabaseInfo, now: &str) -> bool {
     let time = |text: &str| text.parse::<Timestamp>().ok();
     let times = before.version_time.as_deref().and_then(time).zip(time(now));
     let is_old = times.is_none_or(|(then, now)| now.duration_since(then).abs() >= VERSION_KEPT);
-    let is_written_anyway =
-        before.epoch != i64::try_from(made.epoch.0).ok() || before.size != Some(shown_size(made.size_bytes));
-    before.version != i64::try_from(made.version.0).ok() && (is_old || is_written_anyway)
+    let is_written_anyway = before.epoch != i64::try_from(actual.epoch.0).ok()
+        || before.size != Some(shown_size(actual.size_bytes));
+    before.version != i64::try_from(actual.version.0).ok() && (is_old || is_written_anyway)
 }
 
 impl Planner<'_> {
-    pub(super) fn status(&mut self, made: Option<&Made>, now: &str) -> DatabaseStatus {
+    pub(super) fn status(&mut self, actual: Option<&DatabaseInfo>, now: &str) -> DatabaseStatus {
         let database = &self.observed.database;
         let mut before = database.status.clone().unwrap_or_default();
         if self.observed.is_adopted && database.metadata.deletion_timestamp.is_none() {
@@ -49,7 +49,7 @@ impl Planner<'_> {
                 failing.reason,
                 failing.message.clone(),
             ),
-            (None, Phase::Ready | Phase::Moving) if made.is_some() => {
+            (None, Phase::Ready | Phase::Moving) if actual.is_some() => {
                 Finding::new(condition::READY, Status::True, reason::AS_WISHED, "it serves")
             }
             (None, Phase::Deleting) => Finding::new(
@@ -68,8 +68,8 @@ impl Planner<'_> {
         let message = (ready.status != Status::True).then(|| shortened(&ready.message, 256));
         let findings = std::iter::once(ready).chain(self.findings.drain(..)).collect();
         let group = present_group(database);
-        let (version, version_time) = match made.filter(|made| is_version_due(&before, made, now)) {
-            Some(made) => (i64::try_from(made.version.0).ok(), Some(now.to_owned())),
+        let (version, version_time) = match actual.filter(|actual| is_version_due(&before, actual, now)) {
+            Some(actual) => (i64::try_from(actual.version.0).ok(), Some(now.to_owned())),
             None => (before.version, before.version_time),
         };
         DatabaseStatus {
@@ -77,25 +77,29 @@ impl Planner<'_> {
             observed_generation: database.metadata.generation,
             message,
             conditions: timed(findings, &before.conditions, database.metadata.generation, now),
-            database_id: made.map(|made| made.id.to_string()).or(before.database_id),
-            database_name: made.map(|made| made.name.to_string()).or(before.database_name),
-            endpoint: made.map(|_| self.observed.endpoint.clone()).or(before.endpoint),
-            size: made.map(|made| shown_size(made.size_bytes)).or(before.size),
-            epoch: made
-                .and_then(|made| i64::try_from(made.epoch.0).ok())
+            database_id: actual.map(|actual| actual.id.to_string()).or(before.database_id),
+            database_name: actual
+                .map(|actual| actual.name.to_string())
+                .or(before.database_name),
+            endpoint: actual.map(|_| self.observed.endpoint.clone()).or(before.endpoint),
+            size: actual.map(|actual| shown_size(actual.size_bytes)).or(before.size),
+            epoch: actual
+                .and_then(|actual| i64::try_from(actual.epoch.0).ok())
                 .or(before.epoch),
             version,
             version_time,
-            handled_group_ref: match made {
-                Some(made) if made.operation.is_none() && group == group_of(database) => Some(group.clone()),
+            handled_group_ref: match actual {
+                Some(actual) if actual.operation.is_none() && group == group_of(database) => {
+                    Some(group.clone())
+                }
                 Some(_) => before.handled_group_ref.or_else(|| Some(group.clone())),
                 None => before.handled_group_ref,
             },
             moving_to: self.moving_to.take(),
             group: Some(group),
-            token_key_id: self.token_key(made).unwrap_or(before.token_key_id),
-            limits: match made {
-                Some(made) => limits_named(database, &made.limits),
+            token_key_id: self.token_key(actual).unwrap_or(before.token_key_id),
+            limits: match actual {
+                Some(actual) => limits_named(database, &actual.limits),
                 None => before.limits,
             },
             standbys: before.standbys,
@@ -103,9 +107,9 @@ impl Planner<'_> {
     }
 
     /// The key that signed what is in the Secrets; None where nobody knows yet.
-    fn token_key(&self, made: Option<&Made>) -> Option<Option<String>> {
+    fn token_key(&self, actual: Option<&DatabaseInfo>) -> Option<Option<String>> {
         let objects = self.observed.objects.as_ref()?;
-        let are_signed = made.is_some() && objects.are_right && objects.foreign.is_empty();
+        let are_signed = actual.is_some() && objects.are_right && objects.foreign.is_empty();
         are_signed.then(|| objects.token_key.clone())
     }
 }

@@ -2,13 +2,13 @@
 
 use crate::adoption::{asks_for, claims, creation_key, is_made_for, may_adopt, recorded_id};
 use crate::finding::Finding;
-use crate::limits::{limits_change, wished_limits};
+use crate::limits::{limits_change, spec_limits};
 use crate::place::name_in_group;
 use crate::policies::policy_change;
 use crate::secrets::shared_secret;
 use crate::seen::Seen;
 use crate::{ABANDON, DatabaseAction, DatabaseObserved, FINALIZER, GroupSeen};
-use orion_api::admin::{ChangeDatabase, CreateDatabase, Database as Made, DatabaseState};
+use orion_api::admin::{ChangeDatabase, CreateDatabase, Database as DatabaseInfo, DatabaseState};
 use orion_api::{DatabaseId, DatabaseName};
 use orion_crds::condition::{Status, find};
 use orion_crds::database::{EXISTING, Phase, condition, reason};
@@ -47,12 +47,12 @@ impl<'a> Planner<'a> {
     }
 
     /// The message of a condition in the last status, if it had this reason.
-    pub(super) fn said(&self, type_: &str, reason: &str) -> Option<&'a str> {
-        let said = find(&self.observed.database.status.as_ref()?.conditions, type_)?;
-        (said.reason == reason).then_some(&said.message)
+    pub(super) fn previous_message(&self, type_: &str, reason: &str) -> Option<&'a str> {
+        let previous = find(&self.observed.database.status.as_ref()?.conditions, type_)?;
+        (previous.reason == reason).then_some(&previous.message)
     }
 
-    pub(super) fn say(
+    pub(super) fn set_condition(
         &mut self,
         type_: &'static str,
         is_so: bool,
@@ -71,29 +71,29 @@ impl<'a> Planner<'a> {
         message: impl Into<String>,
     ) {
         self.phase = phase;
-        self.say(type_, false, reason, message);
+        self.set_condition(type_, false, reason, message);
     }
 
     /// Returns the database as it is, once it is ours.
-    pub(super) fn reconcile(&mut self, now: &str) -> Option<Made> {
-        let made = self.find_or_create();
-        self.place(made.as_ref(), now);
-        made
+    pub(super) fn reconcile(&mut self, now: &str) -> Option<DatabaseInfo> {
+        let actual = self.find_or_create();
+        self.place(actual.as_ref(), now);
+        actual
     }
 
-    fn find_or_create(&mut self) -> Option<Made> {
+    fn find_or_create(&mut self) -> Option<DatabaseInfo> {
         let observed = self.observed;
         let database = &observed.database;
         // Where the data stays nothing is to be done when the object goes: then it needs no finalizer, and no write for it.
         if !self.has_finalizer() && database.spec.deletion_policy == DeletionPolicy::Delete {
             self.actions.push(DatabaseAction::AddFinalizer);
         }
-        self.say_tokens();
-        self.say_unsupported();
+        self.report_tokens();
+        self.report_unsupported();
         if !self.can_load() || !self.group_accepts() {
             return None;
         }
-        let Seen::Known(found) = &observed.made else {
+        let Seen::Known(found) = &observed.actual else {
             let why = observed.refused.as_deref();
             let message = why.unwrap_or("the group could not be asked for the database");
             self.stop(
@@ -104,18 +104,20 @@ impl<'a> Planner<'a> {
             );
             return None;
         };
-        let found = found.as_ref().filter(|made| made.state != DatabaseState::Dropped);
+        let found = found
+            .as_ref()
+            .filter(|actual| actual.state != DatabaseState::Dropped);
         match found {
-            Some(made) if made.state == DatabaseState::Released && self.is_ours(made) => {
-                self.await_owner(Phase::Moving, made);
+            Some(actual) if actual.state == DatabaseState::Released && self.is_ours(actual) => {
+                self.await_owner(Phase::Moving, actual);
                 None
             }
-            Some(made) if self.is_ours(made) => {
-                self.keep(made);
-                Some(made.clone())
+            Some(actual) if self.is_ours(actual) => {
+                self.keep(actual);
+                Some(actual.clone())
             }
-            Some(made) => {
-                self.claim_or_refuse(made);
+            Some(actual) => {
+                self.claim_or_refuse(actual);
                 None
             }
             None => {
@@ -126,12 +128,12 @@ impl<'a> Planner<'a> {
     }
 
     /// By id: a database of the same name that somebody made after ours was dropped is not ours.
-    pub(super) fn is_ours(&self, made: &Made) -> bool {
+    pub(super) fn is_ours(&self, actual: &DatabaseInfo) -> bool {
         match self.known_id() {
-            Some(id) => made.id == id && !self.observed.is_adopted,
+            Some(id) => actual.id == id && !self.observed.is_adopted,
             // INVARIANT: whoever adopts takes nothing away from an object that has it. Tested by
             // `whatever_is_there_is_adopted_but_for_what_another_object_has`.
-            None => claims(&self.observed.database, made) && !self.observed.is_adopted,
+            None => claims(&self.observed.database, actual) && !self.observed.is_adopted,
         }
     }
 
@@ -143,9 +145,9 @@ impl<'a> Planner<'a> {
         named.filter(|named| Some(*named) != self.known_id())
     }
 
-    fn keep(&mut self, made: &Made) {
-        match self.other_id().filter(|other| *other != made.id) {
-            None => self.say(
+    fn keep(&mut self, actual: &DatabaseInfo) {
+        match self.other_id().filter(|other| *other != actual.id) {
+            None => self.set_condition(
                 condition::NAME_ACCEPTED,
                 true,
                 reason::AS_WISHED,
@@ -154,7 +156,7 @@ impl<'a> Planner<'a> {
             Some(other) => {
                 let message = format!(
                     "it has the database {} already, not {other}; correct spec.adopt, or remove it",
-                    made.id
+                    actual.id
                 );
                 self.stop(
                     Phase::Degraded,
@@ -164,7 +166,7 @@ impl<'a> Planner<'a> {
                 );
             }
         }
-        match made.state {
+        match actual.state {
             DatabaseState::Active => {}
             // The group refuses changes until the move ends, and a Secret must not get a token of a key that
             // the group has not taken.
@@ -179,22 +181,22 @@ impl<'a> Planner<'a> {
         }
         let keys = self.observed.token_keys.clone();
         let keys = ChangeDatabase {
-            token_keys: keys.filter(|wished| *wished != made.token_keys),
+            token_keys: keys.filter(|desired| *desired != actual.token_keys),
             ..ChangeDatabase::default()
         };
         let limits = ChangeDatabase {
-            limits: limits_change(&self.observed.database, &made.limits),
+            limits: limits_change(&self.observed.database, &actual.limits),
             ..ChangeDatabase::default()
         };
         // Apart, because a change is refused as a whole: policies by a group that writes an older format, a limit of zero by all.
         // INVARIANT: nothing else that a spec says keeps a key from being withdrawn. Tested by `keys_change_alone_and_first`.
-        for change in [keys, limits, policy_change(&self.observed.database, made)] {
+        for change in [keys, limits, policy_change(&self.observed.database, actual)] {
             if change != ChangeDatabase::default() {
                 self.actions
-                    .push(DatabaseAction::Change(made.name.clone(), change));
+                    .push(DatabaseAction::Change(actual.name.clone(), change));
             }
         }
-        if self.load(made) {
+        if self.load(actual) {
             self.keep_objects();
         }
     }
@@ -229,7 +231,7 @@ impl<'a> Planner<'a> {
             self.stop(Phase::Degraded, at_fault, reason::REFUSED, message);
             return;
         }
-        if !objects.are_right && objects.must_wait && self.is_still_hindered() {
+        if !objects.are_right && objects.must_wait && self.is_still_blocked() {
             return;
         }
         let status = self.observed.database.status.as_ref();
@@ -252,13 +254,13 @@ impl<'a> Planner<'a> {
             self.stop(phase, condition::SECRET_READY, reason, message);
             return;
         }
-        self.say(
+        self.set_condition(
             condition::SECRET_READY,
             true,
             reason::AS_WISHED,
             "the Secret is there",
         );
-        self.say(
+        self.set_condition(
             condition::SERVICE_READY,
             true,
             reason::AS_WISHED,
@@ -268,15 +270,17 @@ impl<'a> Planner<'a> {
 
     /// Keeps the conditions of the Secret and the Service as they are.
     fn repeat_objects(&mut self) {
-        if self.is_still_hindered() {
+        if self.is_still_blocked() {
             return;
         }
         for type_ in [condition::SECRET_READY, condition::SERVICE_READY] {
-            if let Some(message) = self.said(type_, reason::AS_WISHED) {
-                self.say(type_, true, reason::AS_WISHED, message);
+            if let Some(message) = self.previous_message(type_, reason::AS_WISHED) {
+                self.set_condition(type_, true, reason::AS_WISHED, message);
             }
         }
-        let has_secret = self.said(condition::SECRET_READY, reason::AS_WISHED).is_some();
+        let has_secret = self
+            .previous_message(condition::SECRET_READY, reason::AS_WISHED)
+            .is_some();
         let objects = self.observed.objects.as_ref();
         if !has_secret && objects.is_some_and(|objects| !objects.are_right) {
             let message = "its Secret is made when the move has ended";
@@ -293,10 +297,10 @@ impl<'a> Planner<'a> {
     ///
     /// INVARIANT: only another attempt finds that it is gone. A database that were Ready while it waits for that would keep the group's old key
     /// good. Tested by `what_was_in_the_way_is_so_until_it_is_tried_again`.
-    fn is_still_hindered(&mut self) -> bool {
+    fn is_still_blocked(&mut self) -> bool {
         for type_ in [condition::SECRET_READY, condition::SERVICE_READY] {
             for reason in [reason::NAME_TAKEN, reason::REFUSED] {
-                if let Some(message) = self.said(type_, reason) {
+                if let Some(message) = self.previous_message(type_, reason) {
                     self.stop(Phase::Degraded, type_, reason, message);
                     return true;
                 }
@@ -307,8 +311,8 @@ impl<'a> Planner<'a> {
 
     /// There is a database of this name, which is not ours. One that this object's own creation made, before it could be written down,
     /// is known by its idempotency key: creating it again answers with it.
-    fn claim_or_refuse(&mut self, made: &Made) {
-        let (name, id) = (&made.name, made.id);
+    fn claim_or_refuse(&mut self, actual: &DatabaseInfo) {
+        let (name, id) = (&actual.name, actual.id);
         let adopt = self.observed.database.spec.adopt.as_deref();
         let anothers = (
             reason::NAME_TAKEN,
@@ -329,13 +333,13 @@ impl<'a> Planner<'a> {
             ),
             (None, _)
                 if self.observed.is_adopted
-                    && (adopt.is_none() || asks_for(&self.observed.database, made)) =>
+                    && (adopt.is_none() || asks_for(&self.observed.database, actual)) =>
             {
                 anothers
             }
-            (None, Some(wished)) => (
+            (None, Some(desired)) => (
                 reason::ADOPTION_REFUSED,
-                format!("the database {name} has the id {id}, not {wished}"),
+                format!("the database {name} has the id {id}, not {desired}"),
             ),
             (None, None) => (
                 reason::NAME_TAKEN,
@@ -375,23 +379,23 @@ impl<'a> Planner<'a> {
         } else {
             self.phase = Phase::Creating;
         }
-        let mut wish = CreateDatabase::named(name);
-        wish.limits = wished_limits(database);
+        let mut request = CreateDatabase::named(name);
+        request.limits = spec_limits(database);
         // The same object never makes two, however often this is sent; another object never gets this one's.
-        wish.idempotency_key = creation_key(database);
-        self.actions.push(DatabaseAction::Create(wish));
+        request.idempotency_key = creation_key(database);
+        self.actions.push(DatabaseAction::Create(request));
     }
 
     /// CRASH: after a creation the id may be missing from the status; the database is this object's all the same. An adoption
     /// counts only once it is recorded.
-    fn may_drop(&self, made: &Made) -> bool {
+    fn may_drop(&self, actual: &DatabaseInfo) -> bool {
         match self.known_id() {
-            Some(id) => made.id == id,
-            None => is_made_for(made, &self.observed.database),
+            Some(id) => actual.id == id,
+            None => is_made_for(actual, &self.observed.database),
         }
     }
 
-    pub(super) fn delete(&mut self) -> Option<Made> {
+    pub(super) fn delete(&mut self) -> Option<DatabaseInfo> {
         self.phase = Phase::Deleting;
         if !self.has_finalizer() {
             return None;
@@ -406,7 +410,7 @@ impl<'a> Planner<'a> {
             self.actions.push(DatabaseAction::RemoveFinalizer);
             return None;
         }
-        match &observed.made {
+        match &observed.actual {
             Seen::Unknown => {
                 let why = observed.refused.as_deref();
                 let message =
@@ -421,24 +425,24 @@ impl<'a> Planner<'a> {
             }
             // INVARIANT: a database that has moved away is not taken for dropped. Tested by
             // `a_released_database_is_neither_dropped_nor_created_again`.
-            Seen::Known(Some(made)) if made.state == DatabaseState::Released && self.may_drop(made) => {
-                self.await_owner(Phase::Deleting, made);
+            Seen::Known(Some(actual)) if actual.state == DatabaseState::Released && self.may_drop(actual) => {
+                self.await_owner(Phase::Deleting, actual);
                 None
             }
-            Seen::Known(Some(made)) if made.operation.is_some() && self.may_drop(made) => {
-                self.cancel_move(made, "the Database is being deleted");
-                Some(made.clone())
+            Seen::Known(Some(actual)) if actual.operation.is_some() && self.may_drop(actual) => {
+                self.cancel_move(actual, "the Database is being deleted");
+                Some(actual.clone())
             }
-            Seen::Known(Some(made)) if made.state != DatabaseState::Dropped && self.may_drop(made) => {
+            Seen::Known(Some(actual)) if actual.state != DatabaseState::Dropped && self.may_drop(actual) => {
                 let change = ChangeDatabase {
                     read_policy: None,
-                    ..policy_change(&observed.database, made)
+                    ..policy_change(&observed.database, actual)
                 };
                 // INVARIANT: nothing is dropped before its group knows how long its objects are to stay: nobody can say so later.
                 // Tested by `a_database_is_dropped_when_its_retention_is_known`.
                 let action = match change == ChangeDatabase::default() {
-                    true => DatabaseAction::Drop(made.name.clone(), made.id),
-                    false => DatabaseAction::Change(made.name.clone(), change),
+                    true => DatabaseAction::Drop(actual.name.clone(), actual.id),
+                    false => DatabaseAction::Change(actual.name.clone(), change),
                 };
                 self.actions.push(action);
                 if let Some(why) = &observed.refused {
@@ -452,7 +456,7 @@ impl<'a> Planner<'a> {
                         message,
                     );
                 }
-                Some(made.clone())
+                Some(actual.clone())
             }
             // Dropped, or another one's name by now.
             Seen::Known(_) => {

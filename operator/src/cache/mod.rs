@@ -6,7 +6,7 @@
 //! others did comes as another look; deletions and evictions name the identity that was seen, and Raft's membership is asked
 //! for anew each time.
 
-mod legible;
+mod lenient;
 mod store;
 mod watches;
 
@@ -171,7 +171,7 @@ impl Caches {
     }
 
     /// What is known of an object of a kind of which only the version matters.
-    pub(crate) fn look(&self, kind: &str, key: &ObjectKey) -> Owned {
+    pub(crate) fn lookup(&self, kind: &str, key: &ObjectKey) -> Owned {
         match self.owned(kind).map(|store| store.entry(key)) {
             None => Owned::Unwatched,
             Some(None) => Owned::Missing,

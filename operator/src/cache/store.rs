@@ -234,9 +234,9 @@ impl<T> Store<T> {
     }
 
     /// Looks at each of them.
-    pub fn for_each(&self, mut look: impl FnMut(&ObjectKey, &T)) {
+    pub fn for_each(&self, mut visit: impl FnMut(&ObjectKey, &T)) {
         for (key, entry) in &self.read().by_name {
-            look(key, &entry.value);
+            visit(key, &entry.value);
         }
     }
 

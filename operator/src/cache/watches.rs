@@ -1,7 +1,7 @@
 //! The watches that fill the caches, one for each kind and namespace. What comes of them wakes the object that it belongs to,
 //! by its labels.
 
-use super::legible::{self, Legible};
+use super::lenient::{self, Lenient};
 use super::store::{Entry, Listing, ObjectKey, Store};
 use super::{Caches, MachineSeen, NamespaceSeen, Scope, Target, Wake};
 use crate::names;
@@ -102,7 +102,7 @@ impl Watches {
             + 'static,
     {
         for namespace in self.scopes() {
-            let events = watcher(self.api::<Legible<K>>(namespace.as_deref()), config.clone());
+            let events = watcher(self.api::<Lenient<K>>(namespace.as_deref()), config.clone());
             let keep = move |mut object: K| {
                 strip(&mut object);
                 let key = ObjectKey::of(object.meta());
@@ -125,7 +125,7 @@ impl Watches {
     {
         for namespace in self.scopes() {
             let events = watcher(
-                self.api::<Legible<PartialObjectMeta<K>>>(namespace.as_deref()),
+                self.api::<Lenient<PartialObjectMeta<K>>>(namespace.as_deref()),
                 config.clone(),
             );
             let keep = |object: PartialObjectMeta<K>| {
@@ -138,7 +138,7 @@ impl Watches {
 
     fn namespaces(&mut self, config: &watcher::Config) {
         let events = watcher(
-            Api::<Legible<PartialObjectMeta<Namespace>>>::all(self.client.clone()),
+            Api::<Lenient<PartialObjectMeta<Namespace>>>::all(self.client.clone()),
             config.clone(),
         );
         let keep = |object: PartialObjectMeta<Namespace>| {
@@ -155,7 +155,7 @@ impl Watches {
 
     /// Who is on a machine that goes is looked at soon: its pods are not ready.
     fn machines(&mut self, config: &watcher::Config) {
-        let events = watcher(Api::<Legible<Node>>::all(self.client.clone()), config.clone());
+        let events = watcher(Api::<Lenient<Node>>::all(self.client.clone()), config.clone());
         let keep = |node: Node| {
             let seen = MachineSeen::of(&node);
             (ObjectKey::of(&node.metadata), Entry::new(&node.metadata, seen))
@@ -165,7 +165,7 @@ impl Watches {
 
     fn follow<K, T>(
         &mut self,
-        events: impl futures::Stream<Item = watcher::Result<Event<Legible<K>>>> + Send + 'static,
+        events: impl futures::Stream<Item = watcher::Result<Event<Lenient<K>>>> + Send + 'static,
         namespace: Option<String>,
         store: fn(&Caches) -> &Store<T>,
         keep: impl Fn(K) -> (ObjectKey, Entry<T>) + Send + 'static,
@@ -182,10 +182,10 @@ impl Watches {
             let mut events = Box::pin(events.default_backoff());
             let (mut listing, mut is_first) = (Listing::default(), true);
             while let Some(event) = events.next().await {
-                if let Some(gone) = event.as_ref().ok().and_then(legible::gone) {
+                if let Some(gone) = event.as_ref().ok().and_then(lenient::gone) {
                     store(&caches).gone(&ObjectKey::of(gone), gone.uid.as_deref().unwrap_or_default());
                 }
-                let event = match event.map(legible::event) {
+                let event = match event.map(lenient::event) {
                     Ok(Some(event)) => event,
                     Ok(None) => continue,
                     // INVARIANT: a namespace that was deleted, and the operator's Role with it, keeps no other one from being looked at. Tested by

@@ -9,7 +9,7 @@ use crate::effects::{
 };
 use crate::metrics::{Kind, Metrics};
 use crate::names;
-use crate::plan::Lives;
+use crate::plan::Lifetimes;
 use k8s_openapi::api::core::v1::Pod;
 use kube::Client;
 use orion_api::client::Downloads;
@@ -49,7 +49,7 @@ pub struct Settings {
     /// Who this is, in Events.
     pub identity: String,
     /// How long certificates of peers are good; tests shorten it.
-    pub lives: Lives,
+    pub lifetimes: Lifetimes,
     /// URLs below which scripts of databases may lie.
     pub source_urls: Vec<Url>,
     /// The cluster's domain in DNS.
@@ -126,9 +126,9 @@ impl Controller {
         let wake = wake(&caches, &queues);
         let (sender, synced) = watch::channel(false);
         let filling = Arc::clone(&caches).run(client.clone(), Arc::clone(&wake), sender);
-        let (events, telling) = Events::new(settings.events, &settings.identity);
+        let (events, publishing) = Events::new(settings.events, &settings.identity);
         let watching = tokio::spawn(async move {
-            tokio::join!(filling, telling);
+            tokio::join!(filling, publishing);
         });
         let shared = Shared {
             client,
@@ -139,7 +139,7 @@ impl Controller {
             writes: settings.writes,
             metrics: settings.metrics,
             events,
-            lives: settings.lives,
+            lifetimes: settings.lifetimes,
             downloads: Downloads::from(settings.source_urls),
             domain: settings.domain,
             kept: Default::default(),
@@ -201,10 +201,10 @@ impl Controller {
             queue: &self.queues.moves,
             metrics: &self.shared.metrics,
         };
-        let looks_at_groups = groups.run(stop, |key| group(Arc::clone(&self.shared), key));
-        let looks_at_databases = databases.run(stop, |key| database(Arc::clone(&self.shared), key));
-        let looks_at_moves = moves.run(stop, |key| placement_move(Arc::clone(&self.shared), key));
-        tokio::join!(looks_at_groups, looks_at_databases, looks_at_moves);
+        let group_worker = groups.run(stop, |key| group(Arc::clone(&self.shared), key));
+        let database_worker = databases.run(stop, |key| database(Arc::clone(&self.shared), key));
+        let move_worker = moves.run(stop, |key| placement_move(Arc::clone(&self.shared), key));
+        tokio::join!(group_worker, database_worker, move_worker);
     }
 }
 
@@ -297,32 +297,32 @@ struct Worker<'a> {
     metrics: &'a Metrics,
 }
 
-type Looked = (ObjectKey, Duration, Result<Option<Duration>, Error>);
+type Reconciled = (ObjectKey, Duration, Result<Option<Duration>, Error>);
 
 impl Worker<'_> {
-    async fn run<F>(&self, stop: &CancellationToken, look: impl Fn(ObjectKey) -> F)
+    async fn run<F>(&self, stop: &CancellationToken, reconcile: impl Fn(ObjectKey) -> F)
     where
         F: Future<Output = Result<Option<Duration>, Error>> + Send + 'static,
     {
         // Those that are under way end with this future.
-        let mut under_way: JoinSet<Looked> = JoinSet::new();
+        let mut under_way: JoinSet<Reconciled> = JoinSet::new();
         loop {
             tokio::select! {
                 () = stop.cancelled() => break,
-                Some(looked) = under_way.join_next() => self.ended(looked),
+                Some(reconciled) = under_way.join_next() => self.ended(reconciled),
                 (key, waited) = self.queue.next(), if under_way.len() < CONCURRENCY => {
                     self.metrics.waited(self.kind, waited);
-                    let (begun, looks) = (Instant::now(), look(key.clone()));
+                    let (begun, reconciles) = (Instant::now(), reconcile(key.clone()));
                     under_way.spawn(async move {
-                        let result = looks.await;
+                        let result = reconciles.await;
                         (key, begun.elapsed(), result)
                     });
                 }
             }
         }
         let end = async {
-            while let Some(looked) = under_way.join_next().await {
-                self.ended(looked);
+            while let Some(reconciled) = under_way.join_next().await {
+                self.ended(reconciled);
             }
         };
         if tokio::time::timeout(END_TIME_MAX, end).await.is_err() {
@@ -330,16 +330,16 @@ impl Worker<'_> {
         }
     }
 
-    fn ended(&self, looked: Result<Looked, tokio::task::JoinError>) {
-        let (key, time, result) = match looked {
-            Ok(looked) => looked,
+    fn ended(&self, reconciled: Result<Reconciled, tokio::task::JoinError>) {
+        let (key, time, result) = match reconciled {
+            Ok(reconciled) => reconciled,
             // Which object it was is lost with it. To go on would be to leave that one alone for ever, without a word.
             Err(error) => match error.try_into_panic() {
                 Ok(panic) => std::panic::resume_unwind(panic),
                 Err(_) => return,
             },
         };
-        self.metrics.looked(self.kind, time, result.is_ok());
+        self.metrics.reconciled(self.kind, time, result.is_ok());
         let outcome = match result {
             Ok(Some(again)) => Outcome::Again(again),
             Ok(None) => Outcome::Gone,

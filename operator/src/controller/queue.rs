@@ -2,7 +2,7 @@
 //! looked at twice at the same time: what comes while it is looked at makes it come again.
 //!
 //! INVARIANT: of those whose time has come, the lane with the fewest looks under way is first. A group whose object store is away takes ten seconds
-//! for each of its Databases, and all others' tokens would expire behind them. Tested by `a_lane_whose_looks_hang_holds_up_no_other`.
+//! for each of its Databases, and all others' tokens would expire behind them. Tested by `a_lane_whose_reconciles_hang_blocks_no_other`.
 
 use std::collections::{BTreeMap, HashMap};
 use std::hash::Hash;
@@ -247,7 +247,7 @@ mod tests {
     }
 
     #[test]
-    fn what_comes_during_a_look_makes_it_come_again_and_not_twice_at_a_time() {
+    fn a_change_during_a_reconcile_requeues_without_running_concurrently() {
         let (mut queue, now) = inner();
         queue.add("a", None, now);
         assert!(queue.take(now).is_ok());
@@ -260,18 +260,18 @@ mod tests {
     }
 
     #[test]
-    fn a_lane_whose_looks_hang_holds_up_no_other() {
+    fn a_lane_whose_reconciles_hang_blocks_no_other() {
         let (mut queue, now) = (
             Queue::default().inner.into_inner().expect("no panic"),
             Instant::now(),
         );
-        let (troubled, healthy) = (Some(1000), Some(2000));
-        (0..100).for_each(|key| queue.add(key, troubled, now));
+        let (affected, healthy) = (Some(1000), Some(2000));
+        (0..100).for_each(|key| queue.add(key, affected, now));
         let taken = Vec::from_iter(std::iter::from_fn(|| Some(queue.take(now).ok()?.0)));
         assert_eq!(taken, Vec::from_iter(0..LANE_MAX));
         let later = now + SECOND;
         queue.add(500, None, now);
-        queue.add(500, troubled, now);
+        queue.add(500, affected, now);
         queue.add(500, healthy, later);
         assert_eq!((queue.take(now), queue.lanes.len()), (Err(Some(later)), 2));
         queue.done(&0, Outcome::Failed, later);

@@ -1,7 +1,7 @@
 //! A group's actions, one by one: each as the plan says, of the very object that was seen.
 
 use super::Error;
-use super::group::Look;
+use super::group::Reconciler;
 use super::nodes::{settled, wire_role};
 use super::objects::{by_us, only};
 use super::observe::is_to_go;
@@ -31,14 +31,14 @@ pub(super) enum Outcome {
     Refused(String),
 }
 
-impl Look<'_> {
+impl Reconciler<'_> {
     /// Carries out a plan, and tells of it. Returns what the API server refuses: the others do not wait for it.
     pub(super) async fn carry_out_all(&self, actions: &[Action]) -> Result<Vec<Refusal>, Error> {
         let (mut refusals, mut waits) = (Vec::new(), false);
         let (kept, key) = (&self.shared.kept.refusals, ObjectKey::of(&self.group.metadata));
         for action in actions {
             match self.carry_out(action).await {
-                Ok(Outcome::Done) => self.tell(action_notice(&self.observed, action)),
+                Ok(Outcome::Done) => self.publish(action_notice(&self.observed, action)),
                 Ok(Outcome::Nothing) => {}
                 Ok(Outcome::Refused(why)) => {
                     let action = action.clone();
@@ -110,7 +110,7 @@ impl Look<'_> {
                 let patch = json!({ "metadata": { "labels": labels } });
                 self.shared.writes.next()?;
                 let name = member.pod(&self.group.name_any());
-                gone_is_well(
+                ignore_if_gone(
                     self.api::<Pod>()
                         .patch(&name, &by_us(), &Patch::Merge(patch))
                         .await,
@@ -194,7 +194,7 @@ impl Look<'_> {
         });
         self.shared.writes.next()?;
         let api = self.api::<StatefulSet>();
-        gone_is_well(
+        ignore_if_gone(
             api.patch(&name, &PatchParams::default(), &Patch::Merge(patch))
                 .await,
         )
@@ -219,7 +219,7 @@ impl Look<'_> {
         let name = member.claim(&self.group.name_any());
         self.shared.writes.next()?;
         let api = self.api::<PersistentVolumeClaim>();
-        gone_is_well(
+        ignore_if_gone(
             api.patch(&name, &PatchParams::default(), &Patch::Merge(patch))
                 .await,
         )
@@ -232,7 +232,7 @@ impl Look<'_> {
         let name = member.claim(&self.group.name_any());
         self.shared.writes.next()?;
         let api = self.api::<PersistentVolumeClaim>();
-        gone_is_well(
+        ignore_if_gone(
             api.patch(&name, &PatchParams::default(), &Patch::Strategic(patch))
                 .await,
         )
@@ -268,7 +268,7 @@ impl Look<'_> {
             return Ok(Outcome::Nothing);
         };
         self.shared.writes.next()?;
-        gone_is_well(
+        ignore_if_gone(
             self.api::<PersistentVolumeClaim>()
                 .delete(&name, &only(&uid))
                 .await,
@@ -287,7 +287,7 @@ impl Look<'_> {
     async fn stop_recovery(&self, uid: &str) -> Result<Outcome, Error> {
         let name = names::recovery_pod(&self.group.name_any());
         self.shared.writes.next()?;
-        gone_is_well(self.api::<Pod>().delete(&name, &only(uid)).await)
+        ignore_if_gone(self.api::<Pod>().delete(&name, &only(uid)).await)
     }
 
     /// Only the pod that was seen. A refused eviction is a reason to wait, not an error.
@@ -296,7 +296,7 @@ impl Look<'_> {
         let pods = self.api::<Pod>();
         self.shared.writes.next()?;
         match how {
-            Restart::Delete => gone_is_well(pods.delete(&name, &only(uid)).await),
+            Restart::Delete => ignore_if_gone(pods.delete(&name, &only(uid)).await),
             // The server charges the budget before it looks at the uid, and keeps that for two minutes.
             Restart::Evict
                 if pods.get_opt(&name).await?.and_then(|pod| pod.uid()).as_deref() != Some(uid) =>
@@ -307,7 +307,7 @@ impl Look<'_> {
                 Err(kube::Error::Api(status)) if is_of_budgets(&status) => {
                     Ok(Outcome::Waits(status.message.clone()))
                 }
-                other => gone_is_well(other),
+                other => ignore_if_gone(other),
             },
         }
     }
@@ -334,7 +334,7 @@ pub(super) async fn evict(pods: &Api<Pod>, name: &str, uid: &str) -> kube::Resul
 }
 
 /// What was to be changed is not there any more, or is another one: the next look sees it.
-fn gone_is_well<T>(answer: kube::Result<T>) -> Result<Outcome, Error> {
+fn ignore_if_gone<T>(answer: kube::Result<T>) -> Result<Outcome, Error> {
     match answer {
         Err(kube::Error::Api(status)) if status.is_not_found() || status.is_conflict() => {
             Ok(Outcome::Nothing)

@@ -2,7 +2,7 @@
 
 use super::nodes::LIST_BYTES_MAX;
 use crate::cache::ObjectKey;
-use orion_api::admin::Database as Made;
+use orion_api::admin::Database as DatabaseInfo;
 use orion_api::client::{Client, Error};
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -18,15 +18,15 @@ const FAILED_FOR: Duration = Duration::from_secs(5);
 #[derive(Debug)]
 pub(super) struct Catalog {
     listed: Instant,
-    databases: Mutex<HashMap<String, Arc<Made>>>,
+    databases: Mutex<HashMap<String, Arc<DatabaseInfo>>>,
 }
 
 impl Catalog {
     async fn list(client: &Client, group: &str) -> Result<Catalog, Error> {
         let listed = Instant::now();
         let all = client.clone().taking(LIST_BYTES_MAX).all_databases(false).await?;
-        let of_group = all.into_iter().filter(|made| made.group.as_str() == group);
-        let by_name = of_group.map(|made| (made.name.to_string(), Arc::new(made)));
+        let of_group = all.into_iter().filter(|actual| actual.group.as_str() == group);
+        let by_name = of_group.map(|actual| (actual.name.to_string(), Arc::new(actual)));
         Ok(Catalog {
             listed,
             databases: Mutex::new(by_name.collect()),
@@ -34,21 +34,21 @@ impl Catalog {
     }
 
     /// One of them.
-    pub(super) fn get(&self, name: &str) -> Option<Arc<Made>> {
+    pub(super) fn get(&self, name: &str) -> Option<Arc<DatabaseInfo>> {
         let databases = self.databases.lock().unwrap_or_else(PoisonError::into_inner);
         databases.get(name).cloned()
     }
 
     /// All of them.
-    pub(super) fn all(&self) -> Vec<Arc<Made>> {
+    pub(super) fn all(&self) -> Vec<Arc<DatabaseInfo>> {
         let databases = self.databases.lock().unwrap_or_else(PoisonError::into_inner);
         databases.values().cloned().collect()
     }
 
     /// One that the group answered with since.
-    pub(super) fn note(&self, made: &Made) {
+    pub(super) fn note(&self, actual: &DatabaseInfo) {
         let mut databases = self.databases.lock().unwrap_or_else(PoisonError::into_inner);
-        databases.insert(made.name.to_string(), Arc::new(made.clone()));
+        databases.insert(actual.name.to_string(), Arc::new(actual.clone()));
     }
 
     /// One that is not what the list says any more.
@@ -66,7 +66,7 @@ struct Listed {
 }
 
 impl Listed {
-    async fn anew(&mut self, client: &Client, group: &str) -> Result<Arc<Catalog>, Error> {
+    async fn reload(&mut self, client: &Client, group: &str) -> Result<Arc<Catalog>, Error> {
         let listed = Catalog::list(client, group).await;
         self.failed = listed.is_err().then(Instant::now);
         Ok(Arc::clone(self.catalog.insert(Arc::new(listed?))))
@@ -96,7 +96,7 @@ impl Catalogs {
         let slot = self.slot(group);
         let mut slot = slot.lock().await;
         let before = slot.catalog.clone();
-        Ok((slot.anew(client, &group.name).await?, before))
+        Ok((slot.reload(client, &group.name).await?, before))
     }
 
     /// The last list, if it is not old; else it is listed, by one of those who ask.
@@ -115,7 +115,7 @@ impl Catalogs {
         if slot.failed.is_some_and(|failed| failed.elapsed() < FAILED_FOR) {
             return None;
         }
-        slot.anew(client, &group.name).await.ok()
+        slot.reload(client, &group.name).await.ok()
     }
 
     /// Removes one database from the last list, so that its next reconcile asks the group.

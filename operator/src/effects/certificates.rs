@@ -5,7 +5,7 @@
 
 use super::Error;
 use super::validity;
-use crate::plan::{Lives, PeersSeen, Roots, Shown, Span, Step};
+use crate::plan::{Lifetimes, PeersSeen, Roots, Shown, Span, Step};
 use aws_lc_rs::signature::{ECDSA_P256_SHA256_ASN1, UnparsedPublicKey};
 use rcgen::{
     BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
@@ -39,19 +39,19 @@ fn of_authority(group: &str) -> CertificateParams {
 }
 
 /// Good from a bit before `now`, for so many seconds.
-fn live(params: &mut CertificateParams, lives: &Lives, now: i64, seconds: i64) {
+fn live(params: &mut CertificateParams, lifetimes: &Lifetimes, now: i64, seconds: i64) {
     let second = |at: i64| {
         let at = Duration::from_secs(u64::try_from(at).unwrap_or(0));
         rcgen::date_time_ymd(1970, 1, 1) + at
     };
-    params.not_before = second(now - lives.early);
+    params.not_before = second(now - lifetimes.early);
     params.not_after = second(now + seconds);
 }
 
 /// A new authority: `ca.crt` and `ca.key`.
-pub(crate) fn authority(group: &str, lives: &Lives, now: i64) -> Result<Files, Error> {
+pub(crate) fn authority(group: &str, lifetimes: &Lifetimes, now: i64) -> Result<Files, Error> {
     let mut params = of_authority(group);
-    live(&mut params, lives, now, lives.authority);
+    live(&mut params, lifetimes, now, lifetimes.authority);
     let key = KeyPair::generate().map_err(failed)?;
     let certificate = params.self_signed(&key).map_err(failed)?;
     Ok(vec![
@@ -130,9 +130,9 @@ impl Authority {
         key.verify(what, signature).is_ok()
     }
 
-    fn sign(self, maker: &Maker<'_>, lives: &Lives, now: i64) -> Result<[String; 2], Error> {
+    fn sign(self, maker: &Maker<'_>, lifetimes: &Lifetimes, now: i64) -> Result<[String; 2], Error> {
         let mut leaf = CertificateParams::new(maker.names.clone()).map_err(failed)?;
-        live(&mut leaf, lives, now, lives.certificate);
+        live(&mut leaf, lifetimes, now, lifetimes.certificate);
         leaf.extended_key_usages = vec![
             ExtendedKeyUsagePurpose::ServerAuth,
             ExtendedKeyUsagePurpose::ClientAuth,
@@ -167,7 +167,7 @@ impl Peers {
     }
 
     /// What the plan is made from.
-    pub(crate) fn seen(&self, is_calm: bool) -> PeersSeen {
+    pub(crate) fn seen(&self, all_ready: bool) -> PeersSeen {
         let own = self.authority.as_ref();
         let is_own = |root: &&Root| own.is_some_and(|own| own.root.der == root.der);
         PeersSeen {
@@ -184,7 +184,7 @@ impl Peers {
                 span: shown.span,
                 is_of_authority: own.is_some_and(|own| own.signed(&shown.der)),
             }),
-            is_calm,
+            all_ready,
         }
     }
 
@@ -194,7 +194,7 @@ impl Peers {
         step: Step,
         before: Option<&Data>,
         maker: &Maker<'_>,
-        lives: &Lives,
+        lifetimes: &Lifetimes,
         now: i64,
     ) -> Result<Files, Error> {
         let authority = self
@@ -210,7 +210,7 @@ impl Peers {
             Step::Authority | Step::Sign => roots,
         };
         let [certificate, key] = match step {
-            Step::Begin | Step::Sign => authority.sign(maker, lives, now)?,
+            Step::Begin | Step::Sign => authority.sign(maker, lifetimes, now)?,
             Step::Authority | Step::Trust | Step::Forget => [certificate, key],
         };
         Ok(vec![
@@ -242,11 +242,11 @@ mod tests {
 
     #[test]
     fn what_is_made_is_read_back_with_its_life_and_its_maker() {
-        let (lives, now) = (Lives::default(), 1_800_000_000);
-        let own = data(&authority("main", &lives, now).expect("an authority"));
-        let other = data(&authority("main", &lives, now).expect("an authority"));
+        let (lifetimes, now) = (Lifetimes::default(), 1_800_000_000);
+        let own = data(&authority("main", &lifetimes, now).expect("an authority"));
+        let other = data(&authority("main", &lifetimes, now).expect("an authority"));
         let begun = Peers::of(&maker(), Some(&own), None)
-            .after(Step::Begin, None, &maker(), &lives, now)
+            .after(Step::Begin, None, &maker(), &lifetimes, now)
             .expect("signed");
         let begun = data(&begun);
         let seen = Peers::of(&maker(), Some(&own), Some(&begun)).seen(true);
@@ -266,10 +266,10 @@ mod tests {
                 },
                 is_of_authority: true,
             }),
-            is_calm: true,
+            all_ready: true,
         };
         assert_eq!(seen, wanted);
-        assert_eq!(plan_certificates(&seen, &lives, now), None);
+        assert_eq!(plan_certificates(&seen, &lifetimes, now), None);
         // Another authority of the same name is another one.
         let seen = Peers::of(&maker(), Some(&other), Some(&begun)).seen(true);
         assert_eq!(seen.roots.map(|roots| roots.has_authority), Some(false));
@@ -278,10 +278,11 @@ mod tests {
 
     #[test]
     fn what_does_not_belong_together_is_not_there() {
-        let (lives, now) = (Lives::default(), 1_800_000_000);
+        let (lifetimes, now) = (Lifetimes::default(), 1_800_000_000);
         let make = || {
-            let own = data(&authority("main", &lives, now).expect("an authority"));
-            let begun = Peers::of(&maker(), Some(&own), None).after(Step::Begin, None, &maker(), &lives, now);
+            let own = data(&authority("main", &lifetimes, now).expect("an authority"));
+            let begun =
+                Peers::of(&maker(), Some(&own), None).after(Step::Begin, None, &maker(), &lifetimes, now);
             (own, data(&begun.expect("signed")))
         };
         let ((own, begun), (other, theirs)) = (make(), make());
@@ -301,7 +302,7 @@ mod tests {
                 .authority,
             None
         );
-        let other_name = data(&authority("other", &lives, now).expect("an authority"));
+        let other_name = data(&authority("other", &lifetimes, now).expect("an authority"));
         let seen = Peers::of(&maker(), Some(&other_name), Some(&begun)).seen(true);
         assert_eq!(seen.authority, None);
         let mut cut = begun.clone();

@@ -19,7 +19,7 @@ const AGE_MAX: Duration = Duration::from_secs(1800);
 ///
 /// INVARIANT: nobody gets a token in the clear from a group that speaks HTTPS. Tested by `without_an_authority_nobody_is_asked`.
 #[derive(Clone, Debug)]
-pub(super) enum Speech {
+pub(super) enum Transport {
     /// In the clear.
     Http,
     /// By HTTPS: who signed their certificate, as PEM.
@@ -28,19 +28,19 @@ pub(super) enum Speech {
     Unknown,
 }
 
-impl Speech {
-    pub(super) fn https(pem: &[u8]) -> Speech {
+impl Transport {
+    pub(super) fn https(pem: &[u8]) -> Transport {
         match (std::str::from_utf8(pem), Trust::only(pem, PEER)) {
-            (Ok(text), Ok(trust)) => Speech::Https(text.to_owned(), trust),
-            _ => Speech::Unknown,
+            (Ok(text), Ok(trust)) => Transport::Https(text.to_owned(), trust),
+            _ => Transport::Unknown,
         }
     }
 
     /// Who signed their certificate.
     pub(super) fn authority(&self) -> Option<&str> {
         match self {
-            Speech::Https(pem, _) => Some(pem),
-            Speech::Http | Speech::Unknown => None,
+            Transport::Https(pem, _) => Some(pem),
+            Transport::Http | Transport::Unknown => None,
         }
     }
 }
@@ -53,8 +53,8 @@ pub(super) struct Authorities {
 
 impl Authorities {
     /// Whether it is another one than at the last look.
-    pub(super) fn changes(&self, group: &ObjectKey, speech: &Speech) -> bool {
-        let Some(now) = speech.authority() else {
+    pub(super) fn changes(&self, group: &ObjectKey, transport: &Transport) -> bool {
+        let Some(now) = transport.authority() else {
             return false;
         };
         let mut seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
@@ -91,15 +91,15 @@ impl Clients {
         &self,
         pod: &Pod,
         endpoint: &Endpoint,
-        (key, speech): (Option<&Key>, &Speech),
+        (key, transport): (Option<&Key>, &Transport),
     ) -> Result<Option<Client>, Error> {
         let Some(url) = endpoint(pod) else { return Ok(None) };
-        let (url, trust) = match speech {
-            Speech::Http => (url, Trust::default()),
-            Speech::Https(_, trust) => (url.replacen("http://", "https://", 1), trust.clone()),
-            Speech::Unknown => return Ok(None),
+        let (url, trust) = match transport {
+            Transport::Http => (url, Trust::default()),
+            Transport::Https(_, trust) => (url.replacen("http://", "https://", 1), trust.clone()),
+            Transport::Unknown => return Ok(None),
         };
-        let authority = speech.authority();
+        let authority = transport.authority();
         let uid = pod.uid().unwrap_or_default();
         let public = key.map(Key::public);
         let mut kept = self.kept.lock().unwrap_or_else(PoisonError::into_inner);
@@ -113,14 +113,14 @@ impl Clients {
         let token = key.map(|key| key.admin_token(unix_now()));
         let client = Client::trusting(&url, token.as_deref(), &trust)?;
         let client = client.within(REPLY).taking(REPLY_BYTES_MAX);
-        let fresh = Kept {
+        let created = Kept {
             url,
             key: public,
             authority: authority.map(str::to_owned),
             made: Instant::now(),
             client: client.clone(),
         };
-        kept.insert(uid, fresh);
+        kept.insert(uid, created);
         Ok(Some(client))
     }
 }
@@ -133,23 +133,25 @@ mod tests {
     #[test]
     fn another_authority_is_noticed_once() {
         let group = ObjectKey::new("default", "main");
-        let signed_by = |pem: &str| Speech::Https(pem.to_owned(), Trust::default());
+        let signed_by = |pem: &str| Transport::Https(pem.to_owned(), Trust::default());
         let authorities = Authorities::default();
-        let mut looks = ["a", "a", "b", "b"].map(signed_by).to_vec();
-        looks.insert(3, Speech::Unknown);
-        let changes = looks.iter().map(|speech| authorities.changes(&group, speech));
+        let mut reconciles = ["a", "a", "b", "b"].map(signed_by).to_vec();
+        reconciles.insert(3, Transport::Unknown);
+        let changes = reconciles
+            .iter()
+            .map(|transport| authorities.changes(&group, transport));
         assert_eq!(changes.collect::<Vec<_>>(), [false, false, true, false, false]);
     }
 
     #[test]
     fn without_an_authority_nobody_is_asked() {
         let endpoint: Endpoint = Arc::new(|_| Some("http://10.0.0.1:8091".into()));
-        let root = |speech: &Speech| {
-            let client = Clients::default().of(&Pod::default(), &endpoint, (None, speech));
+        let root = |transport: &Transport| {
+            let client = Clients::default().of(&Pod::default(), &endpoint, (None, transport));
             client.expect("no error").map(|client| client.root().to_owned())
         };
-        assert_eq!(root(&Speech::Http).as_deref(), Some("http://10.0.0.1:8091"));
-        assert_eq!(root(&Speech::https(b"nonsense")), None);
-        assert_eq!(root(&Speech::Unknown), None);
+        assert_eq!(root(&Transport::Http).as_deref(), Some("http://10.0.0.1:8091"));
+        assert_eq!(root(&Transport::https(b"nonsense")), None);
+        assert_eq!(root(&Transport::Unknown), None);
     }
 }

@@ -1,7 +1,7 @@
 //! One look at a database, and what comes of it.
 
 use super::catalogs::Catalog;
-use super::clients::Speech;
+use super::clients::Transport;
 use super::database_keys::OwnKeys;
 use super::home::{namespace_of, node_of, see_group};
 use super::keys::Key;
@@ -17,7 +17,7 @@ use crate::plan::{
 use crate::render::{DatabaseObjects, Home, TokenSecret, database_objects, service_name};
 use k8s_openapi::jiff::Timestamp;
 use kube::{Api, Resource, ResourceExt};
-use orion_api::admin::{Database as Made, DatabaseState};
+use orion_api::admin::{Database as DatabaseInfo, DatabaseState};
 use orion_api::client::Client;
 use orion_api::{Code, DatabaseName, Kind};
 use orion_crds::condition::Status;
@@ -49,34 +49,34 @@ const AGAIN_FAR: Duration = Duration::from_secs(60);
 
 /// Looks, plans, does what is planned, and writes the status. Returns when to look again at the latest.
 pub async fn reconcile_database(shared: &Shared, database: &Database) -> Result<Duration, Error> {
-    let looked = reconcile(shared, database).await;
-    if let Err(Error::Kube(_)) = looked {
+    let result = reconcile(shared, database).await;
+    if let Err(Error::Kube(_)) = result {
         let key = ObjectKey::of(&database.metadata);
         shared.kept.failing.note(key.to_string(), Instant::now());
     }
-    looked
+    result
 }
 
 async fn reconcile(shared: &Shared, database: &Database) -> Result<Duration, Error> {
     let api: Api<Database> =
         Api::namespaced(shared.client.clone(), &database.namespace().unwrap_or_default());
-    let mut look = Look::new(shared, database, None).await?;
-    let relocation = locate::follow(shared, &look.observed).await?;
-    if let Some((relocated, made)) = &relocation {
-        look = Look::new(shared, relocated, Some(made.clone())).await?;
+    let mut reconciler = Reconciler::new(shared, database, None).await?;
+    let relocation = locate::follow(shared, &reconciler.observed).await?;
+    if let Some((relocated, actual)) = &relocation {
+        reconciler = Reconciler::new(shared, relocated, Some(actual.clone())).await?;
     }
     for writes in 0.. {
-        if !look.inherit_keys().await? {
+        if !reconciler.inherit_keys().await? {
             break;
         }
         if writes == INHERIT_WRITES {
             // Another writer keeps changing the Secret. Nothing may be planned from keys that are not stored.
             return Ok(AGAIN_MOVING);
         }
-        look = Look::new(shared, look.database, look.made().cloned()).await?;
+        reconciler = Reconciler::new(shared, reconciler.database, reconciler.actual().cloned()).await?;
     }
-    look.see_placement().await?;
-    let mut plan = plan_database(&look.observed, &now());
+    reconciler.see_placement().await?;
+    let mut plan = plan_database(&reconciler.observed, &now());
     let actions = std::mem::take(&mut plan.actions);
     let is_busy = !actions.is_empty();
     let mut failure = None;
@@ -85,30 +85,30 @@ async fn reconcile(shared: &Shared, database: &Database) -> Result<Duration, Err
             status::finalize(&api, &shared.writes, database, false).await?;
             shared
                 .events
-                .tell(&database.object_ref(&()), retained_notice(&look.observed));
+                .publish(&database.object_ref(&()), retained_notice(&reconciler.observed));
             return Ok(Duration::from_secs(60));
         }
         let notice = database_action_notice(&action);
         let is_vital = matches!(action, DatabaseAction::Create(_) | DatabaseAction::Drop(..));
-        match look.carry_out(&api, action).await {
+        match reconciler.carry_out(&api, action).await {
             Err(Error::Node(error)) if is_vital => {
-                look.note_failure(&error);
+                reconciler.note_failure(&error);
                 failure = Some(Error::Node(error));
                 break;
             }
             done => done?,
         }
-        shared.events.tell(&database.object_ref(&()), notice);
+        shared.events.publish(&database.object_ref(&()), notice);
     }
     // What was found out on the way is said too: a status that stays as it is brings no other look.
-    look.observed.rotation = look.rotation();
-    look.observed.endpoint = look.endpoint();
-    let DatabasePlan { status, .. } = plan_database(&look.observed, &now());
+    reconciler.observed.rotation = reconciler.rotation();
+    reconciler.observed.endpoint = reconciler.endpoint();
+    let DatabasePlan { status, .. } = plan_database(&reconciler.observed, &now());
     let before = database.status.as_ref();
     if let Some(written) = status::write(&api, &shared.writes, database, before, &status).await? {
         let nothing = DatabaseStatus::default();
         let notices = database_notices(before.unwrap_or(&nothing), &status);
-        shared.events.tell(&database.object_ref(&()), notices);
+        shared.events.publish(&database.object_ref(&()), notices);
         shared.caches.wrote_database(written);
     }
     failure.map_or(Ok(()), Err)?;
@@ -116,50 +116,52 @@ async fn reconcile(shared: &Shared, database: &Database) -> Result<Duration, Err
         .conditions
         .first()
         .is_some_and(|ready| ready.status == Status::True);
-    let was_unanswered = look.node.is_some() && look.observed.made == Seen::Unknown;
+    let was_unanswered = reconciler.node.is_some() && reconciler.observed.actual == Seen::Unknown;
     // A person has to mend it first.
-    let is_not_loaded = status.phase == Some(Phase::Failed) && !is_loaded(&look.observed);
-    let is_in_the_way = |objects: &ObjectsSeen| !objects.foreign.is_empty() || objects.refused.is_some();
-    let was_refused = look.observed.refused.is_some()
+    let is_not_loaded = status.phase == Some(Phase::Failed) && !is_loaded(&reconciler.observed);
+    let has_conflict = |objects: &ObjectsSeen| !objects.foreign.is_empty() || objects.refused.is_some();
+    let was_refused = reconciler.observed.refused.is_some()
         || is_not_loaded
-        || look.observed.objects.as_ref().is_some_and(is_in_the_way);
+        || reconciler.observed.objects.as_ref().is_some_and(has_conflict);
     let again = match (is_ready, (is_busy && !was_refused) || was_unanswered) {
         (true, _) if status.phase == Some(Phase::Moving) => AGAIN_MOVING,
         (false, _) if status.phase == Some(Phase::Moving) => {
-            AGAIN_MOVING.max(patience(&status, AGAIN_WAITING))
+            AGAIN_MOVING.max(backoff(&status, AGAIN_WAITING))
         }
-        (true, _) if wants_move(look.database) => AGAIN_WAITING_MIN,
-        (true, _) if look.observed.refused.is_some() => AGAIN_WAITING,
-        (true, _) => look.again_ready(),
-        (false, true) if was_unanswered => Duration::from_millis(500).max(patience(&status, AGAIN_WAITING)),
+        (true, _) if wants_move(reconciler.database) => AGAIN_WAITING_MIN,
+        (true, _) if reconciler.observed.refused.is_some() => AGAIN_WAITING,
+        (true, _) => reconciler.again_ready(),
+        (false, true) if was_unanswered => Duration::from_millis(500).max(backoff(&status, AGAIN_WAITING)),
         (false, true) => Duration::from_millis(500),
         (false, false) if is_not_loaded && source::is_far(database) => AGAIN_FAR,
         // Its script had no turn.
-        (false, false) if is_not_loaded && look.observed.source == SourceSeen::Untried => AGAIN_WAITING,
+        (false, false) if is_not_loaded && reconciler.observed.source == SourceSeen::Untried => AGAIN_WAITING,
         // It may have tokens all the same.
-        (false, false) => AGAIN_WAITING_MIN.max(patience(&status, AGAIN_WAITING_MAX.min(look.again_ready()))),
+        (false, false) => {
+            AGAIN_WAITING_MIN.max(backoff(&status, AGAIN_WAITING_MAX.min(reconciler.again_ready())))
+        }
     };
-    let earlier = [look.waits, look.rotate().await?];
+    let earlier = [reconciler.waits, reconciler.rotate().await?];
     Ok(earlier.into_iter().flatten().fold(again, Duration::min))
 }
 
 /// A tenth of the time for which a database has not been ready, up to `most`: each look may cost requests to the object store, and thousands may
 /// wait for days.
-fn patience(status: &DatabaseStatus, most: Duration) -> Duration {
+fn backoff(status: &DatabaseStatus, most: Duration) -> Duration {
     let ready = status.conditions.first();
     let since = ready.and_then(|ready| ready.last_transition_time.parse::<Timestamp>().ok());
     let waited = since.and_then(|since| Duration::try_from(Timestamp::now().duration_since(since)).ok());
     most.min(waited.unwrap_or_default() / 10)
 }
 
-pub(super) struct Look<'a> {
+pub(super) struct Reconciler<'a> {
     pub(super) shared: &'a Shared,
     pub(super) database: &'a Database,
     pub(super) group: Option<Arc<ReplicationGroup>>,
     /// The group's.
     pub(super) key: Option<Key>,
     /// How the group's nodes are spoken with.
-    pub(super) speech: Speech,
+    pub(super) transport: Transport,
     pub(super) keys: Option<OwnKeys>,
     pub(super) node: Option<Client>,
     catalog: Option<Arc<Catalog>>,
@@ -168,9 +170,13 @@ pub(super) struct Look<'a> {
     waits: Option<Duration>,
 }
 
-impl<'a> Look<'a> {
+impl<'a> Reconciler<'a> {
     /// `known` is the database, if its group has just answered with it.
-    async fn new(shared: &'a Shared, database: &'a Database, known: Option<Made>) -> Result<Look<'a>, Error> {
+    async fn new(
+        shared: &'a Shared,
+        database: &'a Database,
+        known: Option<DatabaseInfo>,
+    ) -> Result<Reconciler<'a>, Error> {
         let group_key = home_of(database);
         let group = shared.caches.groups.get(&group_key);
         let own_namespace = namespace_of(shared, database, group.as_deref()).await?;
@@ -179,7 +185,7 @@ impl<'a> Look<'a> {
             Some(group) => see_group(group, database, own_namespace.as_ref()),
         };
         let is_let_in = seen != GroupSeen::Refuses;
-        let (mut key, mut speech, mut node, mut refused) = (None, Speech::Unknown, None, None);
+        let (mut key, mut transport, mut node, mut refused) = (None, Transport::Unknown, None, None);
         if let Some(group) = group.as_deref().filter(|_| is_let_in) {
             match secrets::key_of(shared, group).await {
                 Err(Error::Keys(why)) => {
@@ -187,8 +193,8 @@ impl<'a> Look<'a> {
                 }
                 found => {
                     key = found?;
-                    speech = secrets::speech(shared, group).await?;
-                    node = node_of(shared, &group_key, (key.as_ref(), &speech))?;
+                    transport = secrets::transport(shared, group).await?;
+                    node = node_of(shared, &group_key, (key.as_ref(), &transport))?;
                 }
             }
         }
@@ -200,19 +206,19 @@ impl<'a> Look<'a> {
             // It may have gone while this waited.
             shared.kept.catalogs.forget(&group_key);
         }
-        let mut look = Look {
+        let mut reconciler = Reconciler {
             shared,
             database,
             group,
             key,
-            speech,
+            transport,
             keys: None,
             node,
             catalog,
             observed: DatabaseObserved {
                 database: database.clone(),
                 group: seen,
-                made: Seen::Unknown,
+                actual: Seen::Unknown,
                 objects: Some(ObjectsSeen::default()),
                 source: SourceSeen::Untried,
                 token_keys: None,
@@ -225,49 +231,51 @@ impl<'a> Look<'a> {
             },
             waits: None,
         };
-        look.observed.made = match known {
-            Some(made) => Seen::Known(Some(made)),
-            None => look.find().await,
+        reconciler.observed.actual = match known {
+            Some(actual) => Seen::Known(Some(actual)),
+            None => reconciler.find().await,
         };
-        look.observed.endpoint = look.endpoint();
-        look.observed.is_adopted = is_adopted(database, &look.observed.made, || look.rivals(&group_key));
-        look.keys = match look.see_keys().await {
+        reconciler.observed.endpoint = reconciler.endpoint();
+        reconciler.observed.is_adopted = is_adopted(database, &reconciler.observed.actual, || {
+            reconciler.rivals(&group_key)
+        });
+        reconciler.keys = match reconciler.see_keys().await {
             Err(Error::Keys(why)) => {
                 // Without its keys nothing may be written: no token would be one that counts.
-                look.observed.made = Seen::Unknown;
-                look.observed.refused = Some(format!("its Secret of keys is damaged: {why}"));
+                reconciler.observed.actual = Seen::Unknown;
+                reconciler.observed.refused = Some(format!("its Secret of keys is damaged: {why}"));
                 None
             }
             keys => keys?,
         };
-        look.observed.rotation = look.rotation();
-        let keys = look.keys.as_ref();
-        look.observed.token_keys = keys.and_then(|keys| keys.ring.token_keys());
+        reconciler.observed.rotation = reconciler.rotation();
+        let keys = reconciler.keys.as_ref();
+        reconciler.observed.token_keys = keys.and_then(|keys| keys.ring.token_keys());
         // Nobody can sign until another key takes the place of the lost one.
         let is_lost = keys.is_some_and(|keys| keys.ring.is_lost());
-        let are_right = look.objects_are_right();
+        let are_right = reconciler.objects_are_right();
         // Who has no Secret has no token that is still good, and waits for nobody.
-        let is_secret_missing = !are_right && look.is_secret_missing();
-        look.waits = (!are_right && !is_lost && !is_secret_missing)
-            .then(|| look.turn())
+        let is_secret_missing = !are_right && reconciler.is_secret_missing();
+        reconciler.waits = (!are_right && !is_lost && !is_secret_missing)
+            .then(|| reconciler.signing_delay())
             .flatten();
-        look.observed.objects = Some(ObjectsSeen {
+        reconciler.observed.objects = Some(ObjectsSeen {
             foreign: Vec::new(),
             refused: None,
             is_service_at_fault: false,
             are_right,
             is_secret_missing,
-            must_wait: is_lost || look.waits.is_some(),
+            must_wait: is_lost || reconciler.waits.is_some(),
             are_keys_lost: is_lost,
-            token_key: look.signer().map(Key::public),
+            token_key: reconciler.signer().map(Key::public),
         });
-        Ok(look)
+        Ok(reconciler)
     }
 
     /// The objects that may claim the same database: those of its group, and any that has recorded its id and
     /// is ahead of this one or behind it in following a move.
     fn rivals(&self, group: &ObjectKey) -> Vec<Arc<Database>> {
-        let id = recorded_id(self.database).or(self.made().map(|made| made.id));
+        let id = recorded_id(self.database).or(self.actual().map(|actual| actual.id));
         let id = id.map(|id| id.to_string());
         let has_id = |other: &Database| {
             id.is_some()
@@ -287,7 +295,7 @@ impl<'a> Look<'a> {
     }
 
     /// From the group's list, which may be old; what is not in it, or is to be adopted or dropped, is asked for itself.
-    async fn find(&self) -> Seen<Option<Made>> {
+    async fn find(&self) -> Seen<Option<DatabaseInfo>> {
         let is_going = self.database.metadata.deletion_timestamp.is_some();
         let status = self.database.status.as_ref();
         let is_new = status.is_none_or(|status| status.database_id.is_none());
@@ -304,17 +312,18 @@ impl<'a> Look<'a> {
         let may_move = wants_move(self.database)
             || status.is_some_and(|status| status.moving_to.is_some() || status.phase == Some(Phase::Moving));
         let known_epoch = status.and_then(|status| u64::try_from(status.epoch?).ok());
-        let is_current = |made: &&Arc<Made>| made.operation.is_none() && Some(made.epoch.0) >= known_epoch;
+        let is_current =
+            |actual: &&Arc<DatabaseInfo>| actual.operation.is_none() && Some(actual.epoch.0) >= known_epoch;
         match listed
             .as_ref()
             .filter(is_current)
             .filter(|_| !is_going && !is_new && !may_move)
         {
-            Some(made) => Seen::Known(Some(Made::clone(made))),
+            Some(actual) => Seen::Known(Some(DatabaseInfo::clone(actual))),
             None => {
                 let found = found(node, &name).await;
-                if let (Seen::Known(Some(made)), Some(_)) = (&found, listed) {
-                    self.note(made);
+                if let (Seen::Known(Some(actual)), Some(_)) = (&found, listed) {
+                    self.note(actual);
                 }
                 found
             }
@@ -322,8 +331,8 @@ impl<'a> Look<'a> {
     }
 
     /// What the group has of it.
-    pub(super) fn made(&self) -> Option<&Made> {
-        self.observed.made.known().and_then(Option::as_ref)
+    pub(super) fn actual(&self) -> Option<&DatabaseInfo> {
+        self.observed.actual.known().and_then(Option::as_ref)
     }
 
     /// What signs its tokens; None where nobody needs any.
@@ -332,7 +341,7 @@ impl<'a> Look<'a> {
     }
 
     /// How long it waits for its turn, where another key is to sign its tokens.
-    fn turn(&self) -> Option<Duration> {
+    fn signing_delay(&self) -> Option<Duration> {
         let before = self.database.status.as_ref()?.token_key_id.as_deref()?;
         let uid = self.database.metadata.uid.as_deref()?;
         let is_other = self.signer()?.public() != before;
@@ -343,7 +352,7 @@ impl<'a> Look<'a> {
         let namespace = self.database.namespace().unwrap_or_default();
         self.token_secrets().any(|(name, _)| {
             let key = ObjectKey::new(&namespace, &name);
-            matches!(self.shared.caches.look("Secret", &key), Owned::Missing)
+            matches!(self.shared.caches.lookup("Secret", &key), Owned::Missing)
         })
     }
 
@@ -368,8 +377,8 @@ impl<'a> Look<'a> {
         let lifetime = self.group.as_deref().and_then(token_lifetime);
         let longest = lifetime.map_or(AGAIN_READY, |lifetime| AGAIN_READY.min(lifetime / 4));
         let uid = self.database.metadata.uid.as_deref().unwrap_or_default();
-        let share = f64::from(blake3::hash(uid.as_bytes()).as_bytes()[0]) / 255.0;
-        longest.mul_f64(0.75 + share / 4.0)
+        let jitter = f64::from(blake3::hash(uid.as_bytes()).as_bytes()[0]) / 255.0;
+        longest.mul_f64(0.75 + jitter / 4.0)
     }
 
     async fn carry_out(&mut self, api: &Api<Database>, action: DatabaseAction) -> Result<(), Error> {
@@ -382,31 +391,31 @@ impl<'a> Look<'a> {
                 }
                 Ok(())
             }
-            (DatabaseAction::Create(wish), Some(node)) => {
+            (DatabaseAction::Create(request), Some(node)) => {
                 writes.next()?;
-                let answer = node.create_database(&wish).await;
+                let answer = node.create_database(&request).await;
                 self.take(answer).await
             }
             // INVARIANT: by id. An object would take the database that answers for its own, and may drop that. Tested by
             // `a_database_that_took_the_name_of_another_is_not_changed_for_it`.
-            (DatabaseAction::Change(name, change), Some(node)) if let Some(made) = self.made() => {
+            (DatabaseAction::Change(name, change), Some(node)) if let Some(actual) = self.actual() => {
                 writes.next()?;
-                let answer = node.change_database_by_id(&name, made.id, &change).await;
+                let answer = node.change_database_by_id(&name, actual.id, &change).await;
                 if answer.is_ok() {
                     note_limits(&mut self.observed.database, &change);
                 }
                 self.take(answer).await
             }
-            (DatabaseAction::Load(_), Some(node)) if let Some(made) = self.made() => {
+            (DatabaseAction::Load(_), Some(node)) if let Some(actual) = self.actual() => {
                 // That it ran is written down before anything else is tried.
-                self.observed.source = source::load(self.shared, self.database, node, made).await?;
+                self.observed.source = source::load(self.shared, self.database, node, actual).await?;
                 Ok(())
             }
             (DatabaseAction::Drop(name, id), Some(node)) => {
                 writes.next()?;
-                let made = node.drop_database_by_id(&name, id).await?;
-                self.note(&made);
-                self.observed.made = Seen::Known(Some(made));
+                let actual = node.drop_database_by_id(&name, id).await?;
+                self.note(&actual);
+                self.observed.actual = Seen::Known(Some(actual));
                 Ok(())
             }
             (DatabaseAction::StartMove(name, operation, request), _) => {
@@ -421,14 +430,14 @@ impl<'a> Look<'a> {
     }
 
     /// What a node made of a wish. What it refuses for good is said in the status.
-    async fn take(&mut self, answer: Result<Made, orion_api::client::Error>) -> Result<(), Error> {
+    async fn take(&mut self, answer: Result<DatabaseInfo, orion_api::client::Error>) -> Result<(), Error> {
         match answer {
-            Ok(made) => {
+            Ok(actual) => {
                 // From now on it is this object's, by its id.
                 let status = self.observed.database.status.get_or_insert_default();
-                status.database_id = Some(made.id.to_string());
-                self.note(&made);
-                self.observed.made = Seen::Known(Some(made));
+                status.database_id = Some(actual.id.to_string());
+                self.note(&actual);
+                self.observed.actual = Seen::Known(Some(actual));
                 match is_loaded(&self.observed) {
                     true => self.apply_objects().await,
                     false => Ok(()),
@@ -457,17 +466,17 @@ impl<'a> Look<'a> {
     /// A creation or a drop failed for now: nobody knows what the group has. In few words that stay the same, because each other status
     /// brings another look.
     fn note_failure(&mut self, error: &orion_api::client::Error) {
-        let said = error.code().map_or("nothing", |code| code.as_str());
-        self.observed.made = Seen::Unknown;
+        let answer_code = error.code().map_or("nothing", |code| code.as_str());
+        self.observed.actual = Seen::Unknown;
         self.observed.refused = Some(format!(
-            "the group answered {said}; it is asked again. It needs a leader and its object store: see the group's conditions"
+            "the group answered {answer_code}; it is asked again. It needs a leader and its object store: see the group's conditions"
         ));
     }
 
-    fn note(&self, made: &Made) {
+    fn note(&self, actual: &DatabaseInfo) {
         match &self.catalog {
-            Some(catalog) if made.state == DatabaseState::Released => catalog.forget(made.name.as_str()),
-            Some(catalog) => catalog.note(made),
+            Some(catalog) if actual.state == DatabaseState::Released => catalog.forget(actual.name.as_str()),
+            Some(catalog) => catalog.note(actual),
             None => {}
         }
     }
@@ -522,13 +531,13 @@ impl<'a> Look<'a> {
         let (group, own) = (&self.group.as_ref()?.metadata, &self.database.metadata);
         let is_own = |name: &&str| {
             let key = ObjectKey::new(own.namespace.as_deref().unwrap_or_default(), name);
-            matches!(self.shared.caches.look("Service", &key), Owned::There(entry) if entry.owner == own.uid)
+            matches!(self.shared.caches.lookup("Service", &key), Owned::There(entry) if entry.owner == own.uid)
         };
         Some(Home {
             group: group.name.as_deref()?,
             namespace: group.namespace.as_deref()?,
             domain: &self.shared.domain,
-            authority: self.speech.authority(),
+            authority: self.transport.authority(),
             own_service: service_name(self.database).filter(is_own),
         })
     }
@@ -541,7 +550,7 @@ impl<'a> Look<'a> {
 
     /// As they are to be, once the database is made.
     fn objects(&self) -> Option<DatabaseObjects> {
-        let made = self.made()?;
+        let actual = self.actual()?;
         // Nobody can sign, or two would write into one Secret: what there is stays as it is.
         let is_lost = self.keys.as_ref().is_some_and(|keys| keys.ring.is_lost());
         if is_lost || shared_secret(self.database).is_some() {
@@ -550,7 +559,7 @@ impl<'a> Look<'a> {
         let group = self.group.as_ref()?;
         let tokens: Vec<(String, String)> = self
             .token_secrets()
-            .map(|(secret, access)| (secret, self.token(group, made, access)))
+            .map(|(secret, access)| (secret, self.token(group, actual, access)))
             .collect();
         let secrets: Vec<TokenSecret<'_>> = tokens
             .iter()
@@ -559,12 +568,12 @@ impl<'a> Look<'a> {
         Some(database_objects(
             self.database,
             self.home()?,
-            made.name.as_str(),
+            actual.name.as_str(),
             &secrets,
         ))
     }
 
-    fn token(&self, group: &ReplicationGroup, made: &Made, access: Access) -> String {
+    fn token(&self, group: &ReplicationGroup, actual: &DatabaseInfo, access: Access) -> String {
         let Some(key) = self.signer() else {
             return String::new();
         };
@@ -575,23 +584,23 @@ impl<'a> Look<'a> {
             (unix_now() / half + 2).saturating_mul(half)
         });
         let access = if access == Access::ReadWrite { "rw" } else { "ro" };
-        key.database_token(&made.id.to_string(), access, expires)
+        key.database_token(&actual.id.to_string(), access, expires)
     }
 }
 
 /// LIMIT: ten minutes at least. Each half of it costs a write for each Secret, and a kubelet takes a minute or two to show that to a pod.
 fn token_lifetime(group: &ReplicationGroup) -> Option<Duration> {
-    let wished = group.spec.auth.token_lifetime.as_ref()?.std()?;
-    Some(wished.max(Duration::from_secs(600)))
+    let desired = group.spec.auth.token_lifetime.as_ref()?.std()?;
+    Some(desired.max(Duration::from_secs(600)))
 }
 
 /// What a node says about the database with this name.
-pub(super) async fn found(node: &Client, name: &str) -> Seen<Option<Made>> {
+pub(super) async fn found(node: &Client, name: &str) -> Seen<Option<DatabaseInfo>> {
     let Ok(name) = name.parse::<DatabaseName>() else {
         return Seen::Known(None);
     };
     match node.get_database(&name).await {
-        Ok(made) => Seen::Known(Some(made)),
+        Ok(actual) => Seen::Known(Some(actual)),
         Err(error) if error.kind() == Kind::NotFound => Seen::Known(None),
         Err(error) => {
             tracing::info!(%error, %name, "a database could not be asked for");
@@ -618,12 +627,12 @@ mod tests {
     }
 
     #[test]
-    fn who_has_waited_long_is_looked_at_less_often() {
+    fn a_long_wait_makes_reconciles_less_frequent() {
         let seconds = |waited: u64| {
             let since = Timestamp::now() - Duration::from_secs(waited);
             let ready = json!({"type": "Ready", "status": "False", "reason": "Refused", "message": "", "lastTransitionTime": since.to_string()});
             let status = serde_json::from_value(json!({"conditions": [ready]})).expect("a status");
-            patience(&status, AGAIN_WAITING_MAX).as_secs()
+            backoff(&status, AGAIN_WAITING_MAX).as_secs()
         };
         assert_eq!([0, 300, 86_400].map(seconds), [0, 30, 120]);
     }

@@ -7,11 +7,11 @@
 //! A Database that has moved gets a key of its own in the same way, because the private key of its former
 //! group does not move with it.
 
-use super::database::Look;
+use super::database::Reconciler;
 use super::key_ring::KeyRing;
 use super::nodes::Nodes;
 use super::objects::Objects;
-use super::rotation::{serves, times, unaware, wish};
+use super::rotation::{rotation_request, serves, times, unaware};
 use super::{Error, observe, secrets, unix_now};
 use crate::cache::ObjectKey;
 use crate::metrics::Kind;
@@ -21,7 +21,7 @@ use crate::plan::{
 };
 use crate::render::database_keys_secret;
 use kube::{Resource, ResourceExt};
-use orion_api::admin::{Database as Made, DatabaseState, TOKEN_KEYS_FORMAT, TokenKeys};
+use orion_api::admin::{Database as DatabaseInfo, DatabaseState, TOKEN_KEYS_FORMAT, TokenKeys};
 use orion_crds::ReplicationGroup;
 use orion_crds::group::AuthMode;
 use std::collections::BTreeMap;
@@ -65,7 +65,7 @@ fn knows_keys(group: &ReplicationGroup) -> bool {
     level.is_some_and(|level| level >= TOKEN_KEYS_FORMAT)
 }
 
-impl Look<'_> {
+impl Reconciler<'_> {
     /// None where nobody needs a token, or there is no key yet.
     pub(super) async fn see_keys(&self) -> Result<Option<OwnKeys>, Error> {
         let (Some(group), Some(key)) = (&self.group, &self.key) else {
@@ -79,12 +79,12 @@ impl Look<'_> {
             secret => (secret, None),
         };
         let data = secret.as_ref().map(|secret| &secret.data);
-        let believed = self
-            .made()
-            .map_or_else(TokenKeys::default, |made| made.token_keys.clone());
+        let trusted = self
+            .actual()
+            .map_or_else(TokenKeys::default, |actual| actual.token_keys.clone());
         let status = self.database.status.as_ref();
         let signed = status.and_then(|status| status.token_key_id.as_deref());
-        let ring = KeyRing::of_database(data, key, &believed, signed)?;
+        let ring = KeyRing::of_database(data, key, &trusted, signed)?;
         let seen = self.keys_seen(group, &ring).await;
         let begins = seen.is_asked || seen.is_lost;
         let mut times = times(group);
@@ -113,7 +113,7 @@ impl Look<'_> {
             }),
             None => None,
         };
-        let asked = wish(self.database);
+        let asked = rotation_request(self.database);
         KeysSeen {
             since: ring.since,
             next,
@@ -127,15 +127,15 @@ impl Look<'_> {
     /// Members that do not say that they believe a key of this database.
     async fn unaware(&self, group: &ReplicationGroup, key: &str) -> Behind {
         let found = observe::members(self.shared, group);
-        let said = match (group.name_any().parse(), self.made()) {
-            (Ok(name), Some(made)) => {
-                let access = (self.key.as_ref(), &self.speech);
+        let reported = match (group.name_any().parse(), self.actual()) {
+            (Ok(name), Some(actual)) => {
+                let access = (self.key.as_ref(), &self.transport);
                 let nodes = Nodes::new(name, &found.pods, self.shared, access);
-                nodes.keys_of(&made.name).await
+                nodes.keys_of(&actual.name).await
             }
             _ => BTreeMap::new(),
         };
-        unaware(key, &found.members, &said)
+        unaware(key, &found.members, &reported)
     }
 
     /// What is said of the wish for other tokens.
@@ -146,7 +146,7 @@ impl Look<'_> {
             (_, Some(keys)) => match &keys.foreign {
                 Some(name) => Rotation::NameTaken(name.clone()),
                 None => match keys.seen.rotation(&keys.times) {
-                    Rotation::Done if !self.are_believed(&keys.ring) => {
+                    Rotation::Done if !self.are_trusted(&keys.ring) => {
                         Rotation::UnderWay("its group has yet to give up the key of before".to_owned())
                     }
                     rotation => rotation,
@@ -157,9 +157,9 @@ impl Look<'_> {
     }
 
     /// Whether the group has these keys of the database and no others, as far as it has said.
-    fn are_believed(&self, ring: &KeyRing) -> bool {
-        let both = ring.token_keys().zip(self.made());
-        both.is_none_or(|(wished, made)| wished == made.token_keys)
+    fn are_trusted(&self, ring: &KeyRing) -> bool {
+        let both = ring.token_keys().zip(self.actual());
+        both.is_none_or(|(desired, actual)| desired == actual.token_keys)
     }
 
     /// After a move, stores the former group's public keys in the Database's Secret of keys, together with a
@@ -169,8 +169,10 @@ impl Look<'_> {
     pub(super) async fn inherit_keys(&mut self) -> Result<bool, Error> {
         let status = self.database.status.as_ref();
         let known_epoch = status.and_then(|status| u64::try_from(status.epoch?).ok());
-        let arrived = self.own().filter(|made| made.epoch.0 > known_epoch.unwrap_or(1));
-        let Some(trusted) = arrived.map(|made| made.token_keys.clone()) else {
+        let arrived = self
+            .own()
+            .filter(|actual| actual.epoch.0 > known_epoch.unwrap_or(1));
+        let Some(trusted) = arrived.map(|actual| actual.token_keys.clone()) else {
             return Ok(false);
         };
         let Some(keys) = self.keys.as_mut().filter(|keys| keys.foreign.is_none()) else {
@@ -188,24 +190,24 @@ impl Look<'_> {
         if is_lost {
             self.shared.metrics.acts(Kind::Database, KeyStep::Replace.name());
             keys.ring
-                .take(KeyStep::Replace, wish(self.database), unix_now())?;
+                .take(KeyStep::Replace, rotation_request(self.database), unix_now())?;
         }
         let wanted = database_keys_secret(self.database, &keys.ring.to_data());
         if writer.replace(&wanted, version).await? && is_lost {
             self.shared
                 .events
-                .tell(&self.database.object_ref(&()), [moved_key_notice()]);
+                .publish(&self.database.object_ref(&()), [moved_key_notice()]);
         }
         Ok(true)
     }
 
     /// The database, if the object's status records it and the object is not being deleted.
-    fn own(&self) -> Option<&Made> {
-        let is_own = |made: &&Made| {
-            recorded_id(self.database) == Some(made.id)
-                && !matches!(made.state, DatabaseState::Dropped | DatabaseState::Released)
+    fn own(&self) -> Option<&DatabaseInfo> {
+        let is_own = |actual: &&DatabaseInfo| {
+            recorded_id(self.database) == Some(actual.id)
+                && !matches!(actual.state, DatabaseState::Dropped | DatabaseState::Released)
         };
-        self.made()
+        self.actual()
             .filter(is_own)
             .filter(|_| self.database.metadata.deletion_timestamp.is_none())
     }
@@ -233,12 +235,12 @@ impl Look<'_> {
         };
         tracing::info!(database = self.database.name_any(), ?step, "keys of tokens");
         self.shared.metrics.acts(Kind::Database, step.name());
-        keys.ring.take(step, wish(self.database), now)?;
+        keys.ring.take(step, rotation_request(self.database), now)?;
         let wanted = database_keys_secret(self.database, &keys.ring.to_data());
         // Somebody may be first: the next look sees what he wrote.
         if writer.replace(&wanted, version).await? {
             let database = self.database.object_ref(&());
-            self.shared.events.tell(&database, key_notice(step));
+            self.shared.events.publish(&database, key_notice(step));
         }
         Ok(Some(AGAIN))
     }

@@ -1,23 +1,23 @@
 //! The moves that a Database's own spec asks for: a changed `groupRef`, or `placement: Enforce`.
 
 use super::Error;
-use super::database::Look;
+use super::database::Reconciler;
 use super::moves::{Move, operations, see_target};
 use crate::plan::{Seen, group_of, started_notice, wants_move};
 use kube::{Resource, ResourceExt};
 use orion_api::DatabaseName;
 use orion_api::admin::{OperationId, OperationStatus, StartMove};
 
-impl Look<'_> {
+impl Reconciler<'_> {
     /// Observes the target and the records of moves, but only while a move is wanted or running.
     pub(super) async fn see_placement(&mut self) -> Result<(), Error> {
         let is_relevant = |operation: Option<OperationId>| operation.is_some() || wants_move(self.database);
-        let made = self.made().filter(|made| is_relevant(made.operation));
-        let Some((made, node)) = made.zip(self.node.as_ref()) else {
+        let actual = self.actual().filter(|actual| is_relevant(actual.operation));
+        let Some((actual, node)) = actual.zip(self.node.as_ref()) else {
             return Ok(());
         };
         let namespace = self.database.namespace().unwrap_or_default();
-        self.observed.placement.operations = operations(node, &made.name).await;
+        self.observed.placement.operations = operations(node, &actual.name).await;
         self.observed.placement.target =
             see_target(self.shared, &group_of(self.database), &namespace).await?;
         Ok(())
@@ -42,9 +42,9 @@ impl Look<'_> {
             Ok(record) => {
                 shared
                     .events
-                    .tell(&self.database.object_ref(&()), [started_notice(&record)]);
-                if let Seen::Known(Some(made)) = &mut self.observed.made {
-                    made.operation = (record.status == OperationStatus::Running).then_some(record.id);
+                    .publish(&self.database.object_ref(&()), [started_notice(&record)]);
+                if let Seen::Known(Some(actual)) = &mut self.observed.actual {
+                    actual.operation = (record.status == OperationStatus::Running).then_some(record.id);
                 }
                 self.observed.placement.operations = Seen::Known(vec![record]);
             }

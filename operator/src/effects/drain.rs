@@ -1,7 +1,7 @@
 //! Observes a group's drain, and carries out its plan: sends the placement settings and starts the moves.
 
 use super::catalogs::Catalog;
-use super::group::Look;
+use super::group::Reconciler;
 use super::moves::{Move, operations, see_target};
 use super::{Error, Shared, now};
 use crate::cache::ObjectKey;
@@ -55,7 +55,7 @@ impl Refusals {
 
     /// Replaces what is known about moves of this database to this target.
     fn note(&self, group: ObjectKey, departure: &Departure, obstacle: Option<Obstacle>) {
-        let (mut all, id) = (self.lock(), departure.made.id);
+        let (mut all, id) = (self.lock(), departure.actual.id);
         let refusals = all.entry(group).or_default();
         refusals.retain(|(_, refusal)| {
             refusal.target != departure.target || refusal.database.is_some_and(|other| other != id)
@@ -127,21 +127,21 @@ fn residents(shared: &Shared, group: &ObjectKey, catalog: &Catalog) -> Vec<Resid
             && database.spec.deletion_policy == DeletionPolicy::Delete;
         objects.extend(recorded_id(database).map(|id| (id, (key.namespace.clone(), is_being_dropped))));
     });
-    let residents = catalog.all().into_iter().map(|made| {
-        let object = objects.remove(&made.id);
+    let residents = catalog.all().into_iter().map(|actual| {
+        let object = objects.remove(&actual.id);
         let (namespace, is_being_dropped) = object.unwrap_or_else(|| (group.namespace.clone(), false));
         Resident {
-            made,
+            actual,
             namespace,
             is_being_dropped,
         }
     });
     let mut residents: Vec<Resident> = residents.collect();
-    residents.sort_by(|one, other| one.made.name.cmp(&other.made.name));
+    residents.sort_by(|one, other| one.actual.name.cmp(&other.actual.name));
     residents
 }
 
-impl Look<'_> {
+impl Reconciler<'_> {
     /// Returns when the drain needs the next reconcile, if it needs one.
     pub(super) async fn carry_out_drain(&self, plan: &DrainPlan) -> Result<Option<Duration>, Error> {
         let leader = self.leader.as_ref().filter(|_| self.may_write());
@@ -180,27 +180,27 @@ impl Look<'_> {
     async fn start(
         &self,
         source: &Client,
-        Departure { made, target }: &Departure,
+        Departure { actual, target }: &Departure,
     ) -> Result<Result<(), Obstacle>, Error> {
         let Ok(target_name) = target.name.parse() else {
             let message = format!("{} is not a name of a group", target.name);
             return Ok(Err(Obstacle::lasting(reason::GROUP_MISSING, message)));
         };
-        let Seen::Known(records) = operations(source, &made.name).await else {
-            return Ok(Err(Obstacle::unanswered(made.group.as_str())));
+        let Seen::Known(records) = operations(source, &actual.name).await else {
+            return Ok(Err(Obstacle::unanswered(actual.group.as_str())));
         };
         let request = format!("drain {}", target.name);
-        let operation = match next_attempt(&request, made, &records, AfterCancel::Retry, &now()) {
+        let operation = match next_attempt(&request, actual, &records, AfterCancel::Retry, &now()) {
             Ok(operation) => operation,
             Err(obstacle) => return Ok(Err(obstacle)),
         };
         let the_move = Move {
             shared: self.shared,
-            name: &made.name,
+            name: &actual.name,
             operation,
         };
         let request = StartMove {
-            database_id: Some(made.id),
+            database_id: Some(actual.id),
             ..StartMove::to(target_name)
         };
         self.shared.metrics.acts(Kind::Group, "StartMove");
@@ -208,7 +208,7 @@ impl Look<'_> {
         Ok(started.map(|record| {
             self.shared
                 .events
-                .tell(&self.group.object_ref(&()), [started_notice(&record)]);
+                .publish(&self.group.object_ref(&()), [started_notice(&record)]);
         }))
     }
 }

@@ -42,13 +42,13 @@ impl Events {
             client,
             // The server takes 128 characters.
             instance: instance.chars().take(128).collect(),
-            told: HashMap::new(),
+            published: HashMap::new(),
         };
         (Events { sender }, teller.run(waiting))
     }
 
     /// Tells people.
-    pub(crate) fn tell(&self, object: &ObjectReference, notices: impl IntoIterator<Item = Notice>) {
+    pub(crate) fn publish(&self, object: &ObjectReference, notices: impl IntoIterator<Item = Notice>) {
         for notice in notices {
             if self.sender.try_send((object.clone(), notice)).is_err() {
                 tracing::debug!("too many Events: one is left out");
@@ -70,33 +70,34 @@ type Key = (Option<String>, String, String);
 struct Teller {
     client: Client,
     instance: String,
-    told: HashMap<Key, Told>,
+    published: HashMap<Key, Told>,
 }
 
 impl Teller {
     async fn run(mut self, mut waiting: mpsc::Receiver<(ObjectReference, Notice)>) {
         while let Some((object, notice)) = waiting.recv().await {
-            if let Err(error) = self.tell(&object, &notice).await {
+            if let Err(error) = self.publish(&object, &notice).await {
                 tracing::info!(%error, reason = notice.reason, "an Event could not be written");
             }
         }
     }
 
-    async fn tell(&mut self, object: &ObjectReference, notice: &Notice) -> kube::Result<()> {
-        self.told.retain(|_, told| told.last.elapsed() < SERIES);
+    async fn publish(&mut self, object: &ObjectReference, notice: &Notice) -> kube::Result<()> {
+        self.published
+            .retain(|_, published| published.last.elapsed() < SERIES);
         let events: Api<Event> = Api::namespaced(
             self.client.clone(),
             object.namespace.as_deref().unwrap_or("default"),
         );
         let key = (object.uid.clone(), notice.reason.clone(), notice.note.clone());
-        if let Some(told) = self.told.get_mut(&key) {
-            if told.last.elapsed() < SAME {
+        if let Some(published) = self.published.get_mut(&key) {
+            if published.last.elapsed() < SAME {
                 return Ok(());
             }
-            (told.count, told.last) = (told.count + 1, Instant::now());
-            let series = json!({ "series": { "count": told.count, "lastObservedTime": now() } });
+            (published.count, published.last) = (published.count + 1, Instant::now());
+            let series = json!({ "series": { "count": published.count, "lastObservedTime": now() } });
             match events
-                .patch(&told.name, &PatchParams::default(), &Patch::Merge(series))
+                .patch(&published.name, &PatchParams::default(), &Patch::Merge(series))
                 .await
             {
                 // The server has forgotten it.
@@ -112,12 +113,12 @@ impl Teller {
         let event = self.event(&name, object, notice);
         let event: Event = serde_json::from_value(event).map_err(kube::Error::SerdeError)?;
         events.create(&PostParams::default(), &event).await?;
-        let told = Told {
+        let published = Told {
             name,
             count: 1,
             last: Instant::now(),
         };
-        self.told.insert(key, told);
+        self.published.insert(key, published);
         Ok(())
     }
 

@@ -47,13 +47,16 @@ pub(super) async fn last_departure(
         }
     };
     let mut times = shared.kept.departures.lock().remove(&key).unwrap_or_default();
-    let released = || all.iter().filter(|made| made.state == DatabaseState::Released);
+    let released = || {
+        all.iter()
+            .filter(|actual| actual.state == DatabaseState::Released)
+    };
     let unknown: Vec<_> = released()
-        .filter(|made| !times.contains_key(&made.id))
+        .filter(|actual| !times.contains_key(&actual.id))
         .take(ASKED_MAX)
         .collect();
-    for made in unknown {
-        let Seen::Known(records) = operations(leader, &made.name).await else {
+    for actual in unknown {
+        let Seen::Known(records) = operations(leader, &actual.name).await else {
             break;
         };
         let is_departure = |record: &&Operation| {
@@ -64,9 +67,12 @@ pub(super) async fn last_departure(
             .filter(is_departure)
             .map(|record| record.updated_at_ms)
             .max();
-        times.insert(made.id, ended.and_then(|ended| i64::try_from(ended / 1000).ok()));
+        times.insert(
+            actual.id,
+            ended.and_then(|ended| i64::try_from(ended / 1000).ok()),
+        );
     }
-    let last = match released().all(|made| times.contains_key(&made.id)) {
+    let last = match released().all(|actual| times.contains_key(&actual.id)) {
         true => Seen::Known(times.values().flatten().max().copied()),
         false => Seen::Unknown,
     };

@@ -1,11 +1,11 @@
 //! One look at a group, and what comes of it.
 
 use super::catalogs::Catalog;
-use super::clients::Speech;
+use super::clients::Transport;
+use super::health_poll::HealthSnapshot;
 use super::key_ring::KeyRing;
-use super::nodes::{Nodes, Said};
+use super::nodes::{NodeReports, Nodes};
 use super::objects::{Ensured, Objects, title};
-use super::pulse::Pulse;
 use super::{Error, Shared, drain, forwarding, home, machines, now, observe, rotation, secrets, status};
 use crate::cache::{NamespaceSeen, ObjectKey, Target, key_of_group};
 use crate::names::{self, MemberName};
@@ -17,7 +17,7 @@ use crate::render::{Context, TEMPLATE_REVISION, group_objects};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use kube::api::DeleteParams;
 use kube::{Api, Resource, ResourceExt};
-use orion_api::admin::Database as Made;
+use orion_api::admin::Database as DatabaseInfo;
 use orion_api::client::Client;
 use orion_crds::ReplicationGroup;
 use orion_crds::condition::Status;
@@ -44,12 +44,12 @@ pub async fn reconcile_group(shared: &Shared, group: &ReplicationGroup) -> Resul
         shared.caches.wrote_group(written);
     }
     let key = ObjectKey::of(&group.metadata);
-    let mut look = Look::new(shared, group).await?;
-    let mut plan = look.plan()?;
-    if look.may_write() && !plan.may_go {
-        look.apply_objects(&plan).await?;
+    let mut reconciler = Reconciler::new(shared, group).await?;
+    let mut plan = reconciler.plan()?;
+    if reconciler.may_write() && !plan.may_go {
+        reconciler.apply_objects(&plan).await?;
         // What is in the way is known now.
-        plan = look.plan()?;
+        plan = reconciler.plan()?;
     }
     let before = group.status.as_ref();
     let counted = before.and_then(|before| before.databases.clone());
@@ -67,23 +67,23 @@ pub async fn reconcile_group(shared: &Shared, group: &ReplicationGroup) -> Resul
     }
     if let Some(written) = written {
         let nothing = ReplicationGroupStatus::default();
-        look.tell(group_notices(before.unwrap_or(&nothing), &plan.status));
+        reconciler.publish(group_notices(before.unwrap_or(&nothing), &plan.status));
         shared.caches.wrote_group(written);
     }
-    look.wake_databases(&plan);
-    if look.observed.is_held {
+    reconciler.wake_databases(&plan);
+    if reconciler.observed.is_held {
         return Ok(AGAIN_REFUSED);
     }
-    let refusals = look.carry_out_all(&plan.actions).await?;
+    let refusals = reconciler.carry_out_all(&plan.actions).await?;
     shared.kept.refusals.keep(key.clone(), refusals);
-    let rotates = look.rotate().await?;
-    let drains = look.carry_out_drain(&plan.drain).await?;
+    let rotates = reconciler.rotate().await?;
+    let drains = reconciler.carry_out_drain(&plan.drain).await?;
     let ready = plan.status.conditions.first();
     let is_ready = ready.is_some_and(|ready| ready.status == Status::True);
     let is_only_refused =
         ready.is_some_and(|ready| [reason::REFUSED, reason::NAME_TAKEN].contains(&ready.reason.as_str()));
     let again = match (plan.actions.is_empty(), is_ready) {
-        (false, _) if look.has_only_refused(&plan) => AGAIN_REFUSED,
+        (false, _) if reconciler.has_only_refused(&plan) => AGAIN_REFUSED,
         (false, _) if shared.kept.refusals.waits(&key) => AGAIN_BUDGET,
         (false, _) => Duration::from_millis(500),
         (true, _) if let Some(again) = drains => again,
@@ -93,16 +93,16 @@ pub async fn reconcile_group(shared: &Shared, group: &ReplicationGroup) -> Resul
         (true, false) => Duration::from_secs(2),
         (true, true) => again_ready(shared.caches.groups.count(), shared.caches.databases.count()),
     };
-    if let Some(pulse) = look.pulse {
+    if let Some(snapshot) = reconciler.snapshot {
         shared
             .kept
-            .pulses
-            .watch(key, pulse, again, Arc::clone(&shared.wake));
+            .health_pollers
+            .watch(key, snapshot, again, Arc::clone(&shared.wake));
     }
     Ok(again)
 }
 
-/// When a ready group is looked at though neither its objects nor its [`Pulse`] changed: for sizes of databases and lag of members.
+/// When a ready group is looked at though neither its objects nor its [`HealthSnapshot`] changed: for sizes of databases and lag of members.
 ///
 /// LIMIT: a look costs CPU by the group and by the database. From 8 groups or 800 databases on looks get rarer, down to one in 40 s.
 fn again_ready(groups: usize, databases: usize) -> Duration {
@@ -115,7 +115,7 @@ const AGAIN_BUDGET: Duration = Duration::from_secs(2);
 /// A group that could write nothing for so long is said to its Databases too. An election is over before.
 const NO_QUORUM: SignedDuration = SignedDuration::from_secs(10);
 
-pub(super) struct Look<'a> {
+pub(super) struct Reconciler<'a> {
     pub(super) shared: &'a Shared,
     pub(super) group: &'a ReplicationGroup,
     image: String,
@@ -127,13 +127,13 @@ pub(super) struct Look<'a> {
     pub(super) observed: Observed,
     pub(super) leader: Option<Client>,
     /// Its nodes, and how they were.
-    pulse: Option<(Nodes, Pulse)>,
+    snapshot: Option<(Nodes, HealthSnapshot)>,
     /// How its nodes are spoken with.
-    speech: Speech,
+    transport: Transport,
 }
 
-impl<'a> Look<'a> {
-    async fn new(shared: &'a Shared, group: &'a ReplicationGroup) -> Result<Look<'a>, Error> {
+impl<'a> Reconciler<'a> {
+    async fn new(shared: &'a Shared, group: &'a ReplicationGroup) -> Result<Reconciler<'a>, Error> {
         let written = group.status.as_ref().and_then(|status| status.image.clone());
         let image = group
             .spec
@@ -142,8 +142,8 @@ impl<'a> Look<'a> {
             .or(written)
             .unwrap_or_else(|| shared.image.clone());
         let mut found = observe::members(shared, group);
-        machines::look(shared, &mut found.members).await;
-        let own = match secrets::of_group(shared, group, &image, is_calm(&found.members)).await {
+        machines::observe(shared, &mut found.members).await;
+        let own = match secrets::of_group(shared, group, &image, all_ready(&found.members)).await {
             Err(error) if error.of_secrets().is_some() => secrets::Own {
                 refused: error.of_secrets(),
                 ..secrets::Own::default()
@@ -155,27 +155,27 @@ impl<'a> Look<'a> {
         let namespace = group.namespace().unwrap_or_default();
         let keys = ring.as_ref().map(|(ring, _)| ring);
         let signs = keys.filter(|_| group.spec.auth.mode == AuthMode::Token);
-        let speech = secrets::speech(shared, group).await?;
-        let access = (signs.map(|ring| &ring.key), &speech);
+        let transport = secrets::transport(shared, group).await?;
+        let access = (signs.map(|ring| &ring.key), &transport);
         let name = group.name_any().parse().ok();
         let nodes = name.map(|name| Nodes::new(name, &found.pods, shared, access));
-        let said = match &nodes {
+        let reported = match &nodes {
             Some(nodes) => nodes.ask(group).await,
-            None => Said::nothing(),
+            None => NodeReports::nothing(),
         };
-        for (member, version) in &said.versions {
+        for (member, version) in &reported.versions {
             let seen = found.members.get_mut(member);
             if let Some(pod) = seen.and_then(|seen| seen.pod.as_mut()) {
                 pod.version = Some(version.clone());
             }
         }
         let has_secrets = refused.is_none();
-        let listed = match &said.leader {
+        let listed = match &reported.leader {
             Some(leader) => databases(shared, group, leader).await,
             None => None,
         };
         let (databases, catalog) = listed.unzip();
-        let drain = drain::observe(shared, group, said.placement.clone(), catalog.as_deref()).await?;
+        let drain = drain::observe(shared, group, reported.placement.clone(), catalog.as_deref()).await?;
         let (trusted, trusted_are) = secrets::trusted(shared, group).await?;
         let mut public_keys = keys.map_or_else(Vec::new, KeyRing::public);
         // Without its own key a group is not begun.
@@ -195,20 +195,20 @@ impl<'a> Look<'a> {
         let observed = Observed {
             is_held: !found.foreign.is_empty() || refused.is_some(),
             namespace_goes: home.is_none_or(|home| home.is_terminating),
-            keys: rotation::look(shared, group, keys, &found.members, &said),
+            keys: rotation::observe(shared, group, keys, &found.members, &reported),
             group: group.clone(),
             members: found.members,
-            membership: said.membership,
-            answers: said.troubles,
+            membership: reported.membership,
+            answers: reported.problems,
             credentials,
             certificates: secrets::certificates(shared, group).await,
             recovery: found.recovery,
             databases: databases.map_or(Seen::Unknown, Seen::Known),
             drain,
-            last_departure: match said
+            last_departure: match reported
                 .leader
                 .as_ref()
-                .filter(|_| is_deleting && said.placement.is_some())
+                .filter(|_| is_deleting && reported.placement.is_some())
             {
                 Some(leader) => forwarding::last_departure(shared, group, leader).await,
                 None => Seen::Known(None),
@@ -221,7 +221,7 @@ impl<'a> Look<'a> {
             refused,
             refusals: shared.kept.refusals.of(&ObjectKey::of(&group.metadata)),
         };
-        Ok(Look {
+        Ok(Reconciler {
             shared,
             group,
             image,
@@ -229,9 +229,9 @@ impl<'a> Look<'a> {
             public_keys,
             has_secrets,
             observed,
-            leader: said.leader,
-            pulse: nodes.map(|nodes| (nodes, said.pulse)),
-            speech,
+            leader: reported.leader,
+            snapshot: nodes.map(|nodes| (nodes, reported.snapshot)),
+            transport,
         })
     }
 
@@ -265,7 +265,7 @@ impl<'a> Look<'a> {
     /// there before. Others are woken by each change of the group.
     fn wake_databases(&self, plan: &Plan) {
         let key = ObjectKey::of(&self.group.metadata);
-        let is_other = self.shared.kept.authorities.changes(&key, &self.speech);
+        let is_other = self.shared.kept.authorities.changes(&key, &self.transport);
         let conditions = &plan.status.conditions;
         let quorum = conditions.iter().find(|it| it.type_ == condition::QUORUM_HEALTHY);
         let since = quorum
@@ -283,8 +283,8 @@ impl<'a> Look<'a> {
         }
     }
 
-    pub(super) fn tell(&self, notices: impl IntoIterator<Item = Notice>) {
-        self.shared.events.tell(&self.group.object_ref(&()), notices);
+    pub(super) fn publish(&self, notices: impl IntoIterator<Item = Notice>) {
+        self.shared.events.publish(&self.group.object_ref(&()), notices);
     }
 
     pub(super) fn may_write(&self) -> bool {
@@ -382,7 +382,7 @@ fn not_installed(object: &serde_json::Value, error: &Error) -> Option<String> {
 }
 
 /// Whether all nodes that run are ready.
-fn is_calm(members: &BTreeMap<MemberName, MemberSeen>) -> bool {
+fn all_ready(members: &BTreeMap<MemberName, MemberSeen>) -> bool {
     let mut pods = members.values().filter_map(|member| member.pod.as_ref());
     pods.all(|pod| pod.is_ready || !pod.is_running || pod.is_terminating)
 }
@@ -416,7 +416,7 @@ async fn referring(
 fn arriving(shared: &Shared, group: &ReplicationGroup, catalog: Option<&Catalog>) -> Vec<String> {
     let key = ObjectKey::of(&group.metadata);
     let held = catalog.iter().flat_map(|catalog| catalog.all());
-    let mut ids: BTreeSet<String> = held.map(|made| made.id.to_string()).collect();
+    let mut ids: BTreeSet<String> = held.map(|actual| actual.id.to_string()).collect();
     shared.caches.moves.for_each(|_, object| {
         let started = object
             .status
@@ -456,12 +456,12 @@ async fn databases(
     let objects = shared.caches.databases_of(&key);
     let id = |database: &orion_crds::Database| database.status.as_ref()?.database_id.clone();
     let managed: BTreeSet<String> = objects.iter().filter_map(|(_, object)| id(object)).collect();
-    let made = catalog.all();
-    let now: BTreeSet<String> = made.iter().map(|made| shown(made)).collect();
+    let actual = catalog.all();
+    let now: BTreeSet<String> = actual.iter().map(|actual| shown(actual)).collect();
     let then: BTreeSet<String> = before
         .iter()
         .flat_map(|before| before.all())
-        .map(|made| shown(&made))
+        .map(|actual| shown(&actual))
         .collect();
     if before.is_some() && now != then {
         let changed: BTreeSet<&str> = now
@@ -474,27 +474,29 @@ async fn databases(
             }
         }
     }
-    let unmanaged = made.iter().filter(|made| !managed.contains(&made.id.to_string()));
-    let mut unmanaged: Vec<String> = unmanaged.map(|made| made.name.to_string()).collect();
+    let unmanaged = actual
+        .iter()
+        .filter(|actual| !managed.contains(&actual.id.to_string()));
+    let mut unmanaged: Vec<String> = unmanaged.map(|actual| actual.name.to_string()).collect();
     unmanaged.sort();
-    let total = u32::try_from(made.len()).unwrap_or(u32::MAX);
+    let total = u32::try_from(actual.len()).unwrap_or(u32::MAX);
     Some((DatabasesSeen { total, unmanaged }, catalog))
 }
 
 /// What a Database's status shows of it, after its id.
-fn shown(made: &Made) -> String {
-    let size = shown_size(made.size_bytes);
+fn shown(actual: &DatabaseInfo) -> String {
+    let size = shown_size(actual.size_bytes);
     format!(
         "{} {} {:?} {} {size} {:?} {:?} {} {:?} {:?}",
-        made.id,
-        made.name,
-        made.state,
-        made.epoch.0,
-        made.limits,
-        made.token_keys.own,
-        made.read_policy,
-        made.dropped_retention_ms,
-        made.operation
+        actual.id,
+        actual.name,
+        actual.state,
+        actual.epoch.0,
+        actual.limits,
+        actual.token_keys.own,
+        actual.read_policy,
+        actual.dropped_retention_ms,
+        actual.operation
     )
 }
 

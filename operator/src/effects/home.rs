@@ -1,6 +1,6 @@
 //! Where a database lives: its group and whether that lets it in, its namespace, and a node to ask.
 
-use super::clients::Speech;
+use super::clients::Transport;
 use super::keys::Key;
 use super::{Error, Shared};
 use crate::cache::{NamespaceSeen, ObjectKey, Scope};
@@ -110,7 +110,7 @@ pub(super) async fn namespace(shared: &Shared, name: &str) -> Result<Option<Name
 pub(super) fn node_of(
     shared: &Shared,
     group: &ObjectKey,
-    access: (Option<&Key>, &Speech),
+    access: (Option<&Key>, &Transport),
 ) -> Result<Option<Client>, Error> {
     // The pod that recovers a group is none of its members.
     let of_group = |pod: &Pod| {

@@ -70,7 +70,7 @@ impl KeyRing {
     pub(super) fn of_database(
         data: Option<&BTreeMap<String, Vec<u8>>>,
         group: &Key,
-        believed: &TokenKeys,
+        trusted: &TokenKeys,
         signed: Option<&str>,
     ) -> Result<KeyRing, Error> {
         let nothing = BTreeMap::new();
@@ -80,8 +80,8 @@ impl KeyRing {
         }
         let mut ring = KeyRing::with(group.clone(), data)?;
         ring.is_borrowed = true;
-        if ring.next.is_none() && !believed.are_the_groups() {
-            ring.old = Some((last_signer(believed, signed), OldKey::default()));
+        if ring.next.is_none() && !trusted.are_the_groups() {
+            ring.old = Some((last_signer(trusted, signed), OldKey::default()));
         }
         Ok(ring)
     }
@@ -245,13 +245,13 @@ impl KeyRing {
 }
 
 /// Whose tokens applications have, where nobody has the private half of what is believed. All others are being revoked.
-fn last_signer(believed: &TokenKeys, signed: Option<&str>) -> String {
-    let is_own = |key: &str| believed.own.iter().any(|own| own == key);
-    let first = believed.own.first().map_or(GROUP, String::as_str);
+fn last_signer(trusted: &TokenKeys, signed: Option<&str>) -> String {
+    let is_own = |key: &str| trusted.own.iter().any(|own| own == key);
+    let first = trusted.own.first().map_or(GROUP, String::as_str);
     let signer = match signed {
         Some(key) if is_own(key) => key,
         // The first own key was announced, and has signed nothing that is in use.
-        Some(_) if believed.with_group => GROUP,
+        Some(_) if trusted.with_group => GROUP,
         Some(_) | None => first,
     };
     signer.to_owned()
@@ -306,8 +306,8 @@ mod tests {
             let again = stored(&ring);
             assert_eq!(again.to_data(), ring.to_data(), "{step:?}");
             assert_eq!(again.public(), ring.public(), "{step:?}");
-            let believes = ring.public().contains(&first);
-            assert_eq!(believes, step != KeyStep::Forget, "{step:?}");
+            let trusts = ring.public().contains(&first);
+            assert_eq!(trusts, step != KeyStep::Forget, "{step:?}");
             ring = again;
         }
         assert_ne!(ring.key.public(), first);
@@ -316,39 +316,39 @@ mod tests {
     }
 
     #[test]
-    fn a_database_believes_who_signs_its_tokens_at_each_step() {
+    fn a_database_trusts_its_signing_key_at_each_step() {
         let group = Key::generate().expect("a key");
         let data = |ring: &KeyRing| -> BTreeMap<String, Vec<u8>> {
             let data = ring.to_data().into_iter();
             data.map(|(name, text)| (name.to_owned(), text.into_bytes()))
                 .collect()
         };
-        let mut believed = TokenKeys::default();
-        let mut ring = KeyRing::of_database(None, &group, &believed, None).expect("a ring");
+        let mut trusted = TokenKeys::default();
+        let mut ring = KeyRing::of_database(None, &group, &trusted, None).expect("a ring");
         assert_eq!((ring.token_keys(), ring.is_lost()), (None, false), "the group's");
         // Twice: at first the group's key is the old one, then its own.
         for _ in 0..2 {
             let before = ring.key.public();
             for step in [KeyStep::Announce, KeyStep::Sign, KeyStep::Count, KeyStep::Forget] {
                 ring.take(step, Some("1".into()), 1).expect("a key");
-                ring = KeyRing::of_database(Some(&data(&ring)), &group, &believed, None).expect("stored");
+                ring = KeyRing::of_database(Some(&data(&ring)), &group, &trusted, None).expect("stored");
                 let now = ring.token_keys().expect("it has keys of its own");
-                let believes = |keys: &TokenKeys, key: &String| match *key == group.public() {
+                let trusts = |keys: &TokenKeys, key: &String| match *key == group.public() {
                     true => keys.with_group,
                     false => keys.own.contains(key),
                 };
                 let signs = ring.key.public();
-                assert!(believes(&now, &signs), "{step:?}");
+                assert!(trusts(&now, &signs), "{step:?}");
                 assert!(
-                    step != KeyStep::Sign || believes(&believed, &signs),
+                    step != KeyStep::Sign || trusts(&trusted, &signs),
                     "it was known before"
                 );
-                assert_eq!(believes(&now, &before), step != KeyStep::Forget, "{step:?}");
+                assert_eq!(trusts(&now, &before), step != KeyStep::Forget, "{step:?}");
                 assert!(!ring.is_lost());
-                believed = now;
+                trusted = now;
             }
             assert_ne!(ring.key.public(), before);
-            assert_eq!(believed.own, [ring.key.public()]);
+            assert_eq!(trusted.own, [ring.key.public()]);
         }
         assert!(!data(&ring).contains_key(OLD_PUBLIC) && ring.is_own());
     }
@@ -367,11 +367,11 @@ mod tests {
             // Its own keys had signed nothing yet.
             (Some(groups.as_str()), true, GROUP),
         ] {
-            let believed = TokenKeys {
+            let trusted = TokenKeys {
                 own: vec!["signed".into(), "too".into()],
                 with_group,
             };
-            let mut ring = KeyRing::of_database(None, &group, &believed, signed).expect("a ring");
+            let mut ring = KeyRing::of_database(None, &group, &trusted, signed).expect("a ring");
             assert_eq!((ring.token_keys(), ring.is_lost()), (None, true), "as it is");
             ring.take(KeyStep::Replace, Some("1".into()), 5).expect("a key");
             assert_eq!((ring.is_lost(), ring.since), (false, 5));

@@ -20,7 +20,7 @@ use crate::plan::{
 use futures::future::try_join_all;
 use kube::ResourceExt;
 use orion_api::DatabaseId;
-use orion_api::admin::{Database as Made, DatabaseState};
+use orion_api::admin::{Database as DatabaseInfo, DatabaseState};
 use orion_crds::Database;
 use orion_crds::reference::GroupRef;
 
@@ -29,21 +29,21 @@ use orion_crds::reference::GroupRef;
 pub(super) async fn follow(
     shared: &Shared,
     observed: &DatabaseObserved,
-) -> Result<Option<(Database, Made)>, Error> {
+) -> Result<Option<(Database, DatabaseInfo)>, Error> {
     let database = &observed.database;
     let (id, here) = (
         recorded_id(database),
-        observed.made.known().and_then(Option::as_ref),
+        observed.actual.known().and_then(Option::as_ref),
     );
-    let is_own = |made: &&Made| {
+    let is_own = |actual: &&DatabaseInfo| {
         id.map_or_else(
-            || claims(database, made) && !observed.is_adopted,
-            |id| made.id == id,
+            || claims(database, actual) && !observed.is_adopted,
+            |id| actual.id == id,
         )
     };
     let present = present_group(database);
     let owner = match (here.filter(is_own), id) {
-        (Some(made), _) if is_released(made) => trace(shared, database, made).await?,
+        (Some(actual), _) if is_released(actual) => trace(shared, database, actual).await?,
         (Some(_), _) => None,
         // The group is gone or does not answer, or has forgotten the move.
         (None, Some(id)) => {
@@ -51,17 +51,19 @@ pub(super) async fn follow(
             let epoch = status.and_then(|status| u64::try_from(status.epoch?).ok());
             let mut groups = candidates(shared, database, &present, id);
             groups.retain(|group| *group != present && shares_store(shared, group, &present));
-            let is_newer = |there: &Made| there.id == id && Some(there.epoch.0) > epoch;
+            let is_newer = |there: &DatabaseInfo| there.id == id && Some(there.epoch.0) > epoch;
             first_with(shared, &groups, &name_in_group(database), is_newer).await?
         }
         // The spec has changed since the object was created, so its group may never have had the database.
-        (None, None) if observed.made == Seen::Known(None) && database.metadata.generation > Some(1) => {
+        (None, None) if observed.actual == Seen::Known(None) && database.metadata.generation > Some(1) => {
             let owner = search(shared, database).await?;
-            return Ok(owner.map(|(group, made)| (relocated(database, group.clone(), &made, group), made)));
+            return Ok(
+                owner.map(|(group, actual)| (relocated(database, group.clone(), &actual, group), actual))
+            );
         }
         (None, None) => None,
     };
-    Ok(owner.map(|(group, made)| (relocated(database, group, &made, present), made)))
+    Ok(owner.map(|(group, actual)| (relocated(database, group, &actual, present), actual)))
 }
 
 /// Goes from each group that has released the database to the group that it names, and ends at the owner.
@@ -69,8 +71,8 @@ pub(super) async fn follow(
 async fn trace(
     shared: &Shared,
     database: &Database,
-    released: &Made,
-) -> Result<Option<(GroupRef, Made)>, Error> {
+    released: &DatabaseInfo,
+) -> Result<Option<(GroupRef, DatabaseInfo)>, Error> {
     let (mut source, mut released) = (present_group(database), released.clone());
     let mut visited = Vec::new();
     loop {
@@ -91,8 +93,8 @@ async fn trace(
     }
 }
 
-fn is_released(made: &Made) -> bool {
-    made.state == DatabaseState::Released
+fn is_released(actual: &DatabaseInfo) -> bool {
+    actual.state == DatabaseState::Released
 }
 
 /// The groups that the database can have been moved to from `present` through an object.
@@ -129,7 +131,7 @@ fn shares_store(shared: &Shared, one: &GroupRef, other: &GroupRef) -> bool {
 }
 
 /// Asks every group that admits the namespace for a database that this very object has created.
-async fn search(shared: &Shared, database: &Database) -> Result<Option<(GroupRef, Made)>, Error> {
+async fn search(shared: &Shared, database: &Database) -> Result<Option<(GroupRef, DatabaseInfo)>, Error> {
     let namespace = database.namespace().unwrap_or_default();
     let mut groups = Vec::new();
     for (key, group) in shared.caches.groups.all(|_, _| true) {
@@ -138,7 +140,7 @@ async fn search(shared: &Shared, database: &Database) -> Result<Option<(GroupRef
         }
     }
     for name in possible_names(database) {
-        let owner = first_with(shared, &groups, &name, |made| is_made_for(made, database)).await?;
+        let owner = first_with(shared, &groups, &name, |actual| is_made_for(actual, database)).await?;
         if owner.is_some() {
             return Ok(owner);
         }
@@ -151,14 +153,18 @@ async fn first_with(
     shared: &Shared,
     groups: &[GroupRef],
     name: &str,
-    is_wanted: impl Fn(&Made) -> bool,
-) -> Result<Option<(GroupRef, Made)>, Error> {
+    is_wanted: impl Fn(&DatabaseInfo) -> bool,
+) -> Result<Option<(GroupRef, DatabaseInfo)>, Error> {
     let mut answers = ask_all(shared, groups, name).await?.into_iter();
-    Ok(answers.find(|(_, made)| !is_released(made) && is_wanted(made)))
+    Ok(answers.find(|(_, actual)| !is_released(actual) && is_wanted(actual)))
 }
 
 /// The groups that know a database with this name, each with its answer.
-async fn ask_all(shared: &Shared, groups: &[GroupRef], name: &str) -> Result<Vec<(GroupRef, Made)>, Error> {
+async fn ask_all(
+    shared: &Shared,
+    groups: &[GroupRef],
+    name: &str,
+) -> Result<Vec<(GroupRef, DatabaseInfo)>, Error> {
     let mut asked = Vec::new();
     for (number, group) in groups.iter().enumerate() {
         if !groups[..number].contains(group) {
@@ -168,12 +174,16 @@ async fn ask_all(shared: &Shared, groups: &[GroupRef], name: &str) -> Result<Vec
     Ok(try_join_all(asked).await?.into_iter().flatten().collect())
 }
 
-async fn ask(shared: &Shared, group: &GroupRef, name: &str) -> Result<Option<(GroupRef, Made)>, Error> {
+async fn ask(
+    shared: &Shared,
+    group: &GroupRef,
+    name: &str,
+) -> Result<Option<(GroupRef, DatabaseInfo)>, Error> {
     let Some(client) = client_of(shared, group).await? else {
         return Ok(None);
     };
     Ok(match found(&client, name).await {
-        Seen::Known(made) => made.map(|made| (group.clone(), made)),
+        Seen::Known(actual) => actual.map(|actual| (group.clone(), actual)),
         Seen::Unknown => None,
     })
 }

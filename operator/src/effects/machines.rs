@@ -4,7 +4,7 @@
 use super::Shared;
 use crate::cache::{MachineSeen, ObjectKey, Scope};
 use crate::names::MemberName;
-use crate::plan::{MemberSeen, PodTroubleKind};
+use crate::plan::{MemberSeen, PodProblemKind};
 use k8s_openapi::api::core::v1::{Node, NodeSelectorTerm, PersistentVolume};
 use kube::Api;
 use kube::api::ListParams;
@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 const HOSTNAME: &str = "kubernetes.io/hostname";
 
 /// Marks members whose machines are gone, and notes the zones of the others.
-pub(super) async fn look(shared: &Shared, members: &mut BTreeMap<MemberName, MemberSeen>) {
+pub(super) async fn observe(shared: &Shared, members: &mut BTreeMap<MemberName, MemberSeen>) {
     // Where nobody may read Nodes and volumes, people say it: `orion-db.dev/replace`.
     if shared.caches.scope != Scope::Cluster {
         return;
@@ -37,14 +37,14 @@ pub(super) async fn look(shared: &Shared, members: &mut BTreeMap<MemberName, Mem
 /// the pod finds no other. No claim says that of a volume that a person made.
 fn in_question(seen: &MemberSeen) -> Option<(Option<&str>, &str)> {
     let pod = seen.pod.as_ref().filter(|pod| !pod.is_ready)?;
-    let is_stuck = pod
-        .trouble
+    let is_unschedulable = pod
+        .problem
         .as_ref()
-        .is_some_and(|trouble| trouble.kind == PodTroubleKind::Unschedulable);
+        .is_some_and(|problem| problem.kind == PodProblemKind::Unschedulable);
     let claim = seen.claim.as_ref()?;
     let machine = match pod.machine.as_deref() {
         Some(machine) => Some(machine),
-        None if is_stuck => claim.machine.as_deref(),
+        None if is_unschedulable => claim.machine.as_deref(),
         None => return None,
     };
     Some((machine, claim.volume.as_deref()?))
@@ -82,9 +82,9 @@ async fn host_of(shared: &Shared, volume: &str) -> Option<String> {
 /// LIMIT: by the label that all machines have. Of other volumes people say that they are lost.
 fn only_host(volume: &PersistentVolume) -> Option<&str> {
     fn host(term: &NodeSelectorTerm) -> Option<&str> {
-        let mut wishes = term.match_expressions.iter().flatten();
-        wishes.find_map(|wish| match wish.values.as_deref()? {
-            [host] if wish.key == HOSTNAME && wish.operator == "In" => Some(host.as_str()),
+        let mut expressions = term.match_expressions.iter().flatten();
+        expressions.find_map(|expression| match expression.values.as_deref()? {
+            [host] if expression.key == HOSTNAME && expression.operator == "In" => Some(host.as_str()),
             _ => None,
         })
     }
@@ -115,7 +115,7 @@ async fn is_gone(shared: &Shared, machine: &str) -> bool {
 mod tests {
     use super::*;
     use crate::cache::Entry;
-    use crate::plan::{ClaimSeen, PodSeen, PodTrouble};
+    use crate::plan::{ClaimSeen, PodProblem, PodSeen};
     use http::{Request, Response};
     use kube::api::Patch;
     use kube::client::Body;
@@ -230,7 +230,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn nobody_is_lost_whose_volume_cannot_be_looked_at() {
+    async fn a_member_is_not_lost_if_its_volume_cannot_be_read() {
         for (status, reason) in [(403, "Forbidden"), (404, "NotFound")] {
             let shared = world(status, failure(status, reason));
             assert!(!is_tied(&shared, "v", "n1").await, "{reason}");
@@ -240,11 +240,11 @@ mod tests {
 
     #[test]
     fn a_member_that_runs_or_may_yet_run_elsewhere_needs_no_machine() {
-        let on = |machine: Option<&str>, is_ready, kind: Option<PodTroubleKind>| MemberSeen {
+        let on = |machine: Option<&str>, is_ready, kind: Option<PodProblemKind>| MemberSeen {
             pod: Some(PodSeen {
                 is_ready,
                 machine: machine.map(str::to_owned),
-                trouble: kind.map(|kind| PodTrouble {
+                problem: kind.map(|kind| PodProblem {
                     kind,
                     message: String::new(),
                 }),
@@ -257,16 +257,16 @@ mod tests {
             }),
             ..MemberSeen::default()
         };
-        let stuck = Some(PodTroubleKind::Unschedulable);
+        let unschedulable = Some(PodProblemKind::Unschedulable);
         assert_eq!(in_question(&on(Some("n2"), true, None)), None, "it is ready");
         assert_eq!(in_question(&on(Some("n2"), false, None)), Some((Some("n2"), "v")));
         assert_eq!(in_question(&on(None, false, None)), None, "it may find a place");
         assert_eq!(
-            in_question(&on(None, false, stuck)),
+            in_question(&on(None, false, unschedulable)),
             Some((Some("n1"), "v")),
             "its disk may be there"
         );
-        let mut made_by_hand = on(None, false, stuck);
+        let mut made_by_hand = on(None, false, unschedulable);
         made_by_hand.claim.get_or_insert_default().machine = None;
         assert_eq!(in_question(&made_by_hand), Some((None, "v")));
         let no_pod = MemberSeen {

@@ -13,6 +13,7 @@ mod error;
 mod events;
 mod forwarding;
 mod group;
+mod health_poll;
 mod home;
 mod key_ring;
 mod keys;
@@ -23,7 +24,7 @@ mod nodes;
 mod objects;
 mod observe;
 mod placement_move;
-mod pulse;
+mod problem;
 mod recent;
 mod refusals;
 mod renewal;
@@ -35,7 +36,6 @@ mod source;
 mod status;
 #[cfg(test)]
 mod successors;
-mod trouble;
 mod unwanted;
 mod validity;
 
@@ -48,7 +48,7 @@ pub use placement_move::reconcile_move;
 use crate::cache::{Caches, ObjectKey, Wake};
 use crate::lease::Gate;
 use crate::metrics::Metrics;
-use crate::plan::Lives;
+use crate::plan::Lifetimes;
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::jiff::Timestamp;
 use kube::Client;
@@ -88,7 +88,7 @@ pub struct Shared {
     /// Tells people.
     pub events: Events,
     /// How long certificates are good.
-    pub lives: Lives,
+    pub lifetimes: Lifetimes,
     /// Reads scripts from where it may.
     pub downloads: Downloads,
     pub(crate) kept: Kept,
@@ -132,7 +132,7 @@ impl Shared {
             writes: Arc::new(Writes::limited(0)),
             metrics: Arc::default(),
             events,
-            lives: Lives::default(),
+            lifetimes: Lifetimes::default(),
             downloads: Downloads::default(),
             kept: Kept::default(),
         }
@@ -148,8 +148,8 @@ pub(crate) struct Kept {
     catalogs: catalogs::Catalogs,
     clients: clients::Clients,
     authorities: clients::Authorities,
-    pulses: pulse::Pulses,
-    signing: signing::Turns,
+    health_pollers: health_poll::HealthPollers,
+    signing: signing::SigningLimiter,
     scripts: source::Running,
     /// Databases whose script was refused, by identity and generation.
     refused_scripts: recent::Recent<5>,

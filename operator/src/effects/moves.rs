@@ -1,6 +1,6 @@
 //! Requests to the two groups of a move, shared by PlacementMoves, Databases and drains.
 
-use super::clients::Speech;
+use super::clients::Transport;
 use super::home::{admits_namespace, has_quorum, node_of};
 use super::{Error, Shared, secrets};
 use crate::cache::key_of_group;
@@ -17,7 +17,7 @@ pub(super) async fn client_of(shared: &Shared, group: &GroupRef) -> Result<Optio
     Ok(connect(shared, group).await?.map(|(client, _)| client))
 }
 
-async fn connect(shared: &Shared, group: &GroupRef) -> Result<Option<(Client, Speech)>, Error> {
+async fn connect(shared: &Shared, group: &GroupRef) -> Result<Option<(Client, Transport)>, Error> {
     let group_key = key_of_group(group);
     let Some(object) = shared.caches.groups.get(&group_key) else {
         return Ok(None);
@@ -27,9 +27,9 @@ async fn connect(shared: &Shared, group: &GroupRef) -> Result<Option<(Client, Sp
         Err(Error::Keys(_)) => return Ok(None),
         key => key?,
     };
-    let speech = secrets::speech(shared, &object).await?;
-    let client = node_of(shared, &group_key, (key.as_ref(), &speech))?;
-    Ok(client.map(|client| (client, speech)))
+    let transport = secrets::transport(shared, &object).await?;
+    let client = node_of(shared, &group_key, (key.as_ref(), &transport))?;
+    Ok(client.map(|client| (client, transport)))
 }
 
 /// What the object of `target` says about a database of `namespace`.
@@ -67,13 +67,13 @@ impl Move<'_> {
         target: &GroupRef,
         request: StartMove,
     ) -> Result<Result<Operation, Obstacle>, Error> {
-        let Some((client, speech)) = connect(self.shared, target).await? else {
+        let Some((client, transport)) = connect(self.shared, target).await? else {
             return Ok(Err(Obstacle::unanswered(&target.name)));
         };
         let key = key_of_group(target);
         let request = StartMove {
-            target_url: Some(group_url((&key.name, &key.namespace), speech.authority())),
-            target_ca: speech.authority().map(str::to_owned),
+            target_url: Some(group_url((&key.name, &key.namespace), transport.authority())),
+            target_ca: transport.authority().map(str::to_owned),
             ..request
         };
         self.shared.writes.next()?;

@@ -1,12 +1,12 @@
 //! What nodes say. Each node that runs is asked for itself; the answer of the newest leader counts.
 
 use super::carry_out::Outcome;
-use super::clients::Speech;
+use super::clients::Transport;
+use super::health_poll::HealthSnapshot;
 use super::keys::Key;
-use super::pulse::Pulse;
 use super::{Error, Shared};
 use crate::names::MemberName;
-use crate::plan::{Membership, RaftMember, Seen, believed};
+use crate::plan::{Membership, RaftMember, Seen, authoritative_answer};
 use futures::future::join_all;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
@@ -45,31 +45,31 @@ pub(super) struct Nodes {
 }
 
 /// What the nodes of a group say.
-pub(super) struct Said {
+pub(super) struct NodeReports {
     pub(super) membership: Seen<Membership>,
     /// A client of the node that leads.
     pub(super) leader: Option<Client>,
     /// Of those that answer.
-    pub(super) troubles: BTreeMap<MemberName, Vec<Trouble>>,
+    pub(super) problems: BTreeMap<MemberName, Vec<Trouble>>,
     /// Keys that they check tokens with; not of those that do not say it.
     pub(super) keys: BTreeMap<MemberName, Vec<String>>,
     /// Releases that they run.
     pub(super) versions: BTreeMap<MemberName, String>,
     /// The leader's placement settings, if the group writes a format level with moves.
     pub(super) placement: Option<GroupPlacement>,
-    pub(super) pulse: Pulse,
+    pub(super) snapshot: HealthSnapshot,
 }
 
-impl Said {
-    pub(super) fn nothing() -> Said {
-        Said {
+impl NodeReports {
+    pub(super) fn nothing() -> NodeReports {
+        NodeReports {
             membership: Seen::Unknown,
             leader: None,
-            troubles: BTreeMap::new(),
+            problems: BTreeMap::new(),
             keys: BTreeMap::new(),
             versions: BTreeMap::new(),
             placement: None,
-            pulse: Pulse::default(),
+            snapshot: HealthSnapshot::default(),
         }
     }
 }
@@ -80,7 +80,7 @@ impl Nodes {
         name: GroupName,
         pods: &BTreeMap<MemberName, Arc<Pod>>,
         shared: &Shared,
-        access: (Option<&Key>, &Speech),
+        access: (Option<&Key>, &Transport),
     ) -> Nodes {
         let client = |(member, pod): (&MemberName, &Arc<Pod>)| {
             let client = shared.kept.clients.of(pod, &shared.endpoint, access).ok()??;
@@ -107,8 +107,8 @@ impl Nodes {
     }
 
     /// How they are, at the cost of one request each.
-    pub(super) async fn pulse(&self) -> Pulse {
-        Pulse::of(self.answers().await.iter().map(|(_, _, group)| group))
+    pub(super) async fn snapshot(&self) -> HealthSnapshot {
+        HealthSnapshot::of(self.answers().await.iter().map(|(_, _, group)| group))
     }
 
     /// The release that each runs.
@@ -132,30 +132,30 @@ impl Nodes {
     }
 
     /// What they say: the membership by the newest answer, and each what is wrong with it.
-    pub(super) async fn ask(&self, object: &ReplicationGroup) -> Said {
+    pub(super) async fn ask(&self, object: &ReplicationGroup) -> NodeReports {
         let (answers, versions) = tokio::join!(self.answers(), self.versions());
         let (membership, leader) = self.membership(object, &answers);
-        let mut said = Said {
+        let mut reported = NodeReports {
             membership,
             leader,
             versions,
-            pulse: Pulse::of(answers.iter().map(|(_, _, group)| group)),
-            ..Said::nothing()
+            snapshot: HealthSnapshot::of(answers.iter().map(|(_, _, group)| group)),
+            ..NodeReports::nothing()
         };
         for (member, client, group) in answers {
-            let leads = said
+            let leads = reported
                 .leader
                 .as_ref()
                 .is_some_and(|leader| leader.root() == client.root());
             if leads && group.format_level >= MOVE_FORMAT {
-                said.placement = group.placement;
+                reported.placement = group.placement;
             }
-            said.troubles.insert(member.clone(), group.troubles);
+            reported.problems.insert(member.clone(), group.troubles);
             if let Some(keys) = group.token_keys {
-                said.keys.insert(member.clone(), keys);
+                reported.keys.insert(member.clone(), keys);
             }
         }
-        said
+        reported
     }
 
     fn membership(
@@ -167,7 +167,8 @@ impl Nodes {
         let written = object.status.iter().flat_map(|status| &status.members);
         let known: Vec<&str> = written.filter_map(|member| member.node_id.as_deref()).collect();
         let groups: Vec<&Group> = answers.iter().map(|(_, _, group)| group).collect();
-        let Some((_, client, group)) = believed(&groups, &known).map(|place| &answers[place]) else {
+        let Some((_, client, group)) = authoritative_answer(&groups, &known).map(|place| &answers[place])
+        else {
             return (Seen::Unknown, None);
         };
         let leads = group.state == RaftState::Leader;

@@ -90,7 +90,7 @@ impl<'a> Objects<'a> {
 
     /// Whether it is known to be as it is to be, without asking anybody.
     pub(crate) fn is_right(&self, wanted: &Value) -> bool {
-        match self.caches.look(text(&wanted["kind"]), &key(wanted)) {
+        match self.caches.lookup(text(&wanted["kind"]), &key(wanted)) {
             Owned::There(entry) => entry.owner.as_deref() == owner(wanted) && entry.holds(&content(wanted)),
             Owned::Unwatched => self.caches.was_right(content(wanted)) && !self.was_removed(wanted),
             Owned::Missing => false,
@@ -102,7 +102,7 @@ impl<'a> Objects<'a> {
         if self.is_right(wanted) {
             return Ok(Ensured::Right);
         }
-        let found = match self.caches.look(text(&wanted["kind"]), &key(wanted)) {
+        let found = match self.caches.lookup(text(&wanted["kind"]), &key(wanted)) {
             Owned::There(entry) if entry.owner.as_deref() != owner(wanted) => return Ok(Ensured::Foreign),
             Owned::There(_) | Owned::Unwatched => self.get(wanted).await?,
             Owned::Missing => None,
@@ -122,14 +122,14 @@ impl<'a> Objects<'a> {
             holds(&seen, wanted) && surplus(&seen, wanted).is_none() && left_behind(&seen, wanted).is_none();
         let written = match is_right {
             true => found,
-            false => self.put_right(&seen, wanted).await?,
+            false => self.update(&seen, wanted).await?,
         };
         self.note(wanted, &written)?;
         Ok(Ensured::Right)
     }
 
     /// An apply takes away nothing that a POST or somebody else wrote: merge patches do that first.
-    async fn put_right(&self, found: &Value, wanted: &Value) -> Result<DynamicObject, Error> {
+    async fn update(&self, found: &Value, wanted: &Value) -> Result<DynamicObject, Error> {
         let api = self.api(wanted);
         for patch in [left_behind(found, wanted), surplus(found, wanted)]
             .into_iter()
@@ -228,7 +228,7 @@ impl<'a> Objects<'a> {
 
     /// Deletes it, if it is ours. Returns whether this call did.
     pub(crate) async fn remove(&self, object: &Value, parameters: &DeleteParams) -> Result<bool, Error> {
-        match self.caches.look(text(&object["kind"]), &key(object)) {
+        match self.caches.lookup(text(&object["kind"]), &key(object)) {
             Owned::Missing => return Ok(false),
             Owned::There(entry) if entry.is_terminating || entry.owner.as_deref() != owner(object) => {
                 return Ok(false);

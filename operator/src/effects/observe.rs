@@ -1,6 +1,6 @@
 //! What there is of a group in the cluster: its StatefulSets, pods and disks.
 
-use super::{Shared, trouble};
+use super::{Shared, problem};
 use crate::cache::ObjectKey;
 use crate::names::{self, MemberName};
 use crate::plan::{ClaimSeen, MemberSeen, PodSeen, RecoverySeen};
@@ -67,7 +67,7 @@ pub(super) fn members(shared: &Shared, group: &ReplicationGroup) -> Found {
         };
         see_pod(found.members.entry(member.clone()).or_default(), &pod);
         // INVARIANT: the pods of a deleted group of this name answer for some seconds more, and without tokens to anybody. A new group
-        // that believed them would count as begun for ever. Tested by `a_new_group_does_not_believe_the_pods_of_the_one_before`.
+        // that believed them would count as begun for ever. Tested by `a_new_group_does_not_trust_the_pods_of_its_predecessor`.
         if group.has_begun()
             || pod
                 .owner_references()
@@ -95,15 +95,15 @@ fn recovery_seen(pod: &Pod) -> RecoverySeen {
     let phase = pod.status.as_ref().and_then(|status| status.phase.as_deref());
     let is_done = phase == Some("Succeeded");
     let now = Timestamp::now();
-    let trouble = trouble::of(pod, now).or_else(|| trouble::last_end(pod, now));
-    let trouble = trouble.filter(|_| !is_done);
+    let problem = problem::of(pod, now).or_else(|| problem::last_end(pod, now));
+    let problem = problem.filter(|_| !is_done);
     RecoverySeen {
         uid: pod.uid().unwrap_or_default(),
         is_done,
         is_over: phase == Some("Failed"),
         is_terminating: pod.metadata.deletion_timestamp.is_some(),
         template: pod.annotations().get(names::TEMPLATE).cloned(),
-        trouble: trouble.map(|trouble| trouble.message),
+        problem: problem.map(|problem| problem.message),
     }
 }
 
@@ -138,7 +138,7 @@ fn see_pod(seen: &mut MemberSeen, pod: &Pod) {
         seen.joins_as_voter = pod.annotations().get(names::JOINS).map(String::as_str) == Some("voter");
     }
     let status = pod.status.as_ref();
-    let container = trouble::container_of(pod);
+    let container = problem::container_of(pod);
     let conditions = status.and_then(|status| status.conditions.as_ref());
     let condition = |type_: &str| conditions?.iter().find(|condition| condition.type_ == type_);
     seen.pod = Some(PodSeen {
@@ -156,7 +156,7 @@ fn see_pod(seen: &mut MemberSeen, pod: &Pod) {
         role: pod.labels().get(names::ROLE).cloned(),
         leader: pod.labels().get(names::LEADER).cloned(),
         zone: pod.labels().get(crate::cache::ZONE).cloned(),
-        trouble: trouble::of(pod, Timestamp::now()),
+        problem: problem::of(pod, Timestamp::now()),
         machine: pod.spec.as_ref().and_then(|spec| spec.node_name.clone()),
         // Its node says it.
         version: None,

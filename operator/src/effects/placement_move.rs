@@ -39,7 +39,7 @@ pub async fn reconcile_move(shared: &Shared, object: &PlacementMove) -> Result<D
     if let Some(written) = status::write(&api, &shared.writes, object, before, &step.status).await? {
         let nothing = PlacementMoveStatus::default();
         let notices = move_notices(before.unwrap_or(&nothing), &step.status);
-        shared.events.tell(&object.object_ref(&()), notices);
+        shared.events.publish(&object.object_ref(&()), notices);
         shared.caches.wrote_move(written);
         if step.status.started_at.is_some() {
             wake_database(shared, &step.status).await;
@@ -240,15 +240,15 @@ impl<'a> Pass<'a> {
                 let Some(catalog) = self.shared.kept.catalogs.get(&key_of_group(group), source).await else {
                     return unanswered();
                 };
-                match catalog.all().iter().find(|made| made.id.to_string() == *id) {
-                    Some(made) => made.name.to_string(),
+                match catalog.all().iter().find(|actual| actual.id.to_string() == *id) {
+                    Some(actual) => actual.name.to_string(),
                     None => return absent(),
                 }
             }
         };
         match found(source, &name).await {
-            Seen::Known(Some(made)) if made.id.to_string() == *id => {
-                SubjectSeen::Found(group.clone(), Box::new(made))
+            Seen::Known(Some(actual)) if actual.id.to_string() == *id => {
+                SubjectSeen::Found(group.clone(), Box::new(actual))
             }
             Seen::Known(_) => absent(),
             Seen::Unknown => unanswered(),
@@ -306,18 +306,18 @@ impl<'a> Pass<'a> {
 
 /// Where a Database object says that its database is.
 fn address_of(shared: &Shared, key: &ObjectKey) -> Result<Address, Obstacle> {
-    let lacking = |message| Obstacle::passing(reason::DATABASE_MISSING, message);
+    let not_found = |message| Obstacle::passing(reason::DATABASE_MISSING, message);
     let database = shared.caches.databases.get(key);
-    let database = database.ok_or_else(|| lacking(format!("there is no Database {}", key.name)))?;
+    let database = database.ok_or_else(|| not_found(format!("there is no Database {}", key.name)))?;
     if database.metadata.deletion_timestamp.is_some() {
-        return Err(lacking(format!("the Database {} is being deleted", key.name)));
+        return Err(not_found(format!("the Database {} is being deleted", key.name)));
     }
     let status = database.status.clone().unwrap_or_default();
     let id = status.database_id;
     Ok(Address {
         group: present_group(&database),
         name: status.database_name,
-        id: id.ok_or_else(|| lacking(format!("the Database {} has not been created yet", key.name)))?,
+        id: id.ok_or_else(|| not_found(format!("the Database {} has not been created yet", key.name)))?,
     })
 }
 

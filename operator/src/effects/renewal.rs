@@ -24,7 +24,7 @@ const STEPS_MAX: u32 = 4;
 pub(super) async fn certificates(
     shared: &Shared,
     context: &Context<'_>,
-    is_calm: bool,
+    all_ready: bool,
 ) -> Result<Vec<String>, Error> {
     let (group, tls) = (context.group, &context.group.spec.tls);
     if tls.peers != TlsPolicy::Required || tls.issuer == Issuer::Secret {
@@ -37,7 +37,7 @@ pub(super) async fn certificates(
         .annotations()
         .get(names::PAUSED)
         .is_some_and(|value| value == "true");
-    let (name, lives) = (group.name_any(), &shared.lives);
+    let (name, lifetimes) = (group.name_any(), &shared.lifetimes);
     let maker = Maker {
         group: &name,
         names: certificate_names(group, &shared.domain),
@@ -59,18 +59,18 @@ pub(super) async fn certificates(
         let before = peers.as_ref().map(|seen| &seen.data);
         let found = Peers::of(&maker, authority.as_ref().map(|seen| &seen.data), before);
         let now = Timestamp::now().as_second();
-        let Some(step) = plan_certificates(&found.seen(is_calm), lives, now) else {
+        let Some(step) = plan_certificates(&found.seen(all_ready), lifetimes, now) else {
             break;
         };
         tracing::info!(group = group.name_any(), ?step, "certificates of peers");
         shared.metrics.acts(Kind::Group, step.name());
         let (wanted, there) = match step {
             Step::Authority => (
-                authority_secret(context, &certificates::authority(&name, lives, now)?),
+                authority_secret(context, &certificates::authority(&name, lifetimes, now)?),
                 authority,
             ),
             _ => (
-                peers_secret(context, &found.after(step, before, &maker, lives, now)?),
+                peers_secret(context, &found.after(step, before, &maker, lifetimes, now)?),
                 peers,
             ),
         };

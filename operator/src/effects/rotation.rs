@@ -1,9 +1,9 @@
 //! The Secret of a group's token keys, changed step by step as `plan::plan_keys` says. Nodes read the public keys in their
 //! configuration again while they run; no pod is touched.
 
-use super::group::Look;
+use super::group::Reconciler;
 use super::key_ring::KeyRing;
-use super::nodes::Said;
+use super::nodes::NodeReports;
 use super::{Error, Shared, unix_now};
 use crate::cache::{ObjectKey, Target};
 use crate::metrics::Kind;
@@ -25,17 +25,17 @@ const WOKEN_MAX: usize = 200;
 const LIFETIME_MIN: i64 = 3600;
 
 /// What a group or a Database asks for: any text, and another one than before is another wish.
-pub(super) fn wish(object: &impl ResourceExt) -> Option<String> {
+pub(super) fn rotation_request(object: &impl ResourceExt) -> Option<String> {
     object.annotations().get(ROTATE_TOKEN).cloned()
 }
 
 /// What there is of keys, and of those that are to have them; None where nobody needs a token.
-pub(super) fn look(
+pub(super) fn observe(
     shared: &Shared,
     group: &ReplicationGroup,
     ring: Option<&KeyRing>,
     members: &BTreeMap<MemberName, MemberSeen>,
-    said: &Said,
+    reported: &NodeReports,
 ) -> Option<KeysSeen> {
     let ring = ring.filter(|_| group.spec.auth.mode == AuthMode::Token)?;
     let (mut databases, old) = (Behind::default(), ring.old.as_ref().map(|(_, old)| *old));
@@ -44,9 +44,9 @@ pub(super) fn look(
     }
     let next = ring.next.as_ref().map(|(next, since)| NextKey {
         since: *since,
-        nodes: unaware(&next.public(), members, &said.keys),
+        nodes: unaware(&next.public(), members, &reported.keys),
     });
-    let asked = wish(group);
+    let asked = rotation_request(group);
     Some(KeysSeen {
         since: ring.since,
         next,
@@ -62,13 +62,13 @@ pub(super) fn look(
 pub(super) fn unaware(
     key: &str,
     members: &BTreeMap<MemberName, MemberSeen>,
-    said: &BTreeMap<MemberName, Vec<String>>,
+    reported: &BTreeMap<MemberName, Vec<String>>,
 ) -> Behind {
     let mut behind = Behind::default();
     for (name, member) in members {
         let Some(pod) = &member.pod else { continue };
-        let believed = said.get(name);
-        if !believed.is_some_and(|believed| believed.iter().any(|believed| believed == key)) {
+        let trusted = reported.get(name);
+        if !trusted.is_some_and(|trusted| trusted.iter().any(|trusted| trusted == key)) {
             behind.add(pod.is_running, name);
         }
     }
@@ -94,7 +94,7 @@ fn unsigned(
 }
 
 /// INVARIANT: no tenant keeps the group's old key alive. One can make each look at its Database fail, whose status then says Ready for ever.
-/// Tested by `a_database_whose_looks_fail_keeps_no_key_alive`.
+/// Tested by `a_database_whose_reconciles_fail_keeps_no_key_alive`.
 fn is_waited_for(shared: &Shared, key: &ObjectKey, database: &Database, old: Option<OldKey>) -> bool {
     serves(database, old) && !shared.kept.failing.has(&key.to_string(), Instant::now())
 }
@@ -129,7 +129,7 @@ pub(super) fn times(group: &ReplicationGroup) -> KeyTimes {
     }
 }
 
-impl Look<'_> {
+impl Reconciler<'_> {
     /// Takes the next step, if it is time for one, and wakes Databases that are to get other tokens. Returns whether it goes on soon.
     ///
     /// INVARIANT: the Secret is written over the very version that was read: of two operators one changes the keys. Tested by
@@ -144,11 +144,11 @@ impl Look<'_> {
         {
             tracing::info!(group = self.group.name_any(), ?step, "keys of tokens");
             shared.metrics.acts(Kind::Group, step.name());
-            ring.take(step, wish(self.group), now)?;
+            ring.take(step, rotation_request(self.group), now)?;
             let wanted = keys_secret(&self.context(), &ring.to_data());
             // Somebody may be first: the next look sees what he wrote.
             if self.objects().replace(&wanted, version).await? {
-                self.tell(key_notice(step));
+                self.publish(key_notice(step));
             }
             return Ok(true);
         }

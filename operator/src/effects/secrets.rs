@@ -1,9 +1,9 @@
 //! Data of Secrets: read by name, once for each version that the watch of their metadata shows; never listed.
 
-use super::clients::Speech;
+use super::clients::Transport;
 use super::key_ring::{KeyRing, PUBLIC};
 use super::objects::{Objects, owner};
-use super::rotation::wish;
+use super::rotation::rotation_request;
 use super::{Error, Shared, keys, renewal, unix_now, validity};
 use crate::cache::{Caches, ObjectKey, version};
 use crate::names;
@@ -155,12 +155,12 @@ pub(super) struct Own {
 }
 
 /// The group's own Secrets: made at the first look, and kept; certificates are renewed, unless nodes that run are troubled
-/// (`is_calm`).
+/// (`all_ready`).
 pub(super) async fn of_group(
     shared: &Shared,
     group: &ReplicationGroup,
     image: &str,
-    is_calm: bool,
+    all_ready: bool,
 ) -> Result<Own, Error> {
     let context = Context {
         group,
@@ -171,7 +171,7 @@ pub(super) async fn of_group(
     };
     let mut foreign = Vec::new();
     let make_key = || {
-        let ring = KeyRing::first(wish(group), unix_now())?;
+        let ring = KeyRing::first(rotation_request(group), unix_now())?;
         Ok(keys_secret(&context, &ring.to_data()))
     };
     let key = match once(shared, group, &named(group, "keys"), make_key).await? {
@@ -187,7 +187,7 @@ pub(super) async fn of_group(
         foreign,
         refused: None,
     };
-    match renewal::certificates(shared, &context, is_calm).await {
+    match renewal::certificates(shared, &context, all_ready).await {
         Ok(taken) => own.foreign.extend(taken),
         // Nodes are asked all the same.
         Err(error) => match error.of_secrets() {
@@ -220,9 +220,9 @@ pub(super) async fn credentials(shared: &Shared, group: &ReplicationGroup) -> Cr
         let Some(reference) = reference else { continue };
         match holding(shared, &ObjectKey::new(&namespace, &reference.name), keys).await {
             Ok(_) => {}
-            Err(Lacking::Secret) => return Credentials::Missing(reference.name.clone()),
-            Err(Lacking::Key(why)) => return Credentials::Invalid(why),
-            Err(Lacking::Answer) => return Credentials::Unknown,
+            Err(SecretError::Secret) => return Credentials::Missing(reference.name.clone()),
+            Err(SecretError::Key(why)) => return Credentials::Invalid(why),
+            Err(SecretError::Answer) => return Credentials::Unknown,
         }
     }
     Credentials::Valid
@@ -231,7 +231,7 @@ pub(super) async fn credentials(shared: &Shared, group: &ReplicationGroup) -> Cr
 /// Keys of others whose tokens count too, as nodes' configurations have them, and whether all that the spec names are to be had.
 ///
 /// INVARIANT: a key is forgotten when its Secret is gone or another, not when that cannot be read for a moment. Tested by
-/// `keys_of_others_are_believed_as_long_as_their_secrets_are_there`.
+/// `external_keys_are_trusted_while_their_secrets_exist`.
 pub(super) async fn trusted(
     shared: &Shared,
     group: &ReplicationGroup,
@@ -268,16 +268,16 @@ fn of_nodes(group: &ReplicationGroup) -> Option<ObjectKey> {
 }
 
 /// How the nodes of a group are spoken with.
-pub(super) async fn speech(shared: &Shared, group: &ReplicationGroup) -> Result<Speech, Error> {
+pub(super) async fn transport(shared: &Shared, group: &ReplicationGroup) -> Result<Transport, Error> {
     if group.spec.tls.clients == TlsPolicy::Disabled {
-        return Ok(Speech::Http);
+        return Ok(Transport::Http);
     }
     let seen = match of_nodes(group) {
         Some(key) => read(shared, &key).await?,
         None => None,
     };
     let pem = seen.as_ref().and_then(|seen| seen.data.get("ca.crt"));
-    Ok(pem.map_or(Speech::Unknown, |pem| Speech::https(pem)))
+    Ok(pem.map_or(Transport::Unknown, |pem| Transport::https(pem)))
 }
 
 /// The nodes' certificates.
@@ -290,9 +290,9 @@ pub(super) async fn certificates(shared: &Shared, group: &ReplicationGroup) -> C
     };
     let seen = match holding(shared, &key, &["ca.crt", "tls.crt", "tls.key"]).await {
         Ok(seen) => seen,
-        Err(Lacking::Secret) => return Certificates::Missing(key.name),
-        Err(Lacking::Key(why)) => return Certificates::Invalid(why),
-        Err(Lacking::Answer) => return Certificates::Unknown,
+        Err(SecretError::Secret) => return Certificates::Missing(key.name),
+        Err(SecretError::Key(why)) => return Certificates::Invalid(why),
+        Err(SecretError::Answer) => return Certificates::Unknown,
     };
     let ends = ["ca.crt", "tls.crt"].map(|name| match validity::expires(&seen.data[name]) {
         Some(end) => Ok(end),
@@ -305,7 +305,7 @@ pub(super) async fn certificates(shared: &Shared, group: &ReplicationGroup) -> C
 }
 
 /// What is missing.
-enum Lacking {
+enum SecretError {
     Secret,
     /// And which, for people.
     Key(String),
@@ -314,18 +314,21 @@ enum Lacking {
 }
 
 /// A Secret in which none of these keys is missing or empty.
-async fn holding(shared: &Shared, key: &ObjectKey, wanted: &[&str]) -> Result<Arc<SecretSeen>, Lacking> {
+async fn holding(shared: &Shared, key: &ObjectKey, wanted: &[&str]) -> Result<Arc<SecretSeen>, SecretError> {
     let seen = match read(shared, key).await {
         Ok(Some(seen)) => seen,
-        Ok(None) => return Err(Lacking::Secret),
+        Ok(None) => return Err(SecretError::Secret),
         Err(error) => {
             tracing::warn!(%error, secret = key.name, "a Secret could not be read");
-            return Err(Lacking::Answer);
+            return Err(SecretError::Answer);
         }
     };
     let is_missing = |key: &&&str| seen.data.get(**key).is_none_or(Vec::is_empty);
     match wanted.iter().find(is_missing) {
-        Some(missing) => Err(Lacking::Key(format!("the Secret {} has no {missing}", key.name))),
+        Some(missing) => Err(SecretError::Key(format!(
+            "the Secret {} has no {missing}",
+            key.name
+        ))),
         None => Ok(seen),
     }
 }
@@ -384,10 +387,10 @@ mod tests {
             revision: TEMPLATE_REVISION,
         };
         let make = || Ok(keys_secret(&context, &[("token.key", "fresh".to_owned())]));
-        let made = once(&shared, &group, &named(&group, "keys"), make)
+        let actual = once(&shared, &group, &named(&group, "keys"), make)
             .await
             .expect("it is there");
-        let Once::There(seen) = made else {
+        let Once::There(seen) = actual else {
             panic!("it is this group's")
         };
         assert_eq!(seen.data["token.key"], THERE.as_bytes());

@@ -14,34 +14,34 @@ const KEPT: Duration = Duration::from_secs(60);
 #[derive(Debug, Default)]
 struct Given {
     /// When whose turn is, by identity.
-    turns: HashMap<String, Instant>,
+    slots: HashMap<String, Instant>,
     next: Option<Instant>,
 }
 
 /// Who may sign when.
 #[derive(Debug, Default)]
-pub(super) struct Turns {
+pub(super) struct SigningLimiter {
     given: Mutex<Given>,
 }
 
-impl Turns {
+impl SigningLimiter {
     /// None: it is its turn, and over with that. Else how long it waits.
     pub(super) fn wait(&self, who: &str, now: Instant) -> Option<Duration> {
         let mut given = self.given.lock().unwrap_or_else(PoisonError::into_inner);
-        given.turns.retain(|_, turn| now < *turn + KEPT);
-        let turn = match given.turns.get(who) {
-            Some(turn) => *turn,
+        given.slots.retain(|_, slot| now < *slot + KEPT);
+        let slot = match given.slots.get(who) {
+            Some(slot) => *slot,
             None => {
-                let turn = given.next.map_or(now, |next| next.max(now));
-                given.next = Some(turn + BETWEEN);
-                given.turns.insert(who.to_owned(), turn);
-                turn
+                let slot = given.next.map_or(now, |next| next.max(now));
+                given.next = Some(slot + BETWEEN);
+                given.slots.insert(who.to_owned(), slot);
+                slot
             }
         };
-        match turn.checked_duration_since(now) {
+        match slot.checked_duration_since(now) {
             Some(wait) if !wait.is_zero() => Some(wait),
             _ => {
-                given.turns.remove(who);
+                given.slots.remove(who);
                 None
             }
         }
@@ -53,8 +53,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn of_many_at_once_twenty_a_second_have_their_turn() {
-        let (turns, begin) = (Turns::default(), Instant::now());
+    fn a_burst_is_limited_to_twenty_per_second() {
+        let (slots, begin) = (SigningLimiter::default(), Instant::now());
         let all: Vec<String> = (0..100).map(|number| number.to_string()).collect();
         let mut signed = HashMap::new();
         // All of them ask all the time.
@@ -65,7 +65,7 @@ mod tests {
                 .filter(|who| !signed.contains_key(*who))
                 .collect::<Vec<_>>()
             {
-                if turns.wait(who, now).is_none() {
+                if slots.wait(who, now).is_none() {
                     signed.insert(who.clone(), millis);
                 }
             }
@@ -76,15 +76,15 @@ mod tests {
             assert_eq!(in_it.count(), 20, "in second {second}");
         }
         let later = begin + Duration::from_secs(100);
-        assert_eq!(turns.wait("0", later), None, "nobody is before it any more");
+        assert_eq!(slots.wait("0", later), None, "nobody is before it any more");
     }
 
     #[test]
-    fn who_does_not_come_has_lost_his_turn() {
-        let (turns, begin) = (Turns::default(), Instant::now());
-        assert_eq!(turns.wait("a", begin), None);
-        assert_eq!(turns.wait("b", begin), Some(BETWEEN));
-        assert_eq!(turns.wait("c", begin + KEPT + BETWEEN), None);
-        assert_eq!(turns.wait("b", begin + KEPT + BETWEEN), Some(BETWEEN));
+    fn an_unused_slot_expires() {
+        let (slots, begin) = (SigningLimiter::default(), Instant::now());
+        assert_eq!(slots.wait("a", begin), None);
+        assert_eq!(slots.wait("b", begin), Some(BETWEEN));
+        assert_eq!(slots.wait("c", begin + KEPT + BETWEEN), None);
+        assert_eq!(slots.wait("b", begin + KEPT + BETWEEN), Some(BETWEEN));
     }
 }

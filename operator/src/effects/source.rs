@@ -4,7 +4,7 @@ use super::{Error, Shared};
 use crate::plan::SourceSeen;
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use kube::{Api, ResourceExt};
-use orion_api::admin::Database as Made;
+use orion_api::admin::Database as DatabaseInfo;
 use orion_api::client::{Client, DownloadError, SqlOptions};
 use orion_crds::Database;
 use orion_crds::database::SqlDump;
@@ -61,21 +61,26 @@ pub(super) async fn load(
     shared: &Shared,
     database: &Database,
     node: &Client,
-    made: &Made,
+    actual: &DatabaseInfo,
 ) -> Result<SourceSeen, Error> {
     let (refused, meta) = (&shared.kept.refused_scripts, &database.metadata);
-    let wish = format!("{:?} {:?}", meta.uid, meta.generation);
-    if refused.has(&wish, Instant::now()) {
+    let attempt_key = format!("{:?} {:?}", meta.uid, meta.generation);
+    if refused.has(&attempt_key, Instant::now()) {
         return Ok(SourceSeen::Untried);
     }
-    let seen = run(shared, database, node, made).await?;
+    let seen = run(shared, database, node, actual).await?;
     if let SourceSeen::Refused(_) = seen {
-        refused.note(wish, Instant::now());
+        refused.note(attempt_key, Instant::now());
     }
     Ok(seen)
 }
 
-async fn run(shared: &Shared, database: &Database, node: &Client, made: &Made) -> Result<SourceSeen, Error> {
+async fn run(
+    shared: &Shared,
+    database: &Database,
+    node: &Client,
+    actual: &DatabaseInfo,
+) -> Result<SourceSeen, Error> {
     let place = shared
         .kept
         .scripts
@@ -89,8 +94,8 @@ async fn run(shared: &Shared, database: &Database, node: &Client, made: &Made) -
     }
     let (what, found) = read(shared, database, script).await?;
     let load = found.and_then(|bytes| Load::new(database, script, &what, bytes));
-    let named = node.get_database(&made.name).await?;
-    if named.id != made.id {
+    let named = node.get_database(&actual.name).await?;
+    if named.id != actual.id {
         return Ok(SourceSeen::Refused("another database has its name".into()));
     }
     let before = named.version;
@@ -104,7 +109,7 @@ async fn run(shared: &Shared, database: &Database, node: &Client, made: &Made) -
         ..SqlOptions::default()
     };
     // LIMIT: the reply is as small as any, though a script can make an error of 32 MiB: its result has no rows.
-    let client = node.with_database(made.name.as_str()).within(RUN);
+    let client = node.with_database(actual.name.as_str()).within(RUN);
     match client.pipeline(&load.request, &options).await {
         Ok(reply) => Ok(load.ran(&reply.results, before)),
         Err(error) => load
@@ -194,7 +199,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn scripts_leave_looks_to_others() {
+    fn scripts_do_not_occupy_all_reconcile_slots() {
         let running = Running::default();
         let enter = |namespace: &str| -> Vec<_> {
             let tries = (0..100).map(|_| running.enter(namespace.to_owned()));

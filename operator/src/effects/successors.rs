@@ -101,8 +101,8 @@ async fn a_status_stays_off_it(shared: &Shared) {
         "metadata": {"name": "x"}, "spec": {"groupRef": {"name": "main"}}
     });
     let (first, next) = twice(&databases, database).await;
-    let said = json!({"phase": "Ready"});
-    let write = async |of| status::write(&databases, &shared.writes, of, None, &said).await;
+    let reported = json!({"phase": "Ready"});
+    let write = async |of| status::write(&databases, &shared.writes, of, None, &reported).await;
     write(&first).await.expect_err("it is gone");
     assert_eq!(databases.get("x").await.expect("it is there").status, None);
     let written = write(&next).await.expect("it is there");

@@ -2,7 +2,7 @@
 //! Secret; who has copied it has it until its key is replaced (`orion-db.dev/rotate-token`).
 
 use super::Error;
-use super::database::Look;
+use super::database::Reconciler;
 use super::objects::Objects;
 use crate::cache::Store;
 use crate::plan::{keys_secret_name, main_secret_name};
@@ -11,7 +11,7 @@ use kube::ResourceExt;
 use kube::api::DeleteParams;
 use serde_json::Value;
 
-impl Look<'_> {
+impl Reconciler<'_> {
     /// INVARIANT: only what has both this Database's label and its uid as controller. Tested by
     /// `what_a_database_names_no_more_goes_and_nothing_else`.
     pub(super) fn unwanted(&self) -> Vec<Value> {

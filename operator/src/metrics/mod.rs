@@ -50,7 +50,7 @@ pub struct OfKind {
 
 /// Looks by what came of them.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-pub struct Looks {
+pub struct Reconciles {
     /// Of which kind.
     pub kind: Kind,
     /// `ok` or `error`.
@@ -91,7 +91,7 @@ pub type SecondsOf = Family<OfKind, Histogram, Seconds>;
 /// All that is counted.
 pub struct Metrics {
     /// Looks that ended.
-    pub reconciles: Family<Looks, Counter>,
+    pub reconciles: Family<Reconciles, Counter>,
     /// How long looks took.
     pub reconcile_seconds: SecondsOf,
     /// How long objects waited after their time had come.
@@ -122,9 +122,9 @@ impl Default for Metrics {
 
 impl Metrics {
     /// Counts a look that ended.
-    pub(crate) fn looked(&self, kind: Kind, time: Duration, is_ok: bool) {
+    pub(crate) fn reconciled(&self, kind: Kind, time: Duration, is_ok: bool) {
         let result = if is_ok { "ok" } else { "error" };
-        self.reconciles.get_or_create(&Looks { kind, result }).inc();
+        self.reconciles.get_or_create(&Reconciles { kind, result }).inc();
         self.reconcile_seconds
             .get_or_create(&OfKind { kind })
             .observe(time.as_secs_f64());

@@ -2,7 +2,7 @@
 //! standby groups, and the operator starts the moves.
 
 use orion_api::DatabaseId;
-use orion_api::admin::{Database as Made, DrainStatus, GroupPlacement};
+use orion_api::admin::{Database as DatabaseInfo, DrainStatus, GroupPlacement};
 use orion_crds::ReplicationGroup;
 use orion_crds::condition::Status;
 use orion_crds::group::{condition, reason};
@@ -28,7 +28,7 @@ pub struct DrainSeen {
 #[derive(Clone, Debug)]
 pub struct Resident {
     /// The database.
-    pub made: Arc<Made>,
+    pub actual: Arc<DatabaseInfo>,
     /// The namespace of its Database object, or the group's namespace if it has no object.
     pub namespace: String,
     /// Whether its Database object is being deleted, and is about to drop it.
@@ -52,7 +52,7 @@ pub struct DrainRefusal {
 #[derive(Clone, Debug, PartialEq)]
 pub struct Departure {
     /// The database.
-    pub made: Arc<Made>,
+    pub actual: Arc<DatabaseInfo>,
     /// The target.
     pub target: GroupRef,
 }
@@ -99,7 +99,7 @@ pub fn plan_drain(group: &ReplicationGroup, seen: &DrainSeen) -> DrainPlan {
         ));
         return plan;
     };
-    let is_moving = |resident: &&Resident| resident.made.operation.is_some();
+    let is_moving = |resident: &&Resident| resident.actual.operation.is_some();
     let moving = residents.iter().filter(is_moving).count();
     let free = (group.spec.limits.concurrent_moves as usize).saturating_sub(moving);
     let (mut waiting, mut starting) = (None, 0);
@@ -111,7 +111,7 @@ pub fn plan_drain(group: &ReplicationGroup, seen: &DrainSeen) -> DrainPlan {
         starting += usize::from(why_not.is_none());
         waiting = waiting.or(why_not);
         plan.departures.extend(target.map(|target| Departure {
-            made: Arc::clone(&resident.made),
+            actual: Arc::clone(&resident.actual),
             target,
         }));
     }
@@ -131,19 +131,19 @@ fn choose_target(
     seen: &DrainSeen,
     resident: &Resident,
 ) -> (Option<GroupRef>, Option<String>) {
-    let name = &resident.made.name;
+    let name = &resident.actual.name;
     let standbys = seen
         .standbys
         .get(&resident.namespace)
         .map_or(&[][..], Vec::as_slice);
-    let hindrance = match standbys {
+    let blocker = match standbys {
         [] => Some("spec.failover.standbyGroups names no group to move the databases to".to_owned()),
         _ if seen.settings.is_none() => Some("the group writes a format level without moves".to_owned()),
         _ if resident.is_being_dropped => Some(format!("{name} is about to be dropped")),
         _ => None,
     };
-    if hindrance.is_some() {
-        return (None, hindrance);
+    if blocker.is_some() {
+        return (None, blocker);
     }
     let own = GroupRef {
         name: group.metadata.name.clone().unwrap_or_default(),
@@ -156,7 +156,7 @@ fn choose_target(
             continue;
         }
         let applies = |refusal: &&DrainRefusal| {
-            refusal.target == *target && refusal.database.is_none_or(|id| id == resident.made.id)
+            refusal.target == *target && refusal.database.is_none_or(|id| id == resident.actual.id)
         };
         let refusals: Vec<&DrainRefusal> = seen.refusals.iter().filter(applies).collect();
         let Some(refusal) = refusals.last() else {

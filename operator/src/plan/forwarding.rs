@@ -58,7 +58,7 @@ impl Forwarding {
     }
 
     /// The reason and the message of DeletionBlocked.
-    pub(super) fn hindrance(self) -> Option<(&'static str, String)> {
+    pub(super) fn blocker(self) -> Option<(&'static str, String)> {
         match self {
             Forwarding::Over => None,
             Forwarding::Until(end) => Some((

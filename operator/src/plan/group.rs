@@ -376,7 +376,7 @@ impl Planner<'_> {
             .find(|entry| entry.name.pod(self.context.name()) == pod);
         // One with a full disk, or without its object store, would hand over again at once.
         let Some(entry) =
-            asked.filter(|entry| entry.is_ready() && entry.votes() && entry.troubles.is_empty())
+            asked.filter(|entry| entry.is_ready() && entry.votes() && entry.problems.is_empty())
         else {
             return;
         };

@@ -1,7 +1,7 @@
 //! What is wrong around a group, as pods and nodes say it: the object store, certificates, disks, places. A condition is
 //! Unknown where nobody could say anything, and one thing that is wrong is enough for it to be bad.
 
-use super::observed::{Certificates, Credentials, PodTroubleKind};
+use super::observed::{Certificates, Credentials, PodProblemKind};
 use super::status::Report;
 use super::view::{Entry, Fate};
 use k8s_openapi::jiff::Timestamp;
@@ -13,19 +13,19 @@ use std::collections::BTreeMap;
 
 /// The first that says one of these, in its own words: a node of itself, or the kubelet and the scheduler of a pod that is
 /// not ready.
-fn said(report: &Report<'_>, nodes: &[TroubleKind], pods: &[PodTroubleKind]) -> Option<String> {
+fn first_report(report: &Report<'_>, nodes: &[TroubleKind], pods: &[PodProblemKind]) -> Option<String> {
     let of_node = |entry: &Entry<'_>| {
-        let mut troubles = report.observed.answers.get(entry.name)?.iter();
-        let trouble = troubles.find(|trouble| nodes.contains(&trouble.kind))?;
-        Some(trouble.message.clone())
+        let mut problems = report.observed.answers.get(entry.name)?.iter();
+        let problem = problems.find(|problem| nodes.contains(&problem.kind))?;
+        Some(problem.message.clone())
     };
     let of_pod = |entry: &Entry<'_>| {
         let pod = entry.seen.pod.as_ref().filter(|pod| !pod.is_ready)?;
-        let trouble = pod
-            .trouble
+        let problem = pod
+            .problem
             .as_ref()
-            .filter(|trouble| pods.contains(&trouble.kind))?;
-        Some(trouble.message.clone())
+            .filter(|problem| pods.contains(&problem.kind))?;
+        Some(problem.message.clone())
     };
     let mut entries = report.entries.iter().filter(|entry| entry.fate != Fate::Lost);
     entries.find_map(|entry| {
@@ -35,21 +35,21 @@ fn said(report: &Report<'_>, nodes: &[TroubleKind], pods: &[PodTroubleKind]) -> 
 }
 
 fn store_denies(report: &Report<'_>) -> Option<String> {
-    let (node, pod) = (TroubleKind::ObjectStoreDenied, PodTroubleKind::ObjectStoreDenied);
-    said(report, &[node], &[pod])
+    let (node, pod) = (TroubleKind::ObjectStoreDenied, PodProblemKind::ObjectStoreDenied);
+    first_report(report, &[node], &[pod])
 }
 
 fn store_is_away(report: &Report<'_>) -> Option<String> {
     let (node, pod) = (
         TroubleKind::ObjectStoreUnavailable,
-        PodTroubleKind::ObjectStoreUnavailable,
+        PodProblemKind::ObjectStoreUnavailable,
     );
-    said(report, &[node], &[pod])
+    first_report(report, &[node], &[pod])
 }
 
-fn group_is_elsewhere(report: &Report<'_>) -> Option<String> {
-    let (node, pod) = (TroubleKind::GroupElsewhere, PodTroubleKind::GroupElsewhere);
-    let why = said(report, &[node], &[pod])?;
+fn group_exists_in_store(report: &Report<'_>) -> Option<String> {
+    let (node, pod) = (TroubleKind::GroupElsewhere, PodProblemKind::GroupElsewhere);
+    let why = first_report(report, &[node], &[pod])?;
     Some(format!(
         "{why}; if it lost its disks, bootstrap.policy: Recover brings it back"
     ))
@@ -60,17 +60,17 @@ pub(super) fn cause(report: &Report<'_>, has_begun: bool) -> Option<(&'static st
     if let Some(recovery) = recovery(report) {
         return Some(recovery);
     }
-    let of_pod = |kind| said(report, &[], &[kind]);
+    let of_pod = |kind| first_report(report, &[], &[kind]);
     // A member of a group that has begun may look for others that are away.
-    let elsewhere = group_is_elsewhere(report).filter(|_| !has_begun);
+    let exists_in_store = group_exists_in_store(report).filter(|_| !has_begun);
     [
-        (reason::GROUP_EXISTS, elsewhere),
+        (reason::GROUP_EXISTS, exists_in_store),
         (reason::OBJECT_STORE_DENIED, store_denies(report)),
         (reason::OBJECT_STORE_UNAVAILABLE, store_is_away(report)),
-        (reason::IMAGE_UNAVAILABLE, of_pod(PodTroubleKind::Image)),
-        (reason::UNSCHEDULABLE, of_pod(PodTroubleKind::Unschedulable)),
-        (reason::CRASHING, of_pod(PodTroubleKind::Crash)),
-        (reason::CRASHING, of_pod(PodTroubleKind::GroupElsewhere)),
+        (reason::IMAGE_UNAVAILABLE, of_pod(PodProblemKind::Image)),
+        (reason::UNSCHEDULABLE, of_pod(PodProblemKind::Unschedulable)),
+        (reason::CRASHING, of_pod(PodProblemKind::Crash)),
+        (reason::CRASHING, of_pod(PodProblemKind::GroupElsewhere)),
     ]
     .into_iter()
     .find_map(|(reason, why)| Some((reason, why?)))
@@ -79,7 +79,7 @@ pub(super) fn cause(report: &Report<'_>, has_begun: bool) -> Option<(&'static st
 /// Why members wait for a recovery, where they do.
 fn recovery(report: &Report<'_>) -> Option<(&'static str, String)> {
     let pod = report.observed.recovery.as_ref();
-    match pod.and_then(|pod| pod.trouble.as_deref()) {
+    match pod.and_then(|pod| pod.problem.as_deref()) {
         _ if !report.recovers => None,
         Some(why) => Some((
             reason::RECOVERY_FAILED,
@@ -101,7 +101,7 @@ pub(super) fn bootstrapped(report: &Report<'_>, has_begun: bool) -> Finding {
     }
     match (
         has_begun,
-        group_is_elsewhere(report),
+        group_exists_in_store(report),
         report.observed.answers.is_empty(),
     ) {
         (true, ..) => finding(Status::True, reason::AS_WISHED, "the group has begun".into()),
@@ -206,7 +206,7 @@ pub(super) fn placement(report: &Report<'_>) -> Finding {
     let finding = |status, reason, message: String| {
         Finding::new(condition::PLACEMENT_SATISFIED, status, reason, message)
     };
-    if let Some(why) = said(report, &[], &[PodTroubleKind::Unschedulable]) {
+    if let Some(why) = first_report(report, &[], &[PodProblemKind::Unschedulable]) {
         return finding(Status::False, reason::UNSCHEDULABLE, why);
     }
     let mut machines: BTreeMap<&str, u32> = BTreeMap::new();
@@ -234,7 +234,7 @@ pub(super) fn placement(report: &Report<'_>) -> Finding {
 pub(super) fn disks(report: &Report<'_>) -> Finding {
     let finding =
         |status, reason, message: String| Finding::new(condition::DISK_PRESSURE, status, reason, message);
-    let of = |kind, reason| Some((reason, said(report, &[kind], &[])?));
+    let of = |kind, reason| Some((reason, first_report(report, &[kind], &[])?));
     match of(TroubleKind::DiskFull, reason::DISK_FULL)
         .or_else(|| of(TroubleKind::DiskHangs, reason::DISK_HANGS))
     {

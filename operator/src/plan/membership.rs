@@ -99,13 +99,13 @@ fn exchanged(
             .find(|entry| entry.node.is_some_and(|(id, _)| id == **node));
         entry.is_none_or(|entry| entry.fate == Fate::Lost)
     };
-    let fresh = able.difference(now).next()?;
+    let replacement = able.difference(now).next()?;
     let member = |node: &NodeId| &membership.members[node].member;
     let lost = now.iter().filter(is_lost);
-    let lost = lost.min_by_key(|lost| member(lost) != member(fresh))?;
+    let lost = lost.min_by_key(|lost| member(lost) != member(replacement))?;
     let mut next = now.clone();
     next.remove(lost);
-    next.insert(*fresh);
+    next.insert(*replacement);
     Some(next)
 }
 

@@ -13,7 +13,6 @@
 //! 5. A number of a member is never used again.
 
 mod action;
-mod belief;
 mod certificates;
 mod disks;
 mod drain;
@@ -31,11 +30,11 @@ mod roll;
 mod roster;
 mod status;
 mod store;
+mod trust;
 mod view;
 
 pub use action::{Action, Restart};
-pub use belief::believed;
-pub use certificates::{Lives, PeersSeen, Roots, Shown, Span, Step, plan_certificates};
+pub use certificates::{Lifetimes, PeersSeen, Roots, Shown, Span, Step, plan_certificates};
 pub use drain::{Departure, DrainPlan, DrainRefusal, DrainSeen, Resident, plan_drain};
 pub use group::{Plan, configured, is_to_run, plan_group, voters_now};
 pub use keys::{Behind, KeyStep, KeyTimes, KeysSeen, NextKey, OldKey, plan_keys};
@@ -46,8 +45,8 @@ pub use notices::{
     retained_notice,
 };
 pub use observed::{
-    Certificates, ClaimSeen, Credentials, DatabasesSeen, MemberSeen, Membership, Observed, PodSeen,
-    PodTrouble, PodTroubleKind, RaftMember, Refusal,
+    Certificates, ClaimSeen, Credentials, DatabasesSeen, MemberSeen, Membership, Observed, PodProblem,
+    PodProblemKind, PodSeen, RaftMember, Refusal,
 };
 pub use orion_plan::{
     AfterCancel, DatabaseAction, DatabaseObserved, DatabasePlan, GroupSeen, MoveAction, MoveObserved,
@@ -57,3 +56,4 @@ pub use orion_plan::{
     present_group, qualified, recorded_id, relocated, shared_secret, shown_size, target_of, wants_move,
 };
 pub use recovery::RecoverySeen;
+pub use trust::authoritative_answer;

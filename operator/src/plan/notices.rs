@@ -45,7 +45,7 @@ pub(super) fn warning(reason: impl Into<String>, action: &'static str, note: imp
 
 /// Conditions of a group that are told of when they turn, with what they are when all is well, and what is said when they
 /// are well again. Ready has rules of its own; Progressing and UpdateFinalized are told of as rolls.
-const TOLD: [(&str, Status, &str); 8] = [
+const REPORTED_CONDITIONS: [(&str, Status, &str); 8] = [
     (condition::QUORUM_HEALTHY, Status::True, "QuorumHealthy"),
     (
         condition::OBJECT_STORE_REACHABLE,
@@ -68,7 +68,7 @@ pub fn group_notices(before: &ReplicationGroupStatus, now: &ReplicationGroupStat
     if !has_begun && now.group_id.is_some() {
         notices.push(normal("Bootstrapped", "Bootstrap", "the group has begun"));
     }
-    for (type_, good, well) in TOLD {
+    for (type_, good, well) in REPORTED_CONDITIONS {
         notices.extend(turned(then, conditions, type_, good, well));
     }
     notices.extend(drain_notice(then, conditions));
@@ -133,7 +133,7 @@ fn roll(then: &[Condition], now: &[Condition]) -> Option<Notice> {
 }
 
 /// Reasons of Ready that no other condition tells of.
-const TROUBLES: [&str; 5] = [
+const PROBLEMS: [&str; 5] = [
     reason::RECOVERY_FAILED,
     reason::NAME_TAKEN,
     reason::REFUSED,
@@ -148,11 +148,11 @@ fn ready(then: &[Condition], now: &[Condition]) -> Option<Notice> {
         find(conditions, condition::UPDATE_FINALIZED).is_some_and(|found| found.status == Status::False)
     };
     let is_rolling = rolls(then) || rolls(now);
-    let is_trouble =
-        |reason: &str| TROUBLES.contains(&reason) && !(is_rolling && reason == reason::MEMBERS_NOT_READY);
+    let is_problem =
+        |reason: &str| PROBLEMS.contains(&reason) && !(is_rolling && reason == reason::MEMBERS_NOT_READY);
     let was = before.filter(|before| before.status == Status::False);
     match ready.status {
-        Status::False if is_trouble(&ready.reason) && was.is_none_or(|was| was.reason != ready.reason) => {
+        Status::False if is_problem(&ready.reason) && was.is_none_or(|was| was.reason != ready.reason) => {
             Some(warning(ready.reason.clone(), "Observe", ready.message.clone()))
         }
         Status::True if !is_rolling && before.is_some_and(|before| before.status != Status::True) => {
@@ -180,9 +180,9 @@ fn led(before: &ReplicationGroupStatus, now: &ReplicationGroupStatus) -> Option<
 fn lost(before: &[Member], now: &[Member]) -> Vec<Notice> {
     let is_lost = |member: &&Member| member.state == Some(MemberState::Lost);
     let was_lost = |pod: &str| before.iter().filter(is_lost).any(|member| member.pod == pod);
-    let fresh = now.iter().filter(is_lost).filter(|member| !was_lost(&member.pod));
+    let newly_lost = now.iter().filter(is_lost).filter(|member| !was_lost(&member.pod));
     let note = |member: &Member| format!("{} is lost for good: another member takes its place", member.pod);
-    fresh
+    newly_lost
         .map(|member| warning("MemberLost", "Replace", note(member)))
         .collect()
 }
@@ -277,7 +277,7 @@ pub fn key_notice(step: KeyStep) -> Option<Notice> {
 
 /// Reasons of a database's Ready that a person has to do something about. That its group does not serve is told of the
 /// group, once, and not of each of its databases.
-const DATABASE_TROUBLES: [&str; 8] = [
+const DATABASE_PROBLEMS: [&str; 8] = [
     of_database::NAME_TAKEN,
     of_database::REFUSED,
     of_database::ADOPTION_REFUSED,
@@ -299,17 +299,17 @@ pub fn database_notices(before: &DatabaseStatus, now: &DatabaseStatus) -> Vec<No
             format!("the database {name} is there"),
         ));
     }
-    let troubled = |conditions: &[Condition]| {
+    let affected = |conditions: &[Condition]| {
         let ready = find(conditions, condition::READY).filter(|ready| ready.status == Status::False);
         ready
-            .filter(|ready| DATABASE_TROUBLES.contains(&ready.reason.as_str()))
+            .filter(|ready| DATABASE_PROBLEMS.contains(&ready.reason.as_str()))
             .cloned()
     };
     let is_ready = find(&now.conditions, condition::READY).is_some_and(|ready| ready.status == Status::True);
     // After any script the database serves a look later, when its Secret is made.
     let was_pending = find(&before.conditions, condition::READY)
         .is_some_and(|ready| ready.reason == of_database::SECRET_PENDING);
-    match (troubled(&before.conditions), troubled(&now.conditions)) {
+    match (affected(&before.conditions), affected(&now.conditions)) {
         (before, Some(now)) if before.as_ref().is_none_or(|before| before.reason != now.reason) => {
             notices.push(warning(now.reason, "Observe", now.message));
         }
@@ -321,16 +321,17 @@ pub fn database_notices(before: &DatabaseStatus, now: &DatabaseStatus) -> Vec<No
     notices.extend(placement_notices(before, now));
     // How far a wish is that is carried out, its steps tell.
     let refusal = |status: &DatabaseStatus, type_| {
-        let wish = find(&status.conditions, type_);
+        let found = find(&status.conditions, type_);
         let refusals = [of_database::NOT_SUPPORTED, of_database::NAME_TAKEN];
-        wish.filter(|wish| refusals.contains(&wish.reason.as_str()))
+        found
+            .filter(|found| refusals.contains(&found.reason.as_str()))
             .cloned()
     };
-    let wishes = [
+    let optional_conditions = [
         (of_databases::TOKENS_ROTATED, "RotateTokens"),
         (of_databases::SPEC_SUPPORTED, "Observe"),
     ];
-    for (type_, action) in wishes {
+    for (type_, action) in optional_conditions {
         if let (None, Some(refused)) = (refusal(before, type_), refusal(now, type_)) {
             notices.push(warning(refused.reason, action, refused.message));
         }
@@ -342,10 +343,10 @@ pub fn database_notices(before: &DatabaseStatus, now: &DatabaseStatus) -> Vec<No
 pub fn retained_notice(observed: &DatabaseObserved) -> Option<Notice> {
     let database = &observed.database;
     let id = database.status.as_ref()?.database_id.as_deref()?;
-    let is_left = match &observed.made {
-        Seen::Known(made) => made
+    let is_left = match &observed.actual {
+        Seen::Known(actual) => actual
             .as_ref()
-            .is_some_and(|made| made.state != DatabaseState::Dropped && made.id.to_string() == id),
+            .is_some_and(|actual| actual.state != DatabaseState::Dropped && actual.id.to_string() == id),
         Seen::Unknown => true,
     };
     let note =

@@ -126,7 +126,7 @@ pub struct PodSeen {
     /// Zone of its machine.
     pub zone: Option<String>,
     /// Why it does not run or is not ready.
-    pub trouble: Option<PodTrouble>,
+    pub problem: Option<PodProblem>,
     /// Its machine, once it has one.
     pub machine: Option<String>,
     /// What it runs.
@@ -135,16 +135,16 @@ pub struct PodSeen {
 
 /// Why a pod does not run.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct PodTrouble {
+pub struct PodProblem {
     /// For programs.
-    pub kind: PodTroubleKind,
+    pub kind: PodProblemKind,
     /// In the kubelet's, the scheduler's or the node's own words.
     pub message: String,
 }
 
 /// What keeps a pod from running.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum PodTroubleKind {
+pub enum PodProblemKind {
     /// No machine takes it.
     Unschedulable,
     /// Its image cannot be had.

@@ -23,7 +23,7 @@ pub struct RecoverySeen {
     /// Hash of what it was made from.
     pub template: Option<String>,
     /// Why it is not done yet, where something is wrong.
-    pub trouble: Option<String>,
+    pub problem: Option<String>,
 }
 
 impl Planner<'_> {

@@ -38,7 +38,7 @@ pub(super) fn step(entries: &[Entry<'_>], membership: Option<&Membership>, is_se
                 .seen
                 .pod
                 .as_ref()
-                .is_some_and(|pod| is_broken(pod) && !is_better_off(pod, entries))
+                .is_some_and(|pod| is_broken(pod) && !keeps_old_template(pod, entries))
         });
     if let Some(entry) = broken {
         return restart(entry, Restart::Delete);
@@ -61,8 +61,8 @@ pub(super) fn step(entries: &[Entry<'_>], membership: Option<&Membership>, is_se
     // Such a member is ready, and the template may be why. Where the others lack the store too, it may be the remedy.
     let lost_its_store = staying
         .iter()
-        .any(|entry| entry.lacks_store() && !is_outdated(entry));
-    if lost_its_store && outdated.iter().any(|entry| !entry.lacks_store()) {
+        .any(|entry| entry.has_store_problem() && !is_outdated(entry));
+    if lost_its_store && outdated.iter().any(|entry| !entry.has_store_problem()) {
         return Roll::Waiting;
     }
     let Some(membership) = membership.filter(|membership| membership.leader.is_some()) else {
@@ -84,11 +84,11 @@ pub(super) fn step(entries: &[Entry<'_>], membership: Option<&Membership>, is_se
 /// Whether an outdated pod that does not run is to keep its template: that one works, as far as is known, and the newest has only failed.
 ///
 /// INVARIANT: a roll that is halted takes no second voter, also when its container ends once. Tested by `a_halted_roll_leaves_a_pod_that_restarts_alone`.
-fn is_better_off(pod: &super::PodSeen, entries: &[Entry<'_>]) -> bool {
+fn keeps_old_template(pod: &super::PodSeen, entries: &[Entry<'_>]) -> bool {
     let ready = || entries.iter().filter(|entry| entry.is_ready());
     let only_fails =
         |failing: &Entry<'_>| !ready().any(|entry| entry.name.set == failing.name.set && !is_outdated(entry));
-    let own_works = pod.trouble.is_none() || ready().any(is_outdated);
+    let own_works = pod.problem.is_none() || ready().any(is_outdated);
     own_works && entries.iter().any(|entry| is_failing(entry) && only_fails(entry))
 }
 
@@ -112,7 +112,7 @@ fn next(staying: &[&Entry<'_>], candidates: &[&&Entry<'_>], membership: &Members
         .iter()
         .filter(|entry| entry.name != leader.name && entry.votes() && entry.is_ready())
         .filter(|entry| entry.wanted_role() == Role::Voter)
-        .min_by_key(|entry| entry.troubles.len());
+        .min_by_key(|entry| entry.problems.len());
     match successor.and_then(|entry| entry.node) {
         Some((node, _)) => Roll::Next(Action::ChangeLeader { node }),
         // Alone: there is nobody to hand over to.
@@ -155,6 +155,6 @@ pub(super) fn is_outdated(entry: &Entry<'_>) -> bool {
 fn is_failing(entry: &Entry<'_>) -> bool {
     let pod = entry.seen.pod.as_ref();
     pod.is_some_and(|pod| {
-        !pod.is_running && !pod.is_terminating && pod.trouble.is_some() && !is_outdated(entry)
+        !pod.is_running && !pod.is_terminating && pod.problem.is_some() && !is_outdated(entry)
     })
 }

@@ -161,7 +161,7 @@ fn unsupported(report: &Report<'_>) -> Option<Finding> {
     let level = status.and_then(|status| status.format_version);
     let is_unknown_limit =
         spec.limits.databases != databases && level.is_some_and(|level| level < POLICY_FORMAT);
-    let wishes = [
+    let requested = [
         (spec.mode == Mode::FollowTheTenant, "mode: FollowTheTenant"),
         (failover != Failover::default(), "failover"),
         (
@@ -169,8 +169,8 @@ fn unsupported(report: &Report<'_>) -> Option<Finding> {
             "limits.databases (the group writes an older format)",
         ),
     ];
-    let wishes = wishes.into_iter().filter(|(is_wished, _)| *is_wished);
-    let names: Vec<&str> = wishes.map(|(_, name)| name).collect();
+    let requested = requested.into_iter().filter(|(is_requested, _)| *is_requested);
+    let names: Vec<&str> = requested.map(|(_, name)| name).collect();
     (!names.is_empty()).then(|| {
         let message = format!(
             "this version does not carry out {}; the group serves without it",
@@ -195,7 +195,7 @@ fn is_ready(report: &Report<'_>, has_begun: bool) -> Finding {
     if store::is_refused(&observed.group) {
         return store::refusal(condition::READY);
     }
-    let in_the_way = match (observed.foreign.first(), &observed.refused) {
+    let conflict = match (observed.foreign.first(), &observed.refused) {
         (Some(name), _) => {
             let message = format!("{name} belongs to somebody else; delete it or rename the group");
             Some(no(reason::NAME_TAKEN, message))
@@ -203,14 +203,14 @@ fn is_ready(report: &Report<'_>, has_begun: bool) -> Finding {
         (None, Some(why)) => Some(no(reason::REFUSED, why.clone())),
         (None, None) => None,
     };
-    if let Some(finding) = in_the_way.clone().filter(|_| observed.is_held) {
+    if let Some(finding) = conflict.clone().filter(|_| observed.is_held) {
         return finding;
     }
     let of_secrets = [health::credentials(report), health::certificates(report)];
     let is_of_a_secret =
         |finding: &Finding| finding.status == Status::False && finding.reason != reason::OBJECT_STORE_DENIED;
-    if let Some(trouble) = of_secrets.into_iter().find(is_of_a_secret) {
-        return no(trouble.reason, trouble.message);
+    if let Some(problem) = of_secrets.into_iter().find(is_of_a_secret) {
+        return no(problem.reason, problem.message);
     }
     if observed.group.spec.hibernated {
         return no(
@@ -222,7 +222,7 @@ fn is_ready(report: &Report<'_>, has_begun: bool) -> Finding {
         return no(reason::FENCED, message);
     }
     if let Roll::Halted { by } = report.roll {
-        let why = trouble_of(report, by);
+        let why = problem_of(report, by);
         return no(
             reason::ROLL_HALTED,
             format!("member {by} does not start with the new template{why}"),
@@ -252,7 +252,7 @@ fn is_ready(report: &Report<'_>, has_begun: bool) -> Finding {
         return no(reason::SCALING, "members come or go".into());
     }
     // What members can do without.
-    in_the_way.unwrap_or_else(|| {
+    conflict.unwrap_or_else(|| {
         Finding::new(
             condition::READY,
             Status::True,
@@ -287,37 +287,37 @@ fn unready(report: &Report<'_>, has_begun: bool, reason: &'static str) -> Findin
     let (ready, wanted) = (ready_count(report), wanted_count(report.observed));
     let (reason, why) = match health::cause(report, has_begun) {
         Some((reason, why)) => (reason, format!("; {why}")),
-        None => (reason, first_trouble(report)),
+        None => (reason, first_problem(report)),
     };
     let message = format!("{ready} of {wanted} members are ready{why}");
     Finding::new(condition::READY, Status::False, reason, message)
 }
 
-fn trouble_of(report: &Report<'_>, member: &str) -> String {
+fn problem_of(report: &Report<'_>, member: &str) -> String {
     let entry = report
         .entries
         .iter()
         .find(|entry| entry.name.to_string() == member);
-    let trouble = entry.and_then(|entry| entry.seen.pod.as_ref()?.trouble.clone());
-    trouble.map_or_else(String::new, |why| format!(": {}", why.message))
+    let problem = entry.and_then(|entry| entry.seen.pod.as_ref()?.problem.clone());
+    problem.map_or_else(String::new, |why| format!(": {}", why.message))
 }
 
 /// Of a member that is not ready: what the kubelet or the scheduler says, or the node itself, or the leader.
-fn first_trouble(report: &Report<'_>) -> String {
+fn first_problem(report: &Report<'_>) -> String {
     let mut unready = report.entries.iter().filter(|entry| !entry.is_ready());
-    let trouble = unready.find_map(|entry| {
-        let of_pod = entry.seen.pod.as_ref().and_then(|pod| pod.trouble.as_ref());
+    let problem = unready.find_map(|entry| {
+        let of_pod = entry.seen.pod.as_ref().and_then(|pod| pod.problem.as_ref());
         let of_node = report.observed.answers.get(entry.name);
-        let of_node = of_node.and_then(|troubles| troubles.first());
-        let words = of_pod.map(|trouble| &trouble.message);
-        let words = words.or(of_node.map(|trouble| &trouble.message));
+        let of_node = of_node.and_then(|problems| problems.first());
+        let words = of_pod.map(|problem| &problem.message);
+        let words = words.or(of_node.map(|problem| &problem.message));
         let is_cut_off = entry.is_reachable() == Some(false);
         let words = words
             .map(String::as_str)
             .or(is_cut_off.then_some("the leader gets no answer from it"))?;
         Some(format!("; {}: {words}", entry.name))
     });
-    trouble.unwrap_or_default()
+    problem.unwrap_or_default()
 }
 
 fn progressing(report: &Report<'_>) -> Finding {
@@ -436,7 +436,7 @@ fn deletion(report: &Report<'_>) -> Finding {
             let message = "no node could be asked which databases remain".to_owned();
             finding(Status::True, reason::UNKNOWN, message)
         }
-        (true, None, _) if let Some((reason, message)) = report.forwarding.hindrance() => {
+        (true, None, _) if let Some((reason, message)) = report.forwarding.blocker() => {
             finding(Status::True, reason, message)
         }
         (true, None, _) if super::group::awaits_store(observed) => {

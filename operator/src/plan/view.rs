@@ -19,7 +19,7 @@ pub(super) struct Entry<'a> {
     pub(super) node: Option<(NodeId, &'a RaftMember)>,
     pub(super) fate: Fate,
     /// What its node says to be wrong with it.
-    pub(super) troubles: &'a [Trouble],
+    pub(super) problems: &'a [Trouble],
 }
 
 /// What is to become of a member.
@@ -45,8 +45,8 @@ impl Entry<'_> {
     }
 
     /// Its node says that the object store does not answer, or refuses it.
-    pub(super) fn lacks_store(&self) -> bool {
-        self.troubles.iter().any(is_of_store)
+    pub(super) fn has_store_problem(&self) -> bool {
+        self.problems.iter().any(is_of_store)
     }
 
     pub(super) fn has_pod(&self) -> bool {
@@ -109,7 +109,7 @@ pub(super) fn entries(observed: &Observed) -> Vec<Entry<'_>> {
                 || seen.machine_is_gone
                 || has_lost_its_disk(seen, node.is_some());
             Entry {
-                troubles: observed.answers.get(name).map_or(&[], Vec::as_slice),
+                problems: observed.answers.get(name).map_or(&[], Vec::as_slice),
                 name,
                 seen,
                 set: sets.iter().find(|set| set.name == name.set),
@@ -224,9 +224,9 @@ fn may_have_left(entry: &Entry<'_>) -> bool {
 }
 
 /// The object store does not answer, or refuses the node.
-pub(super) fn is_of_store(trouble: &Trouble) -> bool {
+pub(super) fn is_of_store(problem: &Trouble) -> bool {
     matches!(
-        trouble.kind,
+        problem.kind,
         TroubleKind::ObjectStoreUnavailable | TroubleKind::ObjectStoreDenied
     )
 }

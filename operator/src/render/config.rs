@@ -144,13 +144,14 @@ fn lasting(context: &Context<'_>, node: NodeConfig<'_>) -> Value {
 /// before, and their pods restarted.
 fn archive(log: &Log) -> Map<String, Value> {
     let default = Log::default();
-    let wished = |time: &Duration, default: &Duration| time.std().filter(|time| Some(*time) != default.std());
+    let non_default =
+        |time: &Duration, default: &Duration| time.std().filter(|time| Some(*time) != default.std());
     let mut archive = Map::new();
-    if let Some(interval) = wished(&log.archive_interval, &default.archive_interval) {
+    if let Some(interval) = non_default(&log.archive_interval, &default.archive_interval) {
         let millis = u64::try_from(interval.as_millis()).unwrap_or(u64::MAX);
         archive.insert("interval_ms".into(), json!(millis.max(1)));
     }
-    if let Some(retention) = wished(&log.archive_retention, &default.archive_retention) {
+    if let Some(retention) = non_default(&log.archive_retention, &default.archive_retention) {
         // Whole hours: rather more than was asked for than less.
         let hours = retention.as_secs().div_ceil(3600).max(1);
         archive.insert("retention_hours".into(), json!(hours));

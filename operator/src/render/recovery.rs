@@ -12,8 +12,8 @@ const FILE: &str = "recovery.yaml";
 /// The file, while it may be needed: that of a voter whom nobody knows.
 pub(super) fn config_file(context: &Context<'_>) -> Option<(String, Value)> {
     let group = context.group;
-    let is_wished = group.spec.bootstrap.policy == BootstrapPolicy::Recover && !group.has_begun();
-    let (_, member) = first_voter(context).filter(|_| is_wished)?;
+    let is_requested = group.spec.bootstrap.policy == BootstrapPolicy::Recover && !group.has_begun();
+    let (_, member) = first_voter(context).filter(|_| is_requested)?;
     let node = NodeConfig {
         member: &member,
         joins_as_voter: true,

@@ -295,20 +295,23 @@ fn affinity(context: &Context<'_>, member: MemberTemplate<'_>) -> Value {
     if let Some(machines) = location(member.set) {
         affinity["nodeAffinity"] = machines;
     }
-    if let Some(wished) = &member.set.pod.affinity {
-        let wished = with_own_rules(wished.clone(), &affinity);
-        merge(&mut affinity, wished);
+    if let Some(desired_value) = &member.set.pod.affinity {
+        let desired_value = with_own_rules(desired_value.clone(), &affinity);
+        merge(&mut affinity, desired_value);
     }
     affinity
 }
 
 /// What a set wishes beside the group's own rules, which hold as well: lists would take their place.
-fn with_own_rules(mut wished: Value, own: &Value) -> Value {
+fn with_own_rules(mut desired_value: Value, own: &Value) -> Value {
     const TERMS: &str = "/nodeAffinity/requiredDuringSchedulingIgnoredDuringExecution/nodeSelectorTerms";
     let place = own
         .pointer(TERMS)
         .and_then(|terms| terms[0]["matchExpressions"].as_array());
-    if let (Some(place), Some(terms)) = (place, wished.pointer_mut(TERMS).and_then(Value::as_array_mut)) {
+    if let (Some(place), Some(terms)) = (
+        place,
+        desired_value.pointer_mut(TERMS).and_then(Value::as_array_mut),
+    ) {
         // One of the terms must hold, so the place is a part of each.
         for term in terms.iter_mut().filter_map(Value::as_object_mut) {
             let expressions = term.entry("matchExpressions").or_insert_with(|| json!([]));
@@ -320,12 +323,12 @@ fn with_own_rules(mut wished: Value, own: &Value) -> Value {
     for kind in ["required", "preferred"] {
         let rules = format!("/podAntiAffinity/{kind}DuringSchedulingIgnoredDuringExecution");
         let apart = own.pointer(&rules).and_then(Value::as_array);
-        let wished = wished.pointer_mut(&rules).and_then(Value::as_array_mut);
-        if let (Some(apart), Some(wished)) = (apart, wished) {
-            wished.extend(apart.iter().cloned());
+        let desired_value = desired_value.pointer_mut(&rules).and_then(Value::as_array_mut);
+        if let (Some(apart), Some(desired_value)) = (apart, desired_value) {
+            desired_value.extend(apart.iter().cloned());
         }
     }
-    wished
+    desired_value
 }
 
 fn location(set: &MemberSet) -> Option<Value> {
@@ -337,7 +340,7 @@ fn location(set: &MemberSet) -> Option<Value> {
     };
     let zones = (!location.zones.is_empty())
         .then(|| json!({ "key": "topology.kubernetes.io/zone", "operator": "In", "values": location.zones }));
-    let wishes: Vec<Value> = [
+    let requested: Vec<Value> = [
         one("orion-db.dev/cloud", &location.cloud),
         one("topology.kubernetes.io/region", &location.region),
         zones,
@@ -345,15 +348,15 @@ fn location(set: &MemberSet) -> Option<Value> {
     .into_iter()
     .flatten()
     .collect();
-    (!wishes.is_empty()).then(|| {
-        json!({ "requiredDuringSchedulingIgnoredDuringExecution": { "nodeSelectorTerms": [{ "matchExpressions": wishes }] } })
+    (!requested.is_empty()).then(|| {
+        json!({ "requiredDuringSchedulingIgnoredDuringExecution": { "nodeSelectorTerms": [{ "matchExpressions": requested }] } })
     })
 }
 
 fn spread(context: &Context<'_>, member: MemberTemplate<'_>) -> Value {
-    let wished = &member.set.pod.topology_spread_constraints;
-    if !wished.is_empty() {
-        return json!(wished);
+    let desired_value = &member.set.pod.topology_spread_constraints;
+    if !desired_value.is_empty() {
+        return json!(desired_value);
     }
     json!([{
         "maxSkew": 1,
@@ -368,20 +371,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_set_wishes_takes_no_rule_of_the_groups_away() {
+    fn the_rules_of_a_set_do_not_replace_those_of_the_group() {
         let zones = json!([{ "key": "zone", "operator": "In", "values": ["a"] }]);
         let own = json!({
             "podAntiAffinity": { "preferredDuringSchedulingIgnoredDuringExecution": [{ "weight": 100 }] },
             "nodeAffinity": { "requiredDuringSchedulingIgnoredDuringExecution": { "nodeSelectorTerms": [{ "matchExpressions": zones }] } }
         });
         let fast = json!({ "key": "disk", "operator": "In", "values": ["fast"] });
-        let wished = json!({
+        let desired_value = json!({
             "podAntiAffinity": { "preferredDuringSchedulingIgnoredDuringExecution": [{ "weight": 1 }] },
             "nodeAffinity": { "requiredDuringSchedulingIgnoredDuringExecution": { "nodeSelectorTerms": [
                 { "matchExpressions": [fast] }, { "matchFields": [] }
             ] } }
         });
-        let both = with_own_rules(wished, &own);
+        let both = with_own_rules(desired_value, &own);
         let terms =
             &both["nodeAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"]["nodeSelectorTerms"];
         assert_eq!(terms[0]["matchExpressions"], json!([fast, zones[0]]));

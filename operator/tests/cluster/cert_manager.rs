@@ -114,10 +114,14 @@ async fn nothing_is_made_beside_a_foreign_secret() {
         put.expect("it is taken");
         make_group(&stage).await;
         let operator = stage.operator(Writes::limited(0));
-        stage.group_says(reason::NAME_TAKEN).await;
-        let looks = operator.looks();
+        stage.group_reports(reason::NAME_TAKEN).await;
+        let reconciles = operator.reconciles();
         until("another look", || async {
-            if operator.looks() > looks { Ok(()) } else { Err(()) }
+            if operator.reconciles() > reconciles {
+                Ok(())
+            } else {
+                Err(())
+            }
         })
         .await;
         assert!(stage.get("ConfigMap", "main").await.is_none(), "{name}");

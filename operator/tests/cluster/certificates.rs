@@ -8,7 +8,7 @@ use kube::{Api, ResourceExt};
 use orion_crds::condition::Status;
 use orion_crds::group::{condition, reason};
 use orion_operator::effects::Writes;
-use orion_operator::plan::Lives;
+use orion_operator::plan::Lifetimes;
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
 use rustls::RootCertStore;
 use rustls::client::WebPkiServerVerifier;
@@ -25,7 +25,7 @@ use tokio::task::JoinHandle;
 const DAY: i64 = 86_400;
 
 /// Long enough for the test to see each step by itself.
-const OVERLAP: Lives = Lives {
+const OVERLAP: Lifetimes = Lifetimes {
     authority: 3650 * DAY,
     certificate: 90 * DAY,
     overlap: 2,
@@ -62,7 +62,7 @@ impl Version {
     }
 
     /// Whether a node that has this version believes one that has the other.
-    fn believes(&self, other: &Version) -> bool {
+    fn trusts(&self, other: &Version) -> bool {
         let mut roots = RootCertStore::empty();
         for root in &self.roots {
             roots.add(root.clone()).expect("an authority");
@@ -198,7 +198,7 @@ async fn a_certificate_is_renewed_in_time_by_the_same_authority() {
     let after = Version::of(&secret(&stage, "main-peers").await);
     assert_ne!(after.certificate, before.certificate, "it was due");
     assert_eq!(after.roots, before.roots);
-    assert!(before.believes(&after) && after.believes(&before));
+    assert!(before.trusts(&after) && after.trusts(&before));
     let kept = secret(&stage, "main-authority").await.data.unwrap_or_default();
     assert_eq!(
         kept["ca.key"].0,
@@ -232,10 +232,10 @@ async fn changes_the_authority(stage: &Stage) {
     assert_ne!(signed.certificate, first.certificate);
     assert_eq!(last.certificate, signed.certificate);
     for pair in versions.windows(2) {
-        assert!(pair[0].believes(&pair[1]), "who is late believes the others");
-        assert!(pair[1].believes(&pair[0]), "the others believe who is late");
+        assert!(pair[0].trusts(&pair[1]), "who is late believes the others");
+        assert!(pair[1].trusts(&pair[0]), "the others believe who is late");
     }
-    assert!(!last.believes(first), "the old authority is over");
+    assert!(!last.trusts(first), "the old authority is over");
     assert_eq!(pods(stage).await, before, "no pod was restarted");
     let (type_, yes) = (condition::CERTIFICATES_VALID, Status::True);
     stage.group_has(type_, yes, reason::AS_WISHED).await;

@@ -24,10 +24,10 @@ async fn a_database_that_cannot_be_made_or_dropped_says_so_and_goes_on_later() {
     stage.make_group(1).await;
     stage.group_is_ready(1).await;
     let waits = async || {
-        let said = stage
+        let reported = stage
             .database_has("app", condition::READY, Status::False, reason::GROUP_NOT_READY)
             .await;
-        assert!(said.contains("object store"), "{said}");
+        assert!(reported.contains("object store"), "{reported}");
         stage.set_store_away(false);
     };
     stage.set_store_away(true);

@@ -45,13 +45,13 @@ async fn a_group_that_keeps_its_data_waits_for_the_object_store() {
     // Nobody leads for a while, and nobody says anything of the store.
     let up = {
         let cluster = &mut *stage.cluster.lock().expect("no panic");
-        (cluster.leader, cluster.troubles) = (None, Vec::new());
+        (cluster.leader, cluster.problems) = (None, Vec::new());
         std::mem::take(&mut cluster.up)
     };
-    let looks = operator.looks();
+    let reconciles = operator.reconciles();
     until("some more looks", || async {
         assert!(stage.get("ReplicationGroup", "main").await.is_some(), "it went");
-        if operator.looks() > looks + 2 {
+        if operator.reconciles() > reconciles + 2 {
             Ok(())
         } else {
             Err(())
@@ -77,19 +77,24 @@ async fn a_database_that_was_never_let_in_does_not_keep_the_group() {
         .namespace(&stage.client)
         .await
         .expect("a namespace can be made");
-    let strangers: Api<Database> = Api::namespaced(stage.client.clone(), &elsewhere);
-    let wish = json!({
+    let unknown_nodes: Api<Database> = Api::namespaced(stage.client.clone(), &elsewhere);
+    let desired = json!({
         "apiVersion": "orion-db.dev/v1alpha1", "kind": "Database", "metadata": {"name": "app"},
         // Its status is of the source then, and does not name the namespace.
         "spec": {"groupRef": {"name": "main", "namespace": stage.namespace}, "source": {"branchOf": {"database": "other"}}}
     });
-    let wish = serde_json::from_value(wish).expect("a database");
-    strangers
-        .create(&PostParams::default(), &wish)
+    let desired = serde_json::from_value(desired).expect("a database");
+    unknown_nodes
+        .create(&PostParams::default(), &desired)
         .await
         .expect("it is taken");
     until("it is refused", || async {
-        strangers.get("app").await.expect("it is there").status.ok_or(())
+        unknown_nodes
+            .get("app")
+            .await
+            .expect("it is there")
+            .status
+            .ok_or(())
     })
     .await;
     stage.delete_group().await;
@@ -97,7 +102,7 @@ async fn a_database_that_was_never_let_in_does_not_keep_the_group() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_new_group_does_not_believe_the_pods_of_the_one_before() {
+async fn a_new_group_does_not_trust_the_pods_of_its_predecessor() {
     let stage = Stage::new().await;
     let left = json!({
         "metadata": {"name": "main-a-0-0", "labels": {names::GROUP: "main"}, "annotations": {names::JOINS: "voter"}},
@@ -115,7 +120,7 @@ async fn a_new_group_does_not_believe_the_pods_of_the_one_before() {
     stage.make_group_with(1, json!({"auth": {"mode": "None"}})).await;
     let operator = stage.operator(Writes::limited(0));
     until("some looks", || async {
-        (operator.looks() > 3).then_some(()).ok_or(())
+        (operator.reconciles() > 3).then_some(()).ok_or(())
     })
     .await;
     assert!(!stage.groups().get("main").await.expect("it is there").has_begun());

@@ -9,45 +9,45 @@ use serde_json::json;
 use std::collections::BTreeMap;
 
 /// How often each reason was told of the group or of a database, with the series of each Event.
-async fn told(stage: &Stage) -> BTreeMap<String, i32> {
+async fn published(stage: &Stage) -> BTreeMap<String, i32> {
     let events: Api<Event> = Api::namespaced(stage.client.clone(), &stage.namespace);
     let found = events
         .list(&ListParams::default())
         .await
         .expect("the server answers");
-    let mut told = BTreeMap::new();
+    let mut published = BTreeMap::new();
     for event in found {
         if event.reporting_controller.as_deref() != Some("orion-operator") {
             continue;
         }
         let kind = event.regarding.and_then(|object| object.kind).unwrap_or_default();
         let of = format!("{kind}/{}", event.reason.unwrap_or_default());
-        *told.entry(of).or_default() += event.series.map_or(1, |series| series.count);
+        *published.entry(of).or_default() += event.series.map_or(1, |series| series.count);
     }
-    told
+    published
 }
 
 /// Waits until all these were told, as often as it says.
-pub async fn are_told(stage: &Stage, wanted: &[(&str, i32)]) {
+pub async fn are_published(stage: &Stage, wanted: &[(&str, i32)]) {
     until("Events are told", || async {
-        let told = told(stage).await;
-        let is_told = |(of, count): &(&str, i32)| told.get(*of) == Some(count);
-        if wanted.iter().all(is_told) {
+        let published = published(stage).await;
+        let is_published = |(of, count): &(&str, i32)| published.get(*of) == Some(count);
+        if wanted.iter().all(is_published) {
             Ok(())
         } else {
-            Err(told)
+            Err(published)
         }
     })
     .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_happens_is_told_once() {
+async fn each_event_is_published_once() {
     let stage = Stage::new().await;
     let operator = stage.operator(Writes::limited(0));
     stage.make_group(3).await;
     stage.group_is_ready(3).await;
-    are_told(
+    are_published(
         &stage,
         &[
             ("ReplicationGroup/Bootstrapped", 1),
@@ -61,7 +61,7 @@ async fn what_happens_is_told_once() {
     stage
         .make_database("app", json!({"deletionPolicy": "Delete"}))
         .await;
-    are_told(
+    are_published(
         &stage,
         &[
             ("ReplicationGroup/RollBegun", 1),
@@ -73,26 +73,26 @@ async fn what_happens_is_told_once() {
     .await;
 
     // Looks that find nothing new.
-    let before = told(&stage).await;
+    let before = published(&stage).await;
     for touch in 0..5 {
-        let looks = operator.looks();
+        let reconciles = operator.reconciles();
         stage
             .change_group(json!({"metadata": {"annotations": {"touched": touch.to_string()}}}))
             .await;
         until("it was looked at", || async {
-            let now = operator.looks();
-            if now > looks { Ok(()) } else { Err(now) }
+            let now = operator.reconciles();
+            if now > reconciles { Ok(()) } else { Err(now) }
         })
         .await;
     }
 
     stage.delete_group().await;
-    are_told(&stage, &[("ReplicationGroup/DatabasesRefer", 1)]).await;
-    let mut after = told(&stage).await;
+    are_published(&stage, &[("ReplicationGroup/DatabasesRefer", 1)]).await;
+    let mut after = published(&stage).await;
     after.remove("ReplicationGroup/DatabasesRefer");
     assert_eq!(before, after, "looks that found nothing told something");
     stage.delete_database("app").await;
-    are_told(&stage, &[("Database/DatabaseDropped", 1)]).await;
+    are_published(&stage, &[("Database/DatabaseDropped", 1)]).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -105,7 +105,7 @@ async fn a_database_that_goes_without_its_drop_says_where_its_data_lies() {
             .make_database(name, json!({"deletionPolicy": "Delete"}))
             .await;
     }
-    are_told(&stage, &[("Database/DatabaseMade", 2)]).await;
+    are_published(&stage, &[("Database/DatabaseMade", 2)]).await;
     let abandon =
         kube::api::Patch::Merge(json!({"metadata": {"annotations": {"orion-db.dev/abandon": "true"}}}));
     let patched = stage
@@ -117,7 +117,7 @@ async fn a_database_that_goes_without_its_drop_says_where_its_data_lies() {
         stage.delete_database(name).await;
         stage.is_gone("Database", name).await;
     }
-    are_told(
+    are_published(
         &stage,
         &[("Database/DatabaseDropped", 1), ("Database/DatabaseRetained", 1)],
     )

@@ -1,6 +1,6 @@
 //! Keys of tokens that the operator replaces, while nodes read their configuration when they like and no pod is restarted.
 
-use crate::events::are_told;
+use crate::events::are_published;
 use crate::nodes::Cluster;
 use crate::stage::{Operator, Stage, until, until_within};
 use aws_lc_rs::signature::{ED25519, UnparsedPublicKey};
@@ -115,14 +115,14 @@ async fn make_databases(stage: &Stage, names: &[&str]) {
 }
 
 /// Waits until the operator has looked at the group so often.
-async fn looks(operator: &Operator, more: u64) {
-    let before = operator.looks();
+async fn reconciles(operator: &Operator, more: u64) {
+    let before = operator.reconciles();
     until_within(Duration::from_secs(90), "it looks again", || async {
-        let looks = operator.looks();
-        if looks >= before + more {
+        let reconciles = operator.reconciles();
+        if reconciles >= before + more {
             Ok(())
         } else {
-            Err(looks)
+            Err(reconciles)
         }
     })
     .await;
@@ -137,8 +137,8 @@ async fn pods(stage: &Stage) -> BTreeMap<String, Option<String>> {
     found.iter().map(|pod| (pod.name_any(), pod.uid())).collect()
 }
 
-async fn ask(stage: &Stage, wish: &str) {
-    let annotations = json!({ "orion-db.dev/rotate-token": wish });
+async fn ask(stage: &Stage, desired: &str) {
+    let annotations = json!({ "orion-db.dev/rotate-token": desired });
     stage
         .change_group(json!({ "metadata": { "annotations": annotations } }))
         .await;
@@ -151,7 +151,7 @@ async fn overlap(stage: &Stage, time: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn another_key_signs_when_all_nodes_believe_it_and_the_old_one_goes_after_the_overlap() {
+async fn a_new_key_signs_once_all_nodes_trust_it_and_the_old_one_expires_after_the_overlap() {
     let stage = Stage::new().await;
     let held = Held::default();
     let _nodes = nodes_read(&stage, &held);
@@ -171,15 +171,15 @@ async fn another_key_signs_when_all_nodes_believe_it_and_the_old_one_goes_after_
     let (progressing, yes) = (condition::PROGRESSING, Status::True);
     let who = || stage.group_has(progressing, yes, reason::ROTATING_KEYS);
     until("it waits for one node", || async {
-        let said = who().await;
-        if said.contains(": 1, such as a-1") {
+        let reported = who().await;
+        if reported.contains(": 1, such as a-1") {
             Ok(())
         } else {
-            Err(said)
+            Err(reported)
         }
     })
     .await;
-    looks(&operator, 3).await;
+    reconciles(&operator, 3).await;
     assert_eq!(
         secret(&stage, "main-keys").await["token.pub"],
         old,
@@ -199,7 +199,7 @@ async fn another_key_signs_when_all_nodes_believe_it_and_the_old_one_goes_after_
     })
     .await;
     stage.group_is_ready(3).await;
-    looks(&operator, 2).await;
+    reconciles(&operator, 2).await;
     assert!(
         secret(&stage, "main-keys").await.contains_key("old.pub"),
         "a day is not over"
@@ -211,15 +211,15 @@ async fn another_key_signs_when_all_nodes_believe_it_and_the_old_one_goes_after_
     })
     .await;
     until("the nodes believe one key", || async {
-        let believed = stage.cluster.lock().expect("no panic").token_keys.clone();
-        let are_so = believed.len() == 3 && believed.values().all(|keys| *keys == [new.clone()]);
-        if are_so { Ok(()) } else { Err(believed) }
+        let trusted = stage.cluster.lock().expect("no panic").token_keys.clone();
+        let are_so = trusted.len() == 3 && trusted.values().all(|keys| *keys == [new.clone()]);
+        if are_so { Ok(()) } else { Err(trusted) }
     })
     .await;
     let left = secret(&stage, "main-keys").await;
     let names: Vec<&str> = left.keys().map(String::as_str).collect();
     assert_eq!(names, ["asked", "token.key", "token.pub", "token.since"]);
-    looks(&operator, 3).await;
+    reconciles(&operator, 3).await;
     assert_eq!(
         secret(&stage, "main-keys").await,
         left,
@@ -228,11 +228,11 @@ async fn another_key_signs_when_all_nodes_believe_it_and_the_old_one_goes_after_
     assert_eq!(pods(&stage).await, before, "no pod was restarted");
     stage.group_is_ready(3).await;
     let once = ["Announced", "Changed", "Forgotten"].map(|what| format!("ReplicationGroup/TokenKey{what}"));
-    are_told(&stage, &once.each_ref().map(|of| (of.as_str(), 1))).await;
+    are_published(&stage, &once.each_ref().map(|of| (of.as_str(), 1))).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_database_whose_looks_fail_keeps_no_key_alive() {
+async fn a_database_whose_reconciles_fail_keeps_no_key_alive() {
     let stage = Stage::new().await;
     let _nodes = nodes_read(&stage, &Held::default());
     let _operator = stage.operator(Writes::limited(0));
@@ -287,7 +287,7 @@ async fn an_operator_that_dies_at_each_step_changes_the_key_once() {
     ask(&stage, "1").await;
     let signs = Mutex::new(vec![old.clone()]);
     stage
-        .until_done_by_mortals(async || {
+        .until_done_with_crashes(async || {
             let now = secret(&stage, "main-keys").await;
             let mut signs = signs.lock().expect("no panic");
             if signs.last() != Some(&now["token.pub"]) {
@@ -329,17 +329,17 @@ async fn own_keys(
     .await
 }
 
-async fn ask_one(stage: &Stage, wish: &str) {
-    let wish = json!({"metadata": {"annotations": {"orion-db.dev/rotate-token": wish}}});
+async fn ask_one(stage: &Stage, desired: &str) {
+    let desired = json!({"metadata": {"annotations": {"orion-db.dev/rotate-token": desired}}});
     let patched = stage
         .databases()
-        .patch("app", &Default::default(), &kube::api::Patch::Merge(wish))
+        .patch("app", &Default::default(), &kube::api::Patch::Merge(desired))
         .await;
     patched.expect("it is taken");
 }
 
 /// Waits until the wish of "app" is so, for this reason and with this in the message.
-async fn wish_is(stage: &Stage, wanted: Status, reason: &str, words: &str) {
+async fn rotation_is(stage: &Stage, wanted: Status, reason: &str, words: &str) {
     until(words, || async {
         let status = stage.databases().get("app").await.expect("it is there").status;
         let status = status.unwrap_or_default();
@@ -386,7 +386,7 @@ async fn the_tokens_of_one_database_are_revoked_and_no_others() {
         cluster.lag.insert(late);
     }
     ask_one(&stage, "1").await;
-    wish_is(
+    rotation_is(
         &stage,
         Status::False,
         of_databases::ROTATING_KEYS,
@@ -406,7 +406,7 @@ async fn the_tokens_of_one_database_are_revoked_and_no_others() {
 
     stage.cluster.lock().expect("no panic").lag.clear();
     is_signed(&stage, "app", &first).await;
-    wish_is(
+    rotation_is(
         &stage,
         Status::False,
         of_databases::ROTATING_KEYS,
@@ -415,10 +415,10 @@ async fn the_tokens_of_one_database_are_revoked_and_no_others() {
     .await;
     assert!(counted(&stage, "app").with_group, "a day is not over");
     overlap(&stage, "1s").await;
-    wish_is(&stage, Status::True, of_databases::AS_WISHED, "refused").await;
+    rotation_is(&stage, Status::True, of_databases::AS_WISHED, "refused").await;
     assert_eq!(counted(&stage, "app"), only(&first));
     let once = ["Announced", "Changed", "Forgotten"].map(|what| format!("Database/TokenKey{what}"));
-    are_told(&stage, &once.each_ref().map(|of| (of.as_str(), 1))).await;
+    are_published(&stage, &once.each_ref().map(|of| (of.as_str(), 1))).await;
 
     // Another wish: from one key of its own to the next.
     ask_one(&stage, "2").await;
@@ -427,7 +427,7 @@ async fn the_tokens_of_one_database_are_revoked_and_no_others() {
     })
     .await;
     let second = left["token.pub"].clone();
-    wish_is(&stage, Status::True, of_databases::AS_WISHED, "refused").await;
+    rotation_is(&stage, Status::True, of_databases::AS_WISHED, "refused").await;
     is_signed(&stage, "app", &second).await;
     assert_eq!(counted(&stage, "app"), only(&second));
     let names: Vec<&str> = left.keys().map(String::as_str).collect();
@@ -461,7 +461,7 @@ async fn what_was_revoked_stays_so_when_its_object_goes_and_another_one_adopts_t
     make_databases(&stage, &["app"]).await;
     stage.group_is_ready(1).await;
     ask_one(&stage, "1").await;
-    wish_is(&stage, Status::True, of_databases::AS_WISHED, "refused").await;
+    rotation_is(&stage, Status::True, of_databases::AS_WISHED, "refused").await;
     let first = counted(&stage, "app");
     assert!(first.own.len() == 1 && !first.with_group);
     let id = stage.databases().get("app").await.expect("there").status;
@@ -502,7 +502,7 @@ async fn what_was_revoked_stays_so_when_its_object_goes_and_another_one_adopts_t
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_secret_of_somebody_else_holds_up_only_the_wish() {
+async fn a_foreign_secret_blocks_only_the_rotation() {
     let stage = Stage::new().await;
     let _operator = stage.operator(Writes::limited(0));
     stage.make_group(1).await;
@@ -516,7 +516,7 @@ async fn a_secret_of_somebody_else_holds_up_only_the_wish() {
     let group = secret(&stage, "main-keys").await["token.pub"].clone();
     is_signed(&stage, "app", &group).await;
     ask_one(&stage, "1").await;
-    wish_is(&stage, Status::False, of_databases::NAME_TAKEN, "app-db-keys").await;
+    rotation_is(&stage, Status::False, of_databases::NAME_TAKEN, "app-db-keys").await;
     let another = json!({"spec": {"tokens": [{"name": "ro", "secretName": "app-ro"}]}});
     let changed = stage
         .databases()
@@ -550,11 +550,11 @@ async fn an_operator_that_dies_at_each_step_gives_one_database_one_key() {
     operator.stop.cancel();
     operator.task.await.expect("it ends by itself");
     ask_one(&stage, "1").await;
-    let mut lives = 0;
+    let mut lifetimes = 0;
     while !is_alone(&counted(&stage, "app")) {
-        lives += 1;
-        assert!(lives < 60, "{:?}", counted(&stage, "app"));
-        let operator = stage.operator(Writes::limited(1 + lives % 3));
+        lifetimes += 1;
+        assert!(lifetimes < 60, "{:?}", counted(&stage, "app"));
+        let operator = stage.operator(Writes::limited(1 + lifetimes % 3));
         until("a life is over", || async {
             let now = counted(&stage, "app");
             assert!(now.own.len() < 2, "one key and no other: {now:?}");
@@ -565,9 +565,9 @@ async fn an_operator_that_dies_at_each_step_gives_one_database_one_key() {
         operator.stop.cancel();
         operator.task.await.expect("it ends by itself");
     }
-    assert!(lives > 2, "it died on its way");
+    assert!(lifetimes > 2, "it died on its way");
     let _operator = stage.operator(Writes::limited(0));
-    wish_is(&stage, Status::True, of_databases::AS_WISHED, "refused").await;
+    rotation_is(&stage, Status::True, of_databases::AS_WISHED, "refused").await;
     is_signed(&stage, "app", &counted(&stage, "app").own[0]).await;
     is_signed(&stage, "other", &group).await;
 }
@@ -585,7 +585,7 @@ async fn configured(stage: &Stage) -> Vec<String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn keys_of_others_are_believed_as_long_as_their_secrets_are_there() {
+async fn external_keys_are_trusted_while_their_secrets_exist() {
     let stage = Stage::new().await;
     let operator = stage.operator(Writes::limited(0));
     stage.make_group(1).await;
@@ -596,8 +596,8 @@ async fn keys_of_others_are_believed_as_long_as_their_secrets_are_there() {
     let before = pods(&stage).await;
     let names = json!({"spec": {"auth": {"trustedKeys": [{"name": "partner"}]}}});
     stage.change_group(names).await;
-    let said = |reason| stage.group_has(condition::CREDENTIALS_VALID, Status::False, reason);
-    assert!(said(reason::SECRET_MISSING).await.contains("partner"));
+    let reported = |reason| stage.group_has(condition::CREDENTIALS_VALID, Status::False, reason);
+    assert!(reported(reason::SECRET_MISSING).await.contains("partner"));
     let secrets: Api<Secret> = Api::namespaced(stage.client.clone(), &stage.namespace);
     let put = async |text: &str| {
         let partner = json!({
@@ -610,7 +610,7 @@ async fn keys_of_others_are_believed_as_long_as_their_secrets_are_there() {
             .expect("it is taken");
     };
     put("no key").await;
-    assert!(said(reason::SECRET_INVALID).await.contains("token.pub"));
+    assert!(reported(reason::SECRET_INVALID).await.contains("token.pub"));
     // As `orion token keys` writes it.
     let theirs = PublicKey::from_bytes(&[7; 32]).expect("32 bytes");
     put(&theirs.to_pem()).await;

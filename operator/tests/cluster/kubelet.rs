@@ -91,7 +91,7 @@ pub async fn run(machine: Machine) {
             let group = pod.labels().get(names::GROUP).cloned().unwrap_or_default();
             let name = pod.name_any();
             let mishap = cluster.lock().expect("no panic").mishap.clone();
-            if let Some(status) = mishap.as_ref().and_then(hindered) {
+            if let Some(status) = mishap.as_ref().and_then(blocked) {
                 // It may be gone again.
                 let _ = pods
                     .patch_status(&name, &PatchParams::default(), &Patch::Merge(&status))
@@ -200,7 +200,7 @@ async fn has_machine<'a>(
 }
 
 /// The status of a pod that does not run; None where it does.
-fn hindered(mishap: &Mishap) -> Option<Value> {
+fn blocked(mishap: &Mishap) -> Option<Value> {
     let waits = |reason: &str, message: &str, last: Value| {
         json!({"status": {
             "phase": "Pending",

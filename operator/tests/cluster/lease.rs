@@ -1,6 +1,6 @@
 //! Several replicas as processes: one acts, and another one only after it.
 
-use crate::program::{Ground, Way};
+use crate::program::{Ground, Proxy};
 use crate::stage::until;
 use k8s_openapi::jiff::Timestamp;
 use kube::Api;
@@ -24,10 +24,10 @@ async fn of_two_replicas_one_acts_and_the_other_takes_over() {
     assert_eq!(first.metric("orion_operator_leader", "").await, 1.0);
     // A look is counted when it ends, which is after what it made is seen.
     until("the look ends", || async {
-        let looks = first
+        let reconciles = first
             .metric("orion_operator_reconciles_total", "ReplicationGroup")
             .await;
-        if looks > 0.0 { Ok(()) } else { Err(looks) }
+        if reconciles > 0.0 { Ok(()) } else { Err(reconciles) }
     })
     .await;
     assert_eq!(second.metric("orion_operator_leader", "").await, 0.0);
@@ -97,12 +97,12 @@ async fn a_lease_is_released_after_a_renewal_without_an_answer() {
 #[ignore = "long"]
 async fn a_holder_without_the_server_stops_before_another_begins() {
     let ground = Ground::new().await;
-    let way = Way::to(&ground.server).await;
-    let mut first = ground.program("first", &way.kubeconfig);
+    let proxy = Proxy::to(&ground.server).await;
+    let mut first = ground.program("first", &proxy.kubeconfig);
     ground.is_held_by("first").await;
     let second = ground.program("second", ground.server.kubeconfig());
     second.is_ready().await;
-    way.cut.cancel();
+    proxy.cut.cancel();
     assert!(
         !first.end().await.success(),
         "a replica that lost its Lease has failed"
@@ -128,8 +128,8 @@ async fn an_operator_waits_for_the_kinds_and_says_so() {
     let ground = Ground::without_kinds(orion_apiserver::Controllers::Off).await;
     let program = ground.program("first", ground.server.kubeconfig());
     until("it has looked", || async {
-        let looked = program.metric("orion_operator_api_requests_total", "404").await;
-        if looked > 0.0 { Ok(()) } else { Err(looked) }
+        let reconciled = program.metric("orion_operator_api_requests_total", "404").await;
+        if reconciled > 0.0 { Ok(()) } else { Err(reconciled) }
     })
     .await;
     assert_eq!(program.page("/readyz").await, None, "it is not ready");

@@ -69,11 +69,11 @@ async fn a_machine_ends(stage: &Stage, operator: &Operator, machine: &str) {
         .expect("no panic")
         .dead
         .insert(machine.into());
-    stage.group_says(reason::MEMBERS_NOT_READY).await;
-    let looks = operator.looks();
+    stage.group_reports(reason::MEMBERS_NOT_READY).await;
+    let reconciles = operator.reconciles();
     until("some more looks", || async {
-        let now = operator.looks();
-        if now > looks + 3 { Ok(()) } else { Err(now) }
+        let now = operator.reconciles();
+        if now > reconciles + 3 { Ok(()) } else { Err(now) }
     })
     .await;
     let group = stage.groups().get("main").await.expect("it is there");

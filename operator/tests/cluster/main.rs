@@ -1,18 +1,18 @@
 //! The operator against a real API server with its controllers. There are no kubelets: `kubelet` lets pods run as soon as
 //! they are there, and `nodes` answers for each as a node of the data plane would, keeping membership and databases.
 
-mod bad_days;
 mod cert_manager;
 mod certificates;
+mod crashing;
 mod databases;
 mod deletion;
 mod events;
+mod failures;
 mod keys;
 mod kubelet;
 mod lease;
 mod machines;
 mod monitor;
-mod mortals;
 mod moves;
 mod node_moves;
 mod nodes;

@@ -10,7 +10,7 @@ use kube::Api;
 use kube::api::{DeleteParams, ListParams, Patch, PatchParams, PostParams};
 use orion_api::DatabaseId;
 use orion_api::admin::{
-    CreateDatabase, Database as Made, DatabaseState, OperationId, Refusal, RefusalReason,
+    CreateDatabase, Database as DatabaseInfo, DatabaseState, OperationId, Refusal, RefusalReason,
 };
 use orion_crds::condition::Status;
 use orion_crds::database::{condition, reason};
@@ -107,7 +107,7 @@ impl Two {
     }
 
     /// Completes the one running move at `source`.
-    async fn release(&self, source: &Cluster) -> Made {
+    async fn release(&self, source: &Cluster) -> DatabaseInfo {
         let id = Two::running(source, 1).await[0];
         source.lock().expect("no panic").release(id, &self.key)
     }
@@ -129,11 +129,11 @@ impl Two {
                     .as_ref()
                     .is_some_and(|it| it.name.as_deref() == Some(object))
             });
-            let told: Vec<String> = all.into_iter().filter_map(|event| event.reason).collect();
-            let are_told = reasons
+            let published: Vec<String> = all.into_iter().filter_map(|event| event.reason).collect();
+            let are_published = reasons
                 .iter()
-                .all(|reason| told.iter().any(|told| told == reason));
-            if are_told { Ok(()) } else { Err(told) }
+                .all(|reason| published.iter().any(|published| published == reason));
+            if are_published { Ok(()) } else { Err(published) }
         })
         .await;
     }
@@ -465,7 +465,7 @@ async fn a_database_that_has_moved_twice_is_followed_to_its_owner() {
     (&mut two.operator.task).await.expect("no panic");
     let mut arrives = two.release(&two.stage.cluster).await;
     arrives.group = "far".parse().expect("a name");
-    let released = Made {
+    let released = DatabaseInfo {
         state: DatabaseState::Released,
         ..arrives.clone()
     };

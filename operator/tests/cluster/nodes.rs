@@ -48,7 +48,7 @@ pub struct Shared {
     /// The group was ended.
     pub has_ended: bool,
     /// What every node says to be wrong with it. Meanwhile no database is made or dropped.
-    pub troubles: Vec<Trouble>,
+    pub problems: Vec<Trouble>,
     /// Machines that pods are bound to; none: they run without.
     pub machines: Vec<String>,
     /// Those of them that do not run any more.
@@ -147,9 +147,9 @@ impl Shared {
     }
 
     /// Makes a database, or answers with the one that the same wish made before. None: the name is another one's.
-    pub fn make(&mut self, wish: CreateDatabase) -> Option<Database> {
-        let name = wish.name.to_string();
-        let key = wish.idempotency_key.unwrap_or_default();
+    pub fn make(&mut self, desired: CreateDatabase) -> Option<Database> {
+        let name = desired.name.to_string();
+        let key = desired.idempotency_key.unwrap_or_default();
         let there = self.databases.get(&name);
         if let Some(there) = there.filter(|there| there.state != DatabaseState::Dropped) {
             return (self.keys.get(&key) == Some(&there.id)).then(|| there.clone());
@@ -159,7 +159,7 @@ impl Shared {
             .expect("an id");
         let made = Database {
             id,
-            name: wish.name,
+            name: desired.name,
             state: DatabaseState::Active,
             group: "main".parse().expect("a name"),
             epoch: Epoch(1),
@@ -168,7 +168,7 @@ impl Shared {
             created_at_ms: 1,
             deleted_at_ms: None,
             purged_at_ms: None,
-            limits: wish.limits,
+            limits: desired.limits,
             token_keys: TokenKeys::default(),
             read_policy: ReadPolicy::Strong,
             dropped_retention_ms: Some(7 * 24 * 3_600_000),
@@ -202,7 +202,7 @@ impl Shared {
             purged_index: index,
             format_level: self.moves.as_ref().map_or(TOKEN_KEYS_FORMAT, |_| MOVE_FORMAT),
             databases: 0,
-            troubles: self.troubles.clone(),
+            troubles: self.problems.clone(),
             token_keys: self.token_keys.get(&own).cloned(),
             ended: self.has_ended,
             placement: self.moves.as_ref().map(|moves| moves.placement.clone()),
@@ -325,12 +325,12 @@ async fn list(State(node): Own, Query(query): Query<ListDatabases>) -> Answer {
     })
 }
 
-async fn create(State(node): Own, Json(wish): Json<CreateDatabase>) -> Answer {
+async fn create(State(node): Own, Json(desired): Json<CreateDatabase>) -> Answer {
     let mut cluster = node.cluster.lock().expect("no panic");
-    if !cluster.troubles.is_empty() {
+    if !cluster.problems.is_empty() {
         return refuse(StatusCode::SERVICE_UNAVAILABLE, Code::Unavailable.as_str());
     }
-    match cluster.make(wish) {
+    match cluster.make(desired) {
         Some(made) => ok(&made),
         None => refuse(StatusCode::CONFLICT, "DATABASE_EXISTS"),
     }
@@ -370,7 +370,7 @@ async fn change(
 
 async fn drop_one(State(node): Own, Path(name): Path<String>) -> Answer {
     let mut cluster = node.cluster.lock().expect("no panic");
-    if !cluster.troubles.is_empty() {
+    if !cluster.problems.is_empty() {
         return refuse(StatusCode::SERVICE_UNAVAILABLE, Code::Unavailable.as_str());
     }
     match cluster.databases.get_mut(&name) {

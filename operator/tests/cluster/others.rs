@@ -10,7 +10,7 @@ use orion_api::admin::DatabaseState;
 use orion_crds::condition::Status;
 use orion_crds::group::{condition, reason};
 use orion_operator::effects::Writes;
-use orion_operator::plan::Lives;
+use orion_operator::plan::Lifetimes;
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -92,8 +92,12 @@ async fn an_operator_that_loses_every_other_race_converges() {
     let stage = Stage::new().await;
     let rival = Arc::<Rival>::default();
     let (between, client) = (Arc::clone(&rival), stage.client.clone());
-    let way = tower::service_fn(move |request| Arc::clone(&between).pass_on(client.clone(), request));
-    let _operator = stage.operator_by(Client::new(way, "default"), Writes::limited(0), Lives::default());
+    let proxy = tower::service_fn(move |request| Arc::clone(&between).pass_on(client.clone(), request));
+    let _operator = stage.operator_by(
+        Client::new(proxy, "default"),
+        Writes::limited(0),
+        Lifetimes::default(),
+    );
     stage.make_group(3).await;
     stage.group_is_ready(3).await;
     stage
@@ -127,7 +131,7 @@ async fn a_budget_that_lets_no_pod_go_is_said_and_waited_for() {
     let stage = Stage::new().await;
     let is_spent = Arc::new(AtomicBool::new(true));
     let (refuses, client) = (Arc::clone(&is_spent), stage.client.clone());
-    let way = tower::service_fn(move |request: Request<Body>| {
+    let proxy = tower::service_fn(move |request: Request<Body>| {
         let is_refused = request.uri().path().ends_with("/eviction") && refuses.load(Ordering::SeqCst);
         let client = client.clone();
         async move {
@@ -141,14 +145,18 @@ async fn a_budget_that_lets_no_pod_go_is_said_and_waited_for() {
             Ok(answer.expect("an answer"))
         }
     });
-    let _operator = stage.operator_by(Client::new(way, "default"), Writes::limited(0), Lives::default());
+    let _operator = stage.operator_by(
+        Client::new(proxy, "default"),
+        Writes::limited(0),
+        Lifetimes::default(),
+    );
     stage.make_group(3).await;
     stage.group_is_ready(3).await;
     stage.change_group(json!({"spec": {"image": "orion:2"}})).await;
-    let said = stage
+    let reported = stage
         .group_has(condition::READY, Status::False, reason::REFUSED)
         .await;
-    assert!(said.contains("violate the budget"), "{said}");
+    assert!(reported.contains("violate the budget"), "{reported}");
     is_spent.store(false, Ordering::SeqCst);
     stage.group_is_ready(3).await;
     assert_no_violations(&stage);

@@ -184,14 +184,14 @@ impl Drop for Program {
 }
 
 /// Passes connections on, until it is cut: then they stay open and silent, and so do new ones.
-pub struct Way {
+pub struct Proxy {
     pub kubeconfig: PathBuf,
     pub cut: CancellationToken,
     _directory: tempfile::TempDir,
 }
 
-impl Way {
-    pub async fn to(server: &ApiServer) -> Way {
+impl Proxy {
+    pub async fn to(server: &ApiServer) -> Proxy {
         let text = std::fs::read_to_string(server.kubeconfig()).expect("a kubeconfig");
         let mut config: Value = serde_json::from_str(&text).expect("JSON");
         let url = config["clusters"][0]["cluster"]["server"]
@@ -212,7 +212,7 @@ impl Way {
                 tokio::spawn(pass(near, target.clone(), is_cut.clone()));
             }
         });
-        Way {
+        Proxy {
             kubeconfig,
             cut,
             _directory: directory,

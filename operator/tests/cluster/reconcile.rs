@@ -115,7 +115,7 @@ async fn a_roll_changes_all_pods_and_a_bad_image_only_one() {
     stage
         .change_group(json!({"spec": {"image": "orion:broken"}}))
         .await;
-    stage.group_says(reason::MEMBERS_NOT_READY).await;
+    stage.group_reports(reason::MEMBERS_NOT_READY).await;
     // That is said also while the pod is missing.
     let seen = until("a pod has the bad image", || async {
         let seen = images().await;
@@ -212,7 +212,7 @@ async fn what_a_database_names_no_more_goes_and_nothing_else() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_annotation_goes_with_the_wish_and_those_of_others_stay() {
+async fn an_annotation_removed_from_the_spec_is_deleted_and_foreign_ones_stay() {
     let stage = Stage::new().await;
     let _operator = stage.operator(Writes::limited(0));
     stage.make_group(1).await;
@@ -228,16 +228,16 @@ async fn an_annotation_goes_with_the_wish_and_those_of_others_stay() {
         })
         .await;
     };
-    let wish = |annotations: Value| json!({"spec": {"services": {"annotations": annotations}}});
+    let desired = |annotations: Value| json!({"spec": {"services": {"annotations": annotations}}});
     has(&[]).await;
     stage
-        .change_group(wish(json!({"internal": "true", "kept": "1"})))
+        .change_group(desired(json!({"internal": "true", "kept": "1"})))
         .await;
     has(&["internal", "kept"]).await;
     let theirs = Patch::Merge(json!({"metadata": {"annotations": {"theirs": "1"}}}));
     let changed = services.patch("main", &PatchParams::default(), &theirs).await;
     changed.expect("it is taken");
-    stage.change_group(wish(json!({"internal": null}))).await;
+    stage.change_group(desired(json!({"internal": null}))).await;
     has(&["kept", "theirs"]).await;
 }
 
@@ -367,8 +367,8 @@ async fn a_script_behind_a_url_is_read_where_that_is_allowed() {
     let message_or_phase = async |name: &str, wanted: &str| {
         until(wanted, || async {
             let status = stage.databases().get(name).await.expect("it is there").status;
-            let said = format!("{status:?}");
-            if said.contains(wanted) {
+            let reported = format!("{status:?}");
+            if reported.contains(wanted) {
                 Ok(())
             } else {
                 Err(status)
@@ -394,7 +394,7 @@ async fn a_foreign_object_is_reported_and_not_written() {
         .expect("it is taken");
     let _operator = stage.operator(Writes::limited(0));
     stage.make_group(1).await;
-    stage.group_says(reason::NAME_TAKEN).await;
+    stage.group_reports(reason::NAME_TAKEN).await;
     let after = services.get("main-rw").await.expect("it is there");
     assert_eq!(after.resource_version(), before.resource_version());
     assert!(
@@ -414,7 +414,7 @@ async fn a_missing_secret_is_said_and_mended() {
     let _operator = stage.operator(Writes::limited(0));
     let store = json!({"url": "s3://bucket", "credentialsSecret": {"name": "s3"}});
     stage.make_group_with(1, json!({ "objectStore": store })).await;
-    stage.group_says(reason::SECRET_MISSING).await;
+    stage.group_reports(reason::SECRET_MISSING).await;
     let secrets: Api<Secret> = Api::namespaced(stage.client.clone(), &stage.namespace);
     let secret = json!({"metadata": {"name": "s3"}, "stringData": {"AWS_ACCESS_KEY_ID": "x", "AWS_SECRET_ACCESS_KEY": "y"}});
     let secret = serde_json::from_value(secret).expect("a Secret");
@@ -503,7 +503,7 @@ async fn a_group_takes_its_data_along_where_delete_says_so_whenever_the_operator
             let found = stage.groups().get_opt("main").await;
             found.expect("the server answers").is_none()
         };
-        stage.until_done_by_mortals(is_gone).await;
+        stage.until_done_with_crashes(is_gone).await;
         let pods: Api<Pod> = Api::namespaced(stage.client.clone(), &stage.namespace);
         until("its pods go, and what was bound to it", || async {
             let running = pods
@@ -532,7 +532,7 @@ async fn an_operator_that_dies_after_each_write_converges() {
     stage.make_group(3).await;
     stage.make_database("app", json!({})).await;
     stage
-        .until_done_by_mortals(async || stage.ready_group(3).await.is_ok())
+        .until_done_with_crashes(async || stage.ready_group(3).await.is_ok())
         .await;
     let _operator = stage.operator(Writes::limited(0));
     stage.group_is_ready(3).await;
@@ -553,12 +553,12 @@ async fn an_operator_that_dies_after_each_write_converges() {
 async fn operators_that_die_after_each_write_scale_roll_and_drop() {
     let stage = Stage::new().await;
     stage.make_group(3).await;
-    let wish = json!({"deletionPolicy": "Delete"});
-    stage.make_database("app", wish).await;
+    let desired = json!({"deletionPolicy": "Delete"});
+    stage.make_database("app", desired).await;
     for replicas in [3, 1, 3] {
         stage.scale(replicas).await;
         stage
-            .until_done_by_mortals(async || stage.ready_group(replicas as usize).await.is_ok())
+            .until_done_with_crashes(async || stage.ready_group(replicas as usize).await.is_ok())
             .await;
     }
     stage.change_group(json!({"spec": {"image": "orion:2"}})).await;
@@ -574,7 +574,7 @@ async fn operators_that_die_after_each_write_scale_roll_and_drop() {
         };
         all.items.len() == 3 && all.iter().all(is_new) && stage.ready_group(3).await.is_ok()
     };
-    stage.until_done_by_mortals(are_new).await;
+    stage.until_done_with_crashes(are_new).await;
     let state = || {
         stage
             .cluster
@@ -584,13 +584,13 @@ async fn operators_that_die_after_each_write_scale_roll_and_drop() {
             .get("app")
             .map(|made| made.state)
     };
-    stage.until_done_by_mortals(async || state().is_some()).await;
+    stage.until_done_with_crashes(async || state().is_some()).await;
     stage.delete_database("app").await;
     let is_gone = async || {
         let found = stage.databases().get_opt("app").await;
         found.expect("the server answers").is_none()
     };
-    stage.until_done_by_mortals(is_gone).await;
+    stage.until_done_with_crashes(is_gone).await;
     assert_eq!(state(), Some(orion_api::admin::DatabaseState::Dropped));
     assert_no_violations(&stage);
 }
@@ -610,7 +610,7 @@ async fn databases_without_an_object_are_told_and_left_alone() {
     stage
         .make_database("app", json!({"deletionPolicy": "Delete"}))
         .await;
-    let told = async |total, names: &[&str]| {
+    let published = async |total, names: &[&str]| {
         until("the status tells of them", || async {
             let group = stage.groups().get("main").await.expect("it is there");
             let databases = group.status.unwrap_or_default().databases.unwrap_or_default();
@@ -619,9 +619,9 @@ async fn databases_without_an_object_are_told_and_left_alone() {
         })
         .await;
     };
-    told(2, &["free"]).await;
+    published(2, &["free"]).await;
     stage.delete_database("app").await;
-    told(1, &["free"]).await;
+    published(1, &["free"]).await;
 }
 
 /// No node can say that it was never created, and the group's own deletion waits for the object.
@@ -631,7 +631,7 @@ async fn a_database_of_a_group_that_never_began_can_be_deleted() {
     let _operator = stage.operator(Writes::limited(0));
     stage.cluster.lock().expect("no panic").mishap = Some(crate::nodes::Mishap::Image);
     stage.make_group(1).await;
-    stage.group_says(reason::IMAGE_UNAVAILABLE).await;
+    stage.group_reports(reason::IMAGE_UNAVAILABLE).await;
     stage
         .make_database("app", json!({"deletionPolicy": "Delete"}))
         .await;

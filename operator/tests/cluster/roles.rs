@@ -19,7 +19,7 @@ fn root() -> PathBuf {
     PathBuf::from(concat!(env!("CARGO_MANIFEST_DIR"), "/.."))
 }
 
-fn said(command: &mut Command) -> Vec<u8> {
+fn reported(command: &mut Command) -> Vec<u8> {
     let output = command.stderr(Stdio::inherit()).output().expect("it runs");
     assert!(output.status.success(), "{command:?}");
     output.stdout
@@ -34,7 +34,7 @@ fn install_roles(ground: &Ground, namespaces: &[&str]) {
     } else {
         &["--set", &chosen]
     };
-    let rendered = said(
+    let rendered = reported(
         Command::new(helm)
             .args([
                 "template",
@@ -205,7 +205,7 @@ async fn the_role_of_the_upgrade_makes_our_kinds_and_no_others() {
     .await;
     may_create("others.example.com").expect_err("not ours");
     let mut apply = Command::new(env!("CARGO_BIN_EXE_orion-operator"));
-    said(apply.args(["crds", "apply"]).env("KUBECONFIG", &kubeconfig));
+    reported(apply.args(["crds", "apply"]).env("KUBECONFIG", &kubeconfig));
     // As a newer release leaves them.
     let field = "/spec/versions/0/schema/openAPIV3Schema/properties/spec/properties/fresh";
     let patch = |change: serde_json::Value| {
@@ -221,7 +221,7 @@ async fn the_role_of_the_upgrade_makes_our_kinds_and_no_others() {
         kubectl(&ground, &line, b"")
     };
     patch(serde_json::json!({"op": "add", "path": field, "value": {"type": "string"}})).expect("added");
-    said(&mut apply);
+    reported(&mut apply);
     patch(serde_json::json!({"op": "remove", "path": field})).expect("it is still there");
 }
 
@@ -277,7 +277,7 @@ async fn who_may_not_create_pods_cannot_have_the_operator_create_them() {
         )
     };
     let is_refused = |done: Result<(), String>| match done {
-        Err(said) if said.contains("needs the right to create pods") => Ok(()),
+        Err(reported) if reported.contains("needs the right to create pods") => Ok(()),
         other => Err(other),
     };
 
@@ -299,6 +299,9 @@ async fn who_may_not_create_pods_cannot_have_the_operator_create_them() {
         run("create --as=author --dry-run=server -f -", &group.to_string())
     };
     assert_eq!(with_issuer("Issuer"), Ok(()));
-    let said = with_issuer("ClusterIssuer").expect_err("not theirs");
-    assert!(said.contains("the right to create Certificates"), "{said}");
+    let reported = with_issuer("ClusterIssuer").expect_err("not theirs");
+    assert!(
+        reported.contains("the right to create Certificates"),
+        "{reported}"
+    );
 }

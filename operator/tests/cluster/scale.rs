@@ -17,7 +17,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// A burst of this size is far from done later.
-const PATIENCE: Duration = Duration::from_secs(300);
+const WAIT_MAX: Duration = Duration::from_secs(300);
 
 struct Scale {
     groups: usize,
@@ -31,7 +31,7 @@ struct Figures {
     groups_ready: Duration,
     databases_ready: Duration,
     /// Looks at a group meanwhile, a second.
-    looks_at_a_group: f64,
+    reconciles_of_a_group: f64,
     one_more_ready: Duration,
     refused: f64,
     cpu_of_a_core: f64,
@@ -49,7 +49,7 @@ async fn five_groups_and_500_databases_settle_and_then_nothing_is_asked() {
     let figures = run(&scale).await;
     assert_eq!(figures.refused, 0.0, "the server was asked for too much");
     // Two for each new count, which stays for two seconds.
-    assert!(figures.looks_at_a_group <= 1.5, "{figures:?}");
+    assert!(figures.reconciles_of_a_group <= 1.5, "{figures:?}");
     assert!(
         figures.one_more_ready <= Duration::from_secs(2),
         "{:?}",
@@ -111,22 +111,23 @@ async fn run(scale: &Scale) -> Figures {
     }
     are_ready(&program, "ReplicationGroup", scale.groups).await;
     let groups_ready = begun.elapsed();
-    let looks = || program.metric("orion_operator_reconciles_total", "ReplicationGroup");
-    let (looked, begun) = (looks().await, Instant::now());
-    let wishes =
+    let reconciles = || program.metric("orion_operator_reconciles_total", "ReplicationGroup");
+    let (reconciled, begun) = (reconciles().await, Instant::now());
+    let requested =
         (0..scale.databases).map(|number| (&namespaces[number % scale.groups], format!("db-{number}")));
-    stream::iter(wishes)
+    stream::iter(requested)
         .for_each_concurrent(16, |(namespace, name)| make_database(&ground, namespace, name))
         .await;
     are_ready(&program, "Database", scale.databases).await;
     let databases_ready = begun.elapsed();
-    let looks_at_a_group = (looks().await - looked) / scale.groups as f64 / databases_ready.as_secs_f64();
+    let reconciles_of_a_group =
+        (reconciles().await - reconciled) / scale.groups as f64 / databases_ready.as_secs_f64();
 
     // Groups say at their next look how many databases they have.
-    all_are_looked_at(&ground, &program, &namespaces, "first").await;
+    all_are_reconciled(&ground, &program, &namespaces, "first").await;
     is_settled(&program).await;
     let before = asked(&program).await;
-    all_are_looked_at(&ground, &program, &namespaces, "second").await;
+    all_are_reconciled(&ground, &program, &namespaces, "second").await;
     let after = asked(&program).await;
     assert_eq!(
         after, before,
@@ -140,7 +141,7 @@ async fn run(scale: &Scale) -> Figures {
     let begun = Instant::now();
     make_database(&ground, &namespaces[0], "one-more".into()).await;
     let databases: Api<Database> = Api::namespaced(ground.client.clone(), &namespaces[0]);
-    until_within(PATIENCE, "one more is ready", || async {
+    until_within(WAIT_MAX, "one more is ready", || async {
         let status = databases.get("one-more").await.expect("it is there").status;
         let phase = status.as_ref().and_then(|status| status.phase);
         if phase == Some(Phase::Ready) {
@@ -153,7 +154,7 @@ async fn run(scale: &Scale) -> Figures {
     Figures {
         groups_ready,
         databases_ready,
-        looks_at_a_group,
+        reconciles_of_a_group,
         one_more_ready: begun.elapsed(),
         refused: program
             .metric("orion_operator_api_requests_total", r#"code="429""#)
@@ -201,7 +202,7 @@ pub async fn make_database(ground: &Ground, namespace: &str, name: String) {
 
 pub async fn are_ready(program: &Program, kind: &str, count: usize) {
     let label = format!("kind=\"{kind}\",phase=\"Ready\"");
-    until_within(PATIENCE, "all are ready", || async {
+    until_within(WAIT_MAX, "all are ready", || async {
         let ready = program.metric("orion_operator_objects", &label).await;
         if ready >= count as f64 { Ok(()) } else { Err(ready) }
     })
@@ -217,7 +218,7 @@ async fn asked(program: &Program) -> f64 {
 /// Nothing is asked for a while: what was written last has come back from the watches.
 async fn is_settled(program: &Program) {
     let mut last = (asked(program).await, Instant::now());
-    let end = Instant::now() + PATIENCE;
+    let end = Instant::now() + WAIT_MAX;
     while last.1.elapsed() < Duration::from_secs(5) {
         assert!(Instant::now() < end, "requests go on");
         let now = asked(program).await;
@@ -229,9 +230,9 @@ async fn is_settled(program: &Program) {
 }
 
 /// Changes what means nothing to the operator, on all groups and some of their databases, and waits until they were looked at.
-async fn all_are_looked_at(ground: &Ground, program: &Program, namespaces: &[String], value: &str) {
-    let looks = |kind: &'static str| program.metric("orion_operator_reconciles_total", kind);
-    let before = (looks("ReplicationGroup").await, looks("Database").await);
+async fn all_are_reconciled(ground: &Ground, program: &Program, namespaces: &[String], value: &str) {
+    let reconciles = |kind: &'static str| program.metric("orion_operator_reconciles_total", kind);
+    let before = (reconciles("ReplicationGroup").await, reconciles("Database").await);
     let touch = Patch::Merge(json!({"metadata": {"annotations": {"touched": value}}}));
     for namespace in namespaces {
         let groups: Api<ReplicationGroup> = Api::namespaced(ground.client.clone(), namespace);
@@ -249,10 +250,10 @@ async fn all_are_looked_at(ground: &Ground, program: &Program, namespaces: &[Str
         }
     }
     let groups = namespaces.len() as f64;
-    until_within(PATIENCE, "all were looked at", || async {
+    until_within(WAIT_MAX, "all were looked at", || async {
         let now = (
-            looks("ReplicationGroup").await - before.0,
-            looks("Database").await - before.1,
+            reconciles("ReplicationGroup").await - before.0,
+            reconciles("Database").await - before.1,
         );
         if now.0 >= groups && now.1 >= 20.0 * groups {
             Ok(())

@@ -15,8 +15,8 @@ use orion_operator::api;
 use orion_operator::cache::Scope;
 use orion_operator::controller::{Controller, Settings};
 use orion_operator::effects::Writes;
-use orion_operator::metrics::{Kind, Looks, Metrics};
-use orion_operator::plan::Lives;
+use orion_operator::metrics::{Kind, Metrics, Reconciles};
+use orion_operator::plan::Lifetimes;
 use serde_json::{Value, json};
 use std::fmt::Debug;
 use std::future::Future;
@@ -26,7 +26,7 @@ use tokio::sync::OnceCell;
 use tokio_util::sync::CancellationToken;
 
 /// Far longer than anything takes here: a test that comes so far has failed.
-const PATIENCE: Duration = Duration::from_secs(60);
+const WAIT_MAX: Duration = Duration::from_secs(60);
 
 /// A running operator.
 pub struct Operator {
@@ -38,7 +38,7 @@ pub struct Operator {
 
 impl Operator {
     /// How many looks at groups have ended well.
-    pub fn looks(&self) -> u64 {
+    pub fn reconciles(&self) -> u64 {
         self.ended("ok")
     }
 
@@ -47,7 +47,7 @@ impl Operator {
         let kind = Kind::Group;
         self.metrics
             .reconciles
-            .get_or_create(&Looks { kind, result })
+            .get_or_create(&Reconciles { kind, result })
             .get()
     }
 }
@@ -127,18 +127,18 @@ impl Stage {
 
     /// Starts an operator that writes at most so often.
     pub fn operator(&self, writes: Writes) -> Operator {
-        self.operator_with(writes, Lives::default())
+        self.operator_with(writes, Lifetimes::default())
     }
 
     /// The same, with other lives of certificates.
-    pub fn operator_with(&self, writes: Writes, lives: Lives) -> Operator {
+    pub fn operator_with(&self, writes: Writes, lifetimes: Lifetimes) -> Operator {
         let server = self.own_server.as_ref().unwrap_or_else(|| shared_server());
         let config = server.config().expect("its address is a URL");
-        self.operator_by(api::connect(config).expect("a client"), writes, lives)
+        self.operator_by(api::connect(config).expect("a client"), writes, lifetimes)
     }
 
     /// The same, with another way to the API server.
-    pub fn operator_by(&self, client: Client, writes: Writes, lives: Lives) -> Operator {
+    pub fn operator_by(&self, client: Client, writes: Writes, lifetimes: Lifetimes) -> Operator {
         let stop = CancellationToken::new();
         let urls = Arc::clone(&self.urls);
         let endpoint = move |pod: &Pod| urls.lock().expect("no panic").get(&pod.uid()?).cloned();
@@ -155,7 +155,7 @@ impl Stage {
             metrics: Arc::clone(&metrics),
             events: self.client.clone(),
             identity: "tests".into(),
-            lives,
+            lifetimes,
             source_urls: self.source_urls.clone(),
             domain: "cluster.local".into(),
         };
@@ -254,7 +254,7 @@ impl Stage {
     }
 
     /// Waits for a reason of the group's condition Ready, which is not so.
-    pub async fn group_says(&self, reason: &str) {
+    pub async fn group_reports(&self, reason: &str) {
         self.group_has(condition::READY, Status::False, reason).await;
     }
 
@@ -290,11 +290,11 @@ impl Stage {
 
     /// From now on all nodes say that the object store is away, or nothing.
     pub fn set_store_away(&self, is_away: bool) {
-        let trouble = is_away.then(|| Trouble {
+        let problem = is_away.then(|| Trouble {
             kind: TroubleKind::ObjectStoreUnavailable,
             message: "no answer".into(),
         });
-        self.cluster.lock().expect("no panic").troubles = trouble.into_iter().collect();
+        self.cluster.lock().expect("no panic").problems = problem.into_iter().collect();
     }
 
     pub fn api(&self, kind: &str) -> Api<DynamicObject> {
@@ -317,16 +317,16 @@ impl Stage {
 
 /// Asks again and again; what it saw last is in the failure.
 pub async fn until<T, E: Debug, F: Future<Output = Result<T, E>>>(what: &str, ask: impl FnMut() -> F) -> T {
-    until_within(PATIENCE, what, ask).await
+    until_within(WAIT_MAX, what, ask).await
 }
 
 /// The same, for what may take longer.
 pub async fn until_within<T, E: Debug, F: Future<Output = Result<T, E>>>(
-    patience: Duration,
+    wait_limit: Duration,
     what: &str,
     mut ask: impl FnMut() -> F,
 ) -> T {
-    let end = Instant::now() + patience;
+    let end = Instant::now() + wait_limit;
     loop {
         match ask().await {
             Ok(value) => return value,

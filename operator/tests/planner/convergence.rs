@@ -44,14 +44,14 @@ fn event() -> impl Strategy<Value = Event> {
     ]
 }
 
-struct Wish {
+struct DesiredSpec {
     voters: u32,
     readers: u32,
     size: &'static str,
     disks: &'static str,
 }
 
-impl Wish {
+impl DesiredSpec {
     fn sets(&self) -> Value {
         let mut a = voters("a", self.voters);
         a["storage"] = json!({"size": self.size, "onScaleDown": self.disks});
@@ -61,23 +61,23 @@ impl Wish {
     }
 }
 
-fn happen(world: &mut World, wish: &mut Wish, event: &Event) {
+fn happen(world: &mut World, desired: &mut DesiredSpec, event: &Event) {
     match event {
         Event::Scale(replicas) => {
-            wish.voters = *replicas;
-            world.change(wish.sets());
+            desired.voters = *replicas;
+            world.change(desired.sets());
         }
         Event::Readers(replicas) => {
-            wish.readers = *replicas;
-            world.change(wish.sets());
+            desired.readers = *replicas;
+            world.change(desired.sets());
         }
         Event::Grow => {
-            wish.size = "2Gi";
-            world.change(wish.sets());
+            desired.size = "2Gi";
+            world.change(desired.sets());
         }
         Event::Disks(policy) => {
-            wish.disks = *policy;
-            world.change(wish.sets());
+            desired.disks = *policy;
+            world.change(desired.sets());
         }
         Event::Image(number) => {
             let image = ["orion:1", "orion:2", BROKEN][usize::from(*number)];
@@ -142,10 +142,10 @@ proptest! {
 
     #[test]
     fn whatever_happens_it_converges(events in prop::collection::vec(event(), 1..60)) {
-        let mut wish = Wish { voters: 3, readers: 0, size: "1Gi", disks: "Retain" };
-        let mut world = World::new(wish.sets());
+        let mut desired = DesiredSpec { voters: 3, readers: 0, size: "1Gi", disks: "Retain" };
+        let mut world = World::new(desired.sets());
         for event in &events {
-            happen(&mut world, &mut wish, event);
+            happen(&mut world, &mut desired, event);
         }
         world.is_blind = false;
         if world.group.spec.image.as_deref() == Some(BROKEN) {
@@ -153,11 +153,11 @@ proptest! {
         }
         world.settle(250);
         prop_assert!(world.plan().actions.is_empty());
-        world.told.clear();
+        world.published.clear();
         for _ in 0..5 {
             world.reconcile(usize::MAX);
         }
-        prop_assert!(world.told.is_empty(), "told although nothing happened: {:?}", world.told);
+        prop_assert!(world.published.is_empty(), "told although nothing happened: {:?}", world.published);
         let says_delete = |event: &Event| matches!(event, Event::Disks("Delete"));
         let is_asked = events.iter().any(says_delete);
         prop_assert!(is_asked || !world.done.iter().any(deletes_a_disk), "nobody said Delete");
@@ -167,13 +167,13 @@ proptest! {
 /// It was chosen to go when everybody's StatefulSet did, and nobody else had ever been in the group.
 #[test]
 fn the_last_voter_comes_back_though_it_was_to_leave() {
-    let mut wish = Wish {
+    let mut desired = DesiredSpec {
         voters: 3,
         readers: 0,
         size: "1Gi",
         disks: "Retain",
     };
-    let mut world = World::new(wish.sets());
+    let mut world = World::new(desired.sets());
     let events = [
         Event::Operator(1),
         Event::Operator(1),
@@ -188,7 +188,7 @@ fn the_last_voter_comes_back_though_it_was_to_leave() {
         Event::LoseStatefulSet(0),
     ];
     for event in &events {
-        happen(&mut world, &mut wish, event);
+        happen(&mut world, &mut desired, event);
     }
     assert!(world.sets.is_empty() && world.raft.len() == 1);
     world.group.spec.image = Some("orion:1".into());

@@ -1,6 +1,8 @@
 //! Plans of databases.
 
-use orion_api::admin::{ChangeDatabase, Database as Made, DatabaseState, Limits, LimitsChange, TokenKeys};
+use orion_api::admin::{
+    ChangeDatabase, Database as DatabaseInfo, DatabaseState, Limits, LimitsChange, TokenKeys,
+};
 use orion_api::hrana::ReadPolicy;
 use orion_api::{DatabaseId, Epoch, Version};
 use orion_crds::Database;
@@ -17,20 +19,20 @@ pub const ID: &str = "67e55044-10b1-426f-9247-bb680e5fe0c8";
 const OTHER: &str = "67e55044-10b1-426f-9247-bb680e5fe0c9";
 
 pub fn database(spec: Value) -> Database {
-    let mut wish = json!({"groupRef": {"name": "main"}});
+    let mut desired = json!({"groupRef": {"name": "main"}});
     for (key, value) in spec.as_object().expect("a map") {
-        wish[key] = value.clone();
+        desired[key] = value.clone();
     }
     serde_json::from_value(json!({
         "apiVersion": "orion-db.dev/v1alpha1", "kind": "Database",
         "metadata": {"name": "app", "namespace": "prod", "uid": "uid-1", "finalizers": [names::FINALIZER]},
-        "spec": wish
+        "spec": desired
     }))
     .expect("a database")
 }
 
-pub fn made(id: &str) -> Made {
-    Made {
+pub fn actual(id: &str) -> DatabaseInfo {
+    DatabaseInfo {
         id: id.parse::<DatabaseId>().expect("an id"),
         name: "app".parse().expect("a name"),
         state: DatabaseState::Active,
@@ -50,7 +52,7 @@ pub fn made(id: &str) -> Made {
     }
 }
 
-pub fn observed(database: Database, made: Seen<Option<Made>>) -> DatabaseObserved {
+pub fn observed(database: Database, actual: Seen<Option<DatabaseInfo>>) -> DatabaseObserved {
     DatabaseObserved {
         database,
         group: GroupSeen::There {
@@ -58,7 +60,7 @@ pub fn observed(database: Database, made: Seen<Option<Made>>) -> DatabaseObserve
             is_schedulable: true,
             is_deleting: false,
         },
-        made,
+        actual,
         objects: Some(ObjectsSeen {
             foreign: Vec::new(),
             are_right: true,
@@ -107,14 +109,14 @@ fn ready_reason(plan: &DatabasePlan) -> &str {
 #[test]
 fn a_database_is_made_once_and_then_kept() {
     let first = plan(&observed(database(json!({})), Seen::Known(None)));
-    let [DatabaseAction::Create(wish)] = first.actions.as_slice() else {
+    let [DatabaseAction::Create(desired)] = first.actions.as_slice() else {
         panic!("{:?}", first.actions)
     };
-    assert_eq!(wish.idempotency_key.as_deref(), Some("uid-1"));
+    assert_eq!(desired.idempotency_key.as_deref(), Some("uid-1"));
     assert_eq!(first.status.phase, Some(Phase::Creating));
     let kept = plan(&observed(
         with_id(database(json!({})), ID),
-        Seen::Known(Some(made(ID))),
+        Seen::Known(Some(actual(ID))),
     ));
     assert!(kept.actions.is_empty(), "{:?}", kept.actions);
     assert_eq!(kept.status.phase, Some(Phase::Ready));
@@ -136,12 +138,16 @@ fn the_version_in_a_status_is_a_sample() {
         (11, 10, 16384, (10, 11), "with another size"),
         (59, 10, 16384, (10, 11), "idle"),
     ] {
-        let made = Made {
+        let actual = DatabaseInfo {
             version: Version(version),
             size_bytes,
-            ..made(ID)
+            ..actual(ID)
         };
-        let status = plan_database(&observed(database.clone(), Seen::Known(Some(made))), &at(minute)).status;
+        let status = plan_database(
+            &observed(database.clone(), Seen::Known(Some(actual))),
+            &at(minute),
+        )
+        .status;
         assert_eq!(
             (status.version, &status.version_time),
             (Some(shown), &Some(at(since))),
@@ -163,11 +169,11 @@ fn the_finalizer_comes_before_the_database() {
 fn a_database_that_stays_when_its_object_goes_needs_no_finalizer() {
     let mut database = database(json!({"deletionPolicy": "Retain"}));
     database.metadata.finalizers = None;
-    let made = plan(&observed(database.clone(), Seen::Known(None)));
+    let actual = plan(&observed(database.clone(), Seen::Known(None)));
     assert!(
-        matches!(made.actions[..], [DatabaseAction::Create(_)]),
+        matches!(actual.actions[..], [DatabaseAction::Create(_)]),
         "{:?}",
-        made.actions
+        actual.actions
     );
     database.metadata.deletion_timestamp =
         serde_json::from_value(json!("2026-01-01T00:00:00Z")).expect("a time");
@@ -177,7 +183,7 @@ fn a_database_that_stays_when_its_object_goes_needs_no_finalizer() {
 
 #[test]
 fn what_was_there_and_is_gone_is_not_made_anew() {
-    for found in [Seen::Known(None), Seen::Known(Some(made(OTHER)))] {
+    for found in [Seen::Known(None), Seen::Known(Some(actual(OTHER)))] {
         let plan = plan(&observed(with_id(database(json!({})), ID), found));
         assert!(plan.actions.is_empty(), "{:?}", plan.actions);
         assert_eq!(plan.status.phase, Some(Phase::Failed));
@@ -188,9 +194,9 @@ fn what_was_there_and_is_gone_is_not_made_anew() {
 #[test]
 fn adoption_takes_only_the_named_one() {
     let adopts = || database(json!({"adopt": ID}));
-    let taken = plan(&observed(adopts(), Seen::Known(Some(made(ID)))));
+    let taken = plan(&observed(adopts(), Seen::Known(Some(actual(ID)))));
     assert_eq!(taken.status.database_id.as_deref(), Some(ID));
-    for found in [None, Some(made(OTHER))] {
+    for found in [None, Some(actual(OTHER))] {
         let refused = plan(&observed(adopts(), Seen::Known(found)));
         assert!(refused.actions.is_empty());
         assert_eq!(ready_reason(&refused), reason::ADOPTION_REFUSED);
@@ -200,12 +206,12 @@ fn adoption_takes_only_the_named_one() {
 #[test]
 fn whatever_is_there_is_adopted_but_for_what_another_object_has() {
     let adopts = || database(json!({"adopt": "Existing", "deletionPolicy": "Delete"}));
-    let taken = plan(&observed(adopts(), Seen::Known(Some(made(OTHER)))));
+    let taken = plan(&observed(adopts(), Seen::Known(Some(actual(OTHER)))));
     assert_eq!(taken.status.database_id.as_deref(), Some(OTHER));
     let fresh = plan(&observed(adopts(), Seen::Known(None)));
     let makes = |action: &DatabaseAction| matches!(action, DatabaseAction::Create(_));
     assert!(fresh.actions.iter().any(makes), "{:?}", fresh.actions);
-    let mut anothers = observed(adopts(), Seen::Known(Some(made(OTHER))));
+    let mut anothers = observed(adopts(), Seen::Known(Some(actual(OTHER))));
     anothers.is_adopted = true;
     let refused = plan(&anothers);
     assert_eq!(refused.status.database_id, None);
@@ -217,7 +223,7 @@ fn whatever_is_there_is_adopted_but_for_what_another_object_has() {
     assert_eq!(ready_reason(&refused), reason::NAME_TAKEN);
     // Once it had one it never takes another.
     let had = with_id(adopts(), ID);
-    for found in [None, Some(made(OTHER))] {
+    for found in [None, Some(actual(OTHER))] {
         let lost = plan(&observed(had.clone(), Seen::Known(found)));
         assert_eq!(lost.status.database_id.as_deref(), Some(ID));
         assert!(!lost.actions.iter().any(makes), "{:?}", lost.actions);
@@ -236,15 +242,15 @@ fn with_uid(mut database: Database, uid: &str) -> Database {
 }
 
 /// What a node creates for this object.
-pub fn made_for(database: Database) -> Made {
+pub fn made_for(database: Database) -> DatabaseInfo {
     let actions = plan(&observed(database, Seen::Known(None))).actions;
-    let [DatabaseAction::Create(wish)] = &actions[..] else {
+    let [DatabaseAction::Create(desired)] = &actions[..] else {
         panic!("{actions:?}")
     };
-    Made {
-        id: DatabaseId::of_key(&wish.name, wish.idempotency_key.as_ref().expect("a key")),
-        name: wish.name.clone(),
-        ..made(ID)
+    DatabaseInfo {
+        id: DatabaseId::of_key(&desired.name, desired.idempotency_key.as_ref().expect("a key")),
+        name: desired.name.clone(),
+        ..actual(ID)
     }
 }
 
@@ -252,7 +258,7 @@ pub fn made_for(database: Database) -> Made {
 fn a_tenant_adopts_only_what_was_made_for_its_namespace() {
     let retained = made_for(with_uid(tenant(json!({})), "earlier"));
     let of_the_groups_namespace = made_for(with_uid(database(json!({"name": "prod.app"})), "neighbor"));
-    let of_the_api = Made {
+    let of_the_api = DatabaseInfo {
         id: DatabaseId::random(),
         ..retained.clone()
     };
@@ -315,7 +321,7 @@ fn a_database_whose_creation_was_not_recorded_is_dropped_with_its_object() {
 
 #[test]
 fn a_name_that_is_taken_is_said_with_the_way_to_have_it() {
-    let mut found = observed(database(json!({})), Seen::Known(Some(made(OTHER))));
+    let mut found = observed(database(json!({})), Seen::Known(Some(actual(OTHER))));
     let first = plan(&found);
     let tries = |action: &DatabaseAction| matches!(action, DatabaseAction::Create(_));
     assert!(first.actions.iter().any(tries), "it may be its own");
@@ -329,7 +335,7 @@ fn a_name_that_is_taken_is_said_with_the_way_to_have_it() {
 #[test]
 fn limits_are_changed_where_the_spec_names_them() {
     let database = with_id(database(json!({"limits": {"size": "1Mi", "connections": 5}})), ID);
-    let mut there = made(ID);
+    let mut there = actual(ID);
     there.limits = Limits {
         streams: Some(5),
         result_bytes: Some(9),
@@ -347,13 +353,13 @@ fn limits_are_changed_where_the_spec_names_them() {
 #[test]
 fn a_limit_that_leaves_the_spec_ends_and_one_of_somebody_else_stays() {
     let mut named = with_id(database(json!({"limits": {"size": "1Mi"}})), ID);
-    let mut there = made(ID);
+    let mut there = actual(ID);
     there.limits = Limits {
         size_bytes: Some(1 << 20),
         streams: Some(7),
         ..Limits::default()
     };
-    let changes = |database: &Database, there: &Made| {
+    let changes = |database: &Database, there: &DatabaseInfo| {
         let plan = plan(&observed(database.clone(), Seen::Known(Some(there.clone()))));
         let limits = plan.actions.into_iter().filter_map(|action| match action {
             DatabaseAction::Change(_, change) => Some(change.limits),
@@ -390,27 +396,27 @@ fn a_limit_that_leaves_the_spec_ends_and_one_of_somebody_else_stays() {
 }
 
 #[test]
-fn only_the_own_database_is_dropped_and_only_by_wish() {
+fn only_the_own_database_is_dropped_and_only_on_request() {
     let delete = || deleting(with_id(database(json!({"deletionPolicy": "Delete"})), ID));
-    assert!(drops(&plan(&observed(delete(), Seen::Known(Some(made(ID)))))));
-    let others = plan(&observed(delete(), Seen::Known(Some(made(OTHER)))));
+    assert!(drops(&plan(&observed(delete(), Seen::Known(Some(actual(ID)))))));
+    let others = plan(&observed(delete(), Seen::Known(Some(actual(OTHER)))));
     assert!(
         !drops(&others) && goes(&others),
         "another database of this name is not ours"
     );
     let retained = plan(&observed(
         deleting(with_id(database(json!({})), ID)),
-        Seen::Known(Some(made(ID))),
+        Seen::Known(Some(actual(ID))),
     ));
     assert!(!drops(&retained) && goes(&retained));
-    let mut adopted = observed(delete(), Seen::Known(Some(made(ID))));
+    let mut adopted = observed(delete(), Seen::Known(Some(actual(ID))));
     adopted.is_adopted = true;
     let adopted = plan(&adopted);
     assert!(!drops(&adopted) && goes(&adopted), "another object keeps it");
     let unknown = plan(&observed(delete(), Seen::Unknown));
     assert!(unknown.actions.is_empty(), "it waits for the group");
     let never_made = deleting(database(json!({"deletionPolicy": "Delete"})));
-    let never_made = plan(&observed(never_made, Seen::Known(Some(made(OTHER)))));
+    let never_made = plan(&observed(never_made, Seen::Known(Some(actual(OTHER)))));
     assert!(!drops(&never_made) && goes(&never_made));
 }
 
@@ -450,7 +456,7 @@ fn every_obstacle_has_its_reason() {
         assert_eq!(ready_reason(&plan), reason);
         assert_eq!(plan.status.phase, Some(Phase::Pending));
     }
-    let mut foreign = observed(with_id(database(json!({})), ID), Seen::Known(Some(made(ID))));
+    let mut foreign = observed(with_id(database(json!({})), ID), Seen::Known(Some(actual(ID))));
     foreign.objects = Some(ObjectsSeen {
         foreign: vec!["Secret app-db".into()],
         ..ObjectsSeen::default()
@@ -463,7 +469,7 @@ fn every_obstacle_has_its_reason() {
 #[test]
 fn the_key_in_the_status_is_the_one_that_signed_the_secrets() {
     let key = |key: &str| Some(key.to_owned());
-    let mut seen = observed(with_id(database(json!({})), ID), Seen::Known(Some(made(ID))));
+    let mut seen = observed(with_id(database(json!({})), ID), Seen::Known(Some(actual(ID))));
     seen.database.status.get_or_insert_default().token_key_id = key("old");
     let mut with = |are_right, must_wait, foreign: &[&str]| {
         seen.objects = Some(ObjectsSeen {
@@ -512,17 +518,17 @@ fn what_was_in_the_way_is_so_until_it_is_tried_again() {
         ..ObjectsSeen::default()
     };
     for tried in [foreign, refused] {
-        let mut seen = observed(with_id(database(json!({})), ID), Seen::Known(Some(made(ID))));
+        let mut seen = observed(with_id(database(json!({})), ID), Seen::Known(Some(actual(ID))));
         seen.database.status.get_or_insert_default().token_key_id = Some("old".into());
         seen.objects = Some(tried);
-        let said = plan(&seen).status;
-        assert_eq!(said.phase, Some(Phase::Degraded));
-        seen.database.status = Some(said.clone());
+        let reported = plan(&seen).status;
+        assert_eq!(reported.phase, Some(Phase::Degraded));
+        seen.database.status = Some(reported.clone());
         seen.objects = Some(ObjectsSeen {
             must_wait: true,
             ..ObjectsSeen::default()
         });
-        assert_eq!(plan(&seen).status, said);
+        assert_eq!(plan(&seen).status, reported);
         seen.objects.get_or_insert_default().are_right = true;
         assert_eq!(plan(&seen).status.phase, Some(Phase::Ready));
     }
@@ -531,7 +537,7 @@ fn what_was_in_the_way_is_so_until_it_is_tried_again() {
 #[test]
 fn who_has_adopted_a_database_beside_another_object_leaves_it_to_that() {
     let spec = json!({"adopt": "Existing", "limits": {"connections": 3}});
-    let mut seen = observed(with_id(database(spec), ID), Seen::Known(Some(made(ID))));
+    let mut seen = observed(with_id(database(spec), ID), Seen::Known(Some(actual(ID))));
     assert!(!plan(&seen).actions.is_empty());
     seen.is_adopted = true;
     let yields = plan(&seen);
@@ -542,7 +548,7 @@ fn who_has_adopted_a_database_beside_another_object_leaves_it_to_that() {
 
 #[test]
 fn a_secret_that_cannot_be_made_yet_is_not_said_to_be_there() {
-    let mut seen = observed(with_id(database(json!({})), ID), Seen::Known(Some(made(ID))));
+    let mut seen = observed(with_id(database(json!({})), ID), Seen::Known(Some(actual(ID))));
     seen.database.status.get_or_insert_default().token_key_id = Some("lost".into());
     seen.objects = Some(ObjectsSeen {
         is_secret_missing: true,
@@ -557,7 +563,7 @@ fn a_secret_that_cannot_be_made_yet_is_not_said_to_be_there() {
 #[test]
 fn a_database_whose_tokens_cannot_be_renewed_is_not_ready() {
     for (are_keys_lost, expected) in [(false, Phase::Ready), (true, Phase::Degraded)] {
-        let mut seen = observed(with_id(database(json!({})), ID), Seen::Known(Some(made(ID))));
+        let mut seen = observed(with_id(database(json!({})), ID), Seen::Known(Some(actual(ID))));
         seen.database.status.get_or_insert_default().token_key_id = Some("old".into());
         seen.objects = Some(ObjectsSeen {
             must_wait: true,
@@ -569,14 +575,17 @@ fn a_database_whose_tokens_cannot_be_renewed_is_not_ready() {
 }
 
 #[test]
-fn a_wish_that_is_not_carried_out_is_said_and_the_database_serves() {
-    let said = |spec: Value| {
+fn an_unsupported_setting_is_reported_and_the_database_serves() {
+    let reported = |spec: Value| {
         let database = with_id(database(spec), ID);
-        let plan = plan(&observed(database, Seen::Known(Some(made(ID)))));
+        let plan = plan(&observed(database, Seen::Known(Some(actual(ID)))));
         assert_eq!(plan.status.phase, Some(Phase::Ready));
-        let told = database_notices(&DatabaseStatus::default(), &plan.status);
+        let published = database_notices(&DatabaseStatus::default(), &plan.status);
         let condition = find(&plan.status.conditions, condition::SPEC_SUPPORTED).cloned();
-        assert_eq!(told.iter().any(|notice| notice.is_warning), condition.is_some());
+        assert_eq!(
+            published.iter().any(|notice| notice.is_warning),
+            condition.is_some()
+        );
         condition.map(|condition| (condition.status, condition.reason, condition.message))
     };
     for default in [
@@ -585,13 +594,13 @@ fn a_wish_that_is_not_carried_out_is_said_and_the_database_serves() {
         json!({"placement": "Enforce"}),
         json!({"failover": {"automatic": false}}),
     ] {
-        assert_eq!(said(default.clone()), None, "{default}");
+        assert_eq!(reported(default.clone()), None, "{default}");
     }
-    for (name, wish) in [
+    for (name, desired) in [
         ("standbys", json!([{"groupRef": {"name": "b"}}])),
         ("failover", json!({"maxStaleness": "1s"})),
     ] {
-        let (status, reason, message) = said(json!({ (name): wish })).expect(name);
+        let (status, reason, message) = reported(json!({ (name): desired })).expect(name);
         assert_eq!((status, reason.as_str()), (Status::False, reason::NOT_SUPPORTED));
         assert!(message.contains(name), "{message}");
     }
@@ -599,9 +608,9 @@ fn a_wish_that_is_not_carried_out_is_said_and_the_database_serves() {
 
 #[test]
 fn policies_are_changed_where_they_differ_and_apart_from_limits() {
-    let wish =
+    let desired =
         json!({"tombstoneRetention": "1h", "readPolicy": "BoundedStaleness", "limits": {"connections": 5}});
-    let mut seen = observed(with_id(database(wish), ID), Seen::Known(Some(made(ID))));
+    let mut seen = observed(with_id(database(desired), ID), Seen::Known(Some(actual(ID))));
     let first = plan(&seen);
     let [
         DatabaseAction::Change(_, limits),
@@ -622,12 +631,12 @@ fn policies_are_changed_where_they_differ_and_apart_from_limits() {
     seen.refused = Some("later".into());
     let refused = plan(&seen).status;
     assert_eq!(refused.phase, Some(Phase::Ready));
-    let said = find(&refused.conditions, condition::SPEC_SUPPORTED).expect("it is said");
-    assert!(said.message.contains("later"), "{}", said.message);
-    let mut there = made(ID);
+    let reported = find(&refused.conditions, condition::SPEC_SUPPORTED).expect("it is said");
+    assert!(reported.message.contains("later"), "{}", reported.message);
+    let mut there = actual(ID);
     (there.read_policy, there.dropped_retention_ms) = (ReadPolicy::BoundedStaleness, Some(3_600_000));
     there.limits.streams = Some(5);
-    (seen.made, seen.refused) = (Seen::Known(Some(there)), None);
+    (seen.actual, seen.refused) = (Seen::Known(Some(there)), None);
     assert!(plan(&seen).actions.is_empty());
     // Back to the default.
     let default = with_id(database(json!({"limits": {"connections": 5}})), ID);
@@ -641,8 +650,11 @@ fn policies_are_changed_where_they_differ_and_apart_from_limits() {
 
 #[test]
 fn a_database_is_dropped_when_its_retention_is_known() {
-    let wish = json!({"tombstoneRetention": "720h", "deletionPolicy": "Delete"});
-    let mut seen = observed(deleting(with_id(database(wish), ID)), Seen::Known(Some(made(ID))));
+    let desired = json!({"tombstoneRetention": "720h", "deletionPolicy": "Delete"});
+    let mut seen = observed(
+        deleting(with_id(database(desired), ID)),
+        Seen::Known(Some(actual(ID))),
+    );
     let first = plan(&seen);
     assert!(!drops(&first), "{:?}", first.actions);
     let [DatabaseAction::Change(_, change)] = &first.actions[..] else {
@@ -655,9 +667,9 @@ fn a_database_is_dropped_when_its_retention_is_known() {
     assert!(!drops(&refused) && !goes(&refused));
     let message = refused.status.message.unwrap_or_default();
     assert!(message.contains("tombstoneRetention"), "{message}");
-    let mut there = made(ID);
+    let mut there = actual(ID);
     there.dropped_retention_ms = month;
-    (seen.made, seen.refused) = (Seen::Known(Some(there)), None);
+    (seen.actual, seen.refused) = (Seen::Known(Some(there)), None);
     assert!(drops(&plan(&seen)));
 }
 
@@ -665,9 +677,9 @@ fn a_database_is_dropped_when_its_retention_is_known() {
 fn an_object_that_names_another_id_drops_nothing() {
     for (named, is_its_own) in [(ID, true), (OTHER, false)] {
         let object = with_id(database(json!({"adopt": named, "deletionPolicy": "Delete"})), ID);
-        let kept = plan(&observed(object.clone(), Seen::Known(Some(made(ID)))));
+        let kept = plan(&observed(object.clone(), Seen::Known(Some(actual(ID)))));
         assert_eq!(ready_reason(&kept) == reason::ADOPTION_REFUSED, !is_its_own);
-        let ended = plan(&observed(deleting(object), Seen::Known(Some(made(ID)))));
+        let ended = plan(&observed(deleting(object), Seen::Known(Some(actual(ID)))));
         assert_eq!((drops(&ended), goes(&ended)), (is_its_own, !is_its_own));
     }
 }
@@ -689,7 +701,7 @@ fn no_secret_is_to_hold_two_things() {
             Some("app-db-keys"),
         ),
     ] {
-        let mut seen = observed(with_id(database(spec.clone()), ID), Seen::Known(Some(made(ID))));
+        let mut seen = observed(with_id(database(spec.clone()), ID), Seen::Known(Some(actual(ID))));
         seen.objects.get_or_insert_default().are_right = shared.is_none();
         let plan = plan(&seen);
         assert!(plan.actions.is_empty(), "{spec}: {:?}", plan.actions);
@@ -704,10 +716,10 @@ fn no_secret_is_to_hold_two_things() {
 }
 
 #[test]
-fn the_wish_for_other_tokens_is_answered_where_it_is_made() {
-    let mut seen = observed(with_id(database(json!({})), ID), Seen::Known(Some(made(ID))));
-    let said = |plan: &DatabasePlan| find(&plan.status.conditions, condition::TOKENS_ROTATED).cloned();
-    assert_eq!(said(&plan(&seen)), None);
+fn a_rotation_request_is_reported_on_its_database() {
+    let mut seen = observed(with_id(database(json!({})), ID), Seen::Known(Some(actual(ID))));
+    let reported = |plan: &DatabasePlan| find(&plan.status.conditions, condition::TOKENS_ROTATED).cloned();
+    assert_eq!(reported(&plan(&seen)), None);
     let annotations = seen.database.metadata.annotations.get_or_insert_default();
     annotations.insert("orion-db.dev/rotate-token".into(), "1".into());
     let (yes, no) = (Status::True, Status::False);
@@ -731,17 +743,21 @@ fn the_wish_for_other_tokens_is_answered_where_it_is_made() {
     ] {
         seen.rotation = rotation.clone();
         let plan = plan(&seen);
-        let condition = said(&plan).expect("it is said");
+        let condition = reported(&plan).expect("it is said");
         assert_eq!((condition.status, condition.reason.as_str()), (status, reason));
         assert_eq!(plan.status.phase, Some(Phase::Ready), "it serves as before");
-        let told = database_notices(&DatabaseStatus::default(), &plan.status);
+        let published = database_notices(&DatabaseStatus::default(), &plan.status);
         let warned = |notice: &Notice| notice.is_warning && notice.action == "RotateTokens";
-        assert_eq!(told.iter().any(warned), is_refused, "{rotation:?}: {told:?}");
+        assert_eq!(
+            published.iter().any(warned),
+            is_refused,
+            "{rotation:?}: {published:?}"
+        );
         assert!(database_notices(&plan.status, &plan.status).is_empty(), "once");
     }
     seen.database.metadata.annotations = None;
     seen.rotation = Rotation::NameTaken("app-db-keys".into());
-    let lost = said(&plan(&seen)).expect("a lost key cannot be replaced");
+    let lost = reported(&plan(&seen)).expect("a lost key cannot be replaced");
     assert!(lost.message.contains("app-db-keys"), "{}", lost.message);
 }
 
@@ -751,7 +767,7 @@ fn a_database_counts_the_keys_that_it_is_to_and_keeps_them_otherwise() {
         own: own.iter().map(ToString::to_string).collect(),
         with_group: false,
     };
-    let mut there = made(ID);
+    let mut there = actual(ID);
     there.token_keys = keys(&["before"]);
     let mut seen = observed(with_id(database(json!({})), ID), Seen::Known(Some(there)));
     assert!(plan(&seen).actions.is_empty(), "nothing is wished");
@@ -776,7 +792,7 @@ fn a_database_counts_the_keys_that_it_is_to_and_keeps_them_otherwise() {
 #[test]
 fn keys_change_alone_and_first() {
     let limited = with_id(database(json!({"limits": {"connections": 5}})), ID);
-    let mut seen = observed(limited, Seen::Known(Some(made(ID))));
+    let mut seen = observed(limited, Seen::Known(Some(actual(ID))));
     seen.token_keys = Some(TokenKeys {
         own: vec!["now".to_owned()],
         with_group: false,
@@ -802,7 +818,7 @@ fn a_script_runs_once_and_before_the_secret_is_there() {
     let script = json!({"source": {"sqlDump": {"configMap": {"name": "seed", "key": "schema.sql"}}}});
     let first = plan(&observed(database(script.clone()), Seen::Known(None)));
     assert!(matches!(first.actions[..], [DatabaseAction::Create(_)]));
-    let mut seen = observed(with_id(database(script), ID), Seen::Known(Some(made(ID))));
+    let mut seen = observed(with_id(database(script), ID), Seen::Known(Some(actual(ID))));
     seen.objects = Some(ObjectsSeen::default());
     let load = DatabaseAction::Load("app".parse().expect("a name"));
     let loads = plan(&seen);
@@ -832,8 +848,11 @@ fn a_script_runs_once_and_before_the_secret_is_there() {
     applied.objects.get_or_insert_default().are_right = true;
     let serves = plan(&applied).status;
     assert_eq!(serves.phase, Some(Phase::Ready));
-    let told = database_notices(&loaded.status, &serves);
-    assert!(matches!(&told[..], [only] if only.reason == "Ready"), "{told:?}");
+    let published = database_notices(&loaded.status, &serves);
+    assert!(
+        matches!(&published[..], [only] if only.reason == "Ready"),
+        "{published:?}"
+    );
     // From the status alone, whatever was seen since.
     seen.source = SourceSeen::Untried;
     seen.database.status = Some(loaded.status);
@@ -866,24 +885,24 @@ fn a_source_that_cannot_be_had_is_said_and_nothing_is_made() {
     }
     // Its data would be written over.
     let adopts = database(json!({"adopt": ID, "source": {"sqlDump": script}}));
-    let plan = plan(&observed(adopts, Seen::Known(Some(made(ID)))));
+    let plan = plan(&observed(adopts, Seen::Known(Some(actual(ID)))));
     assert!(plan.actions.is_empty(), "{:?}", plan.actions);
 }
 
 #[test]
 fn a_database_with_damaged_objects_says_so_and_keeps_its_secret() {
-    let damaged = Made {
+    let damaged = DatabaseInfo {
         state: DatabaseState::Corrupt,
-        ..made(ID)
+        ..actual(ID)
     };
     let mut seen = observed(with_id(database(json!({})), ID), Seen::Known(Some(damaged)));
-    let said = plan(&seen);
+    let reported = plan(&seen);
     assert_eq!(
-        (said.status.phase, ready_reason(&said)),
+        (reported.status.phase, ready_reason(&reported)),
         (Some(Phase::Degraded), reason::CORRUPT)
     );
-    seen.database.status = Some(said.status);
-    let healed = plan(&observed(seen.database.clone(), Seen::Known(Some(made(ID)))));
+    seen.database.status = Some(reported.status);
+    let healed = plan(&observed(seen.database.clone(), Seen::Known(Some(actual(ID)))));
     assert_eq!(ready_reason(&healed), reason::AS_WISHED);
     assert!(find(&healed.status.conditions, condition::STORED).is_none());
     seen.objects.as_mut().expect("seen").are_right = false;

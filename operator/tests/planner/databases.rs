@@ -1,9 +1,9 @@
 //! A small world of one Database: its object, what its group has under the name, other people, and an operator that may die
 //! between any two actions. Random things happen to it, in any order.
 
-use crate::database::{made, observed};
+use crate::database::{actual, observed};
 use orion_api::DatabaseId;
-use orion_api::admin::{ChangeDatabase, CreateDatabase, Database as Made, Limits};
+use orion_api::admin::{ChangeDatabase, CreateDatabase, Database as DatabaseInfo, Limits};
 use orion_crds::Database;
 use orion_crds::database::{DatabaseStatus, Phase};
 use orion_crds::group::DeletionPolicy;
@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 pub struct World {
     /// None: it is gone.
     object: Option<Database>,
-    made: Option<Made>,
+    actual: Option<DatabaseInfo>,
     /// Whether the group's nodes answer.
     answers: bool,
     /// Whether the group writes a format with policies.
@@ -35,7 +35,7 @@ impl World {
         });
         World {
             object: Some(serde_json::from_value(object).expect("a database")),
-            made: None,
+            actual: None,
             answers: true,
             knows_policies: true,
             objects_are_right: false,
@@ -49,7 +49,7 @@ impl World {
     }
 
     /// A person changes the spec.
-    pub fn wish(&mut self, change: Value) {
+    pub fn desired(&mut self, change: Value) {
         let Some(object) = self.object.take() else { return };
         let mut object = serde_json::to_value(object).expect("JSON");
         for (field, value) in change.as_object().expect("a map") {
@@ -69,18 +69,18 @@ impl World {
         object.metadata.deletion_timestamp = serde_json::from_value(time).expect("a time");
     }
 
-    fn fresh(&mut self, limits: Limits) -> Made {
+    fn fresh(&mut self, limits: Limits) -> DatabaseInfo {
         self.ids += 1;
         let id = DatabaseId::from_bytes(u128::from(self.ids).to_be_bytes());
-        Made {
+        DatabaseInfo {
             limits,
-            ..made(&id.to_string())
+            ..actual(&id.to_string())
         }
     }
 
     fn observed(&self, database: &Database, refused: Option<String>) -> DatabaseObserved {
-        let made = match self.answers {
-            true => Seen::Known(self.made.clone()),
+        let actual = match self.answers {
+            true => Seen::Known(self.actual.clone()),
             false => Seen::Unknown,
         };
         DatabaseObserved {
@@ -94,12 +94,12 @@ impl World {
                 ..ObjectsSeen::default()
             }),
             refused,
-            ..observed(database.clone(), made)
+            ..observed(database.clone(), actual)
         }
     }
 
     /// One look of the operator, which dies after `most` actions: then its status is not written. Returns what was done.
-    pub fn look(&mut self, most: usize) -> Vec<DatabaseAction> {
+    pub fn reconcile(&mut self, most: usize) -> Vec<DatabaseAction> {
         let Some(object) = self.object.clone() else {
             return Vec::new();
         };
@@ -118,7 +118,7 @@ impl World {
                     self.object = None;
                     return actions;
                 }
-                DatabaseAction::Create(wish) => match self.create(wish) {
+                DatabaseAction::Create(desired) => match self.create(desired) {
                     Ok(id) => object.status.get_or_insert_default().database_id = Some(id.to_string()),
                     Err(why) => refused = Some(why),
                 },
@@ -142,17 +142,17 @@ impl World {
     }
 
     /// The same wish never makes two, and gets nobody else's.
-    fn create(&mut self, wish: &CreateDatabase) -> Result<DatabaseId, String> {
-        assert_eq!(wish.idempotency_key.as_deref(), Some("uid-1"));
-        match (&self.made, self.own) {
-            (Some(made), own) if Some(made.id) == own => Ok(made.id),
+    fn create(&mut self, desired: &CreateDatabase) -> Result<DatabaseId, String> {
+        assert_eq!(desired.idempotency_key.as_deref(), Some("uid-1"));
+        match (&self.actual, self.own) {
+            (Some(actual), own) if Some(actual.id) == own => Ok(actual.id),
             (Some(_), _) => Err("the name is taken".into()),
             (None, Some(_)) => Err("it was made before, and dropped".into()),
             (None, None) => {
-                let made = self.fresh(wish.limits);
-                self.own = Some(made.id);
-                let id = made.id;
-                self.made = Some(made);
+                let actual = self.fresh(desired.limits);
+                self.own = Some(actual.id);
+                let id = actual.id;
+                self.actual = Some(actual);
                 Ok(id)
             }
         }
@@ -163,18 +163,18 @@ impl World {
         if asks_policies && !self.knows_policies {
             return Err("the group writes an older format".into());
         }
-        let made = self.made.as_mut().expect("it is there");
-        assert_eq!(Some(made.id), self.own, "another one's database was changed");
-        made.limits = change.limits.of(&made.limits);
-        made.read_policy = change.read_policy.unwrap_or(made.read_policy);
-        made.dropped_retention_ms = change.dropped_retention_ms.unwrap_or(made.dropped_retention_ms);
+        let actual = self.actual.as_mut().expect("it is there");
+        assert_eq!(Some(actual.id), self.own, "another one's database was changed");
+        actual.limits = change.limits.of(&actual.limits);
+        actual.read_policy = change.read_policy.unwrap_or(actual.read_policy);
+        actual.dropped_retention_ms = change.dropped_retention_ms.unwrap_or(actual.dropped_retention_ms);
         Ok(())
     }
 
     /// INVARIANT: nothing is dropped that nobody asked to be dropped, nor before it is known for how long its objects are to stay.
     fn drop_it(&mut self, object: &Database) {
-        let made = self.made.take().expect("it is there");
-        assert_eq!(Some(made.id), self.own, "another one's database was dropped");
+        let actual = self.actual.take().expect("it is there");
+        assert_eq!(Some(actual.id), self.own, "another one's database was dropped");
         assert!(
             object.metadata.deletion_timestamp.is_some(),
             "nobody deleted its object"
@@ -185,14 +185,14 @@ impl World {
             .tombstone_retention
             .std()
             .map(|time| time.as_millis() as u64);
-        assert_eq!(made.dropped_retention_ms, retention);
+        assert_eq!(actual.dropped_retention_ms, retention);
     }
 }
 
 #[derive(Clone, Debug)]
 enum Event {
-    Look(usize),
-    Wish(Value),
+    Reconciler(usize),
+    DesiredSpec(Value),
     Delete,
     /// The group's nodes answer, or do not.
     Answers(bool),
@@ -206,7 +206,7 @@ enum Event {
 }
 
 fn event() -> impl Strategy<Value = Event> {
-    let wishes = prop::sample::select(vec![
+    let requested = prop::sample::select(vec![
         json!({"deletionPolicy": "Delete"}),
         json!({"deletionPolicy": "Retain"}),
         json!({"tombstoneRetention": "1h"}),
@@ -217,8 +217,8 @@ fn event() -> impl Strategy<Value = Event> {
         json!({"groupRef": {"name": "other"}}),
     ]);
     prop_oneof![
-        8 => (0usize..4).prop_map(Event::Look),
-        4 => wishes.prop_map(Event::Wish),
+        8 => (0usize..4).prop_map(Event::Reconciler),
+        4 => requested.prop_map(Event::DesiredSpec),
         1 => Just(Event::Delete),
         2 => any::<bool>().prop_map(Event::Answers),
         1 => any::<bool>().prop_map(Event::KnowsPolicies),
@@ -230,13 +230,13 @@ fn event() -> impl Strategy<Value = Event> {
 
 fn happen(world: &mut World, event: Event) {
     match event {
-        Event::Look(most) => drop(world.look(most)),
-        Event::Wish(change) => world.wish(change),
+        Event::Reconciler(most) => drop(world.reconcile(most)),
+        Event::DesiredSpec(change) => world.desired(change),
         Event::Delete => world.delete(),
         Event::Answers(answers) => world.answers = answers,
         Event::KnowsPolicies(knows) => world.knows_policies = knows,
-        Event::DroppedByOthers => world.made = None,
-        Event::MadeByOthers if world.made.is_none() => world.made = Some(world.fresh(Limits::default())),
+        Event::DroppedByOthers => world.actual = None,
+        Event::MadeByOthers if world.actual.is_none() => world.actual = Some(world.fresh(Limits::default())),
         Event::MadeByOthers => {}
         Event::Drift => world.objects_are_right = false,
     }
@@ -252,19 +252,19 @@ proptest! {
             happen(&mut world, event);
         }
         (world.answers, world.knows_policies) = (true, true);
-        let is_settled = (0..10).any(|_| world.look(usize::MAX).is_empty());
+        let is_settled = (0..10).any(|_| world.reconcile(usize::MAX).is_empty());
         // One whose name is another one's tries again and again.
         let is_refused = world.status().is_some_and(|status| status.phase == Some(Phase::Failed));
         prop_assert!(is_settled || is_refused, "{:?}", world.status());
         let Some(object) = &world.object else { return Ok(()) };
         prop_assert!(object.metadata.deletion_timestamp.is_none(), "it does not go: {:?}", world.status());
         let status = object.status.as_ref().expect("it was looked at");
-        match &world.made {
-            Some(made) if Some(made.id) == world.own => {
+        match &world.actual {
+            Some(actual) if Some(actual.id) == world.own => {
                 prop_assert_eq!(status.phase, Some(Phase::Ready));
-                prop_assert_eq!(status.database_id.clone(), Some(made.id.to_string()));
+                prop_assert_eq!(status.database_id.clone(), Some(actual.id.to_string()));
                 let retention = object.spec.tombstone_retention.std().map(|time| time.as_millis() as u64);
-                prop_assert_eq!(made.dropped_retention_ms, retention);
+                prop_assert_eq!(actual.dropped_retention_ms, retention);
             }
             // Gone, or another one's: said, and not made anew.
             _ => prop_assert_eq!(status.phase, Some(Phase::Failed)),

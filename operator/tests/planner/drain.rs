@@ -1,10 +1,10 @@
 //! Plans of drains, and the deletion of a group that databases have left.
 
-use crate::database::{ID, made};
+use crate::database::{ID, actual};
 use crate::moves::group;
 use crate::scenarios::settled;
 use orion_api::DatabaseId;
-use orion_api::admin::{ChangePlacement, Database as Made, GroupPlacement, OperationId};
+use orion_api::admin::{ChangePlacement, Database as DatabaseInfo, GroupPlacement, OperationId};
 use orion_crds::ReplicationGroup;
 use orion_crds::condition::{Status, find};
 use orion_crds::group::{Phase, condition, reason};
@@ -36,11 +36,11 @@ fn id(number: u8) -> DatabaseId {
 /// Databases `db0`, `db1` and so on. The first `moving` of them are moving.
 fn seen(count: u8, moving: u8, standbys: &[(&str, TargetSeen)]) -> DrainSeen {
     let resident = |number| Resident {
-        made: Arc::new(Made {
+        actual: Arc::new(DatabaseInfo {
             id: id(number),
             name: format!("db{number}").parse().expect("a name"),
             operation: (number < moving).then(OperationId::nil),
-            ..made(ID)
+            ..actual(ID)
         }),
         namespace: "prod".to_owned(),
         is_being_dropped: false,
@@ -56,7 +56,7 @@ fn seen(count: u8, moving: u8, standbys: &[(&str, TargetSeen)]) -> DrainSeen {
 
 fn departures(plan: &DrainPlan) -> Vec<String> {
     let all = plan.departures.iter();
-    all.map(|one| format!("{} {}", one.made.name, one.target.name))
+    all.map(|one| format!("{} {}", one.actual.name, one.target.name))
         .collect()
 }
 
@@ -167,8 +167,11 @@ fn a_group_is_draining_until_it_is_empty() {
         let status = world.plan_of(&observed).status;
         assert_eq!(status.phase, Some(phase));
         assert_eq!(find(&status.conditions, condition::SPEC_SUPPORTED), None);
-        let told = group_notices(&before, &status);
-        assert!(matches!(&told[..], [only] if only.reason == event), "{told:?}");
+        let published = group_notices(&before, &status);
+        assert!(
+            matches!(&published[..], [only] if only.reason == event),
+            "{published:?}"
+        );
         before = status;
     }
 }

@@ -192,7 +192,7 @@ fn a_budget_keeps_all_voters_but_one_and_lets_small_groups_be_drained() {
 }
 
 #[test]
-fn wishes_for_the_archive_reach_the_nodes_and_defaults_change_nothing() {
+fn archive_settings_reach_the_nodes_and_defaults_change_nothing() {
     let member = member("a", 0);
     let node = NodeConfig {
         member: &member,
@@ -210,7 +210,7 @@ fn wishes_for_the_archive_reach_the_nodes_and_defaults_change_nothing() {
 }
 
 #[test]
-fn wishes_for_caches_and_peers_reach_the_nodes_by_a_restart() {
+fn cache_and_peer_settings_reach_the_nodes_by_a_restart() {
     let member = member("a", 0);
     let node = NodeConfig {
         member: &member,

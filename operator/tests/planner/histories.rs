@@ -10,7 +10,7 @@ use orion_operator::plan::{Action, DatabaseAction};
 use serde_json::json;
 
 /// An action, with members as people call them.
-fn told(world: &World, action: &Action) -> String {
+fn published(world: &World, action: &Action) -> String {
     let text = format!("{action:?}");
     world.members().into_iter().fold(text, |text, member| {
         text.replace(&format!("{member:?}"), &member.to_string())
@@ -18,8 +18,8 @@ fn told(world: &World, action: &Action) -> String {
 }
 
 /// Lines of what is done until a wish is fulfilled.
-fn fulfil(wish: &str, world: &mut World) -> String {
-    let mut lines = vec![wish.to_owned()];
+fn fulfil(desired: &str, world: &mut World) -> String {
+    let mut lines = vec![desired.to_owned()];
     for _ in 0..60 {
         world.step();
         let plan = world.plan();
@@ -30,8 +30,8 @@ fn fulfil(wish: &str, world: &mut World) -> String {
         let phase = plan.status.phase.expect("it has one");
         world.reconcile(usize::MAX);
         let actions = plan.actions.iter();
-        lines.extend(actions.map(|action| format!("  {phase:?}: {}", told(world, action))));
-        if plan.actions.is_empty() && (world.is_as_wished() || world.group.spec.hibernated) {
+        lines.extend(actions.map(|action| format!("  {phase:?}: {}", published(world, action))));
+        if plan.actions.is_empty() && (world.matches_spec() || world.group.spec.hibernated) {
             lines.push(format!("  {phase:?} {}", plan.status.ready.unwrap_or_default()));
             return lines.join("\n") + "\n";
         }
@@ -66,17 +66,17 @@ fn groups_are_planned_as_before() {
 }
 
 /// The same for a database.
-fn fulfil_database(wish: &str, world: &mut Databases) -> String {
-    let mut lines = vec![wish.to_owned()];
+fn fulfil_database(desired: &str, world: &mut Databases) -> String {
+    let mut lines = vec![desired.to_owned()];
     for _ in 0..10 {
-        let done = world.look(usize::MAX);
+        let done = world.reconcile(usize::MAX);
         lines.extend(done.iter().map(|action| {
-            let wish = match action {
-                DatabaseAction::Create(wish) => json!(wish).to_string(),
+            let desired = match action {
+                DatabaseAction::Create(desired) => json!(desired).to_string(),
                 DatabaseAction::Change(_, change) => json!(change).to_string(),
                 _ => String::new(),
             };
-            format!("  {} {wish}", action.name()).trim_end().to_owned()
+            format!("  {} {desired}", action.name()).trim_end().to_owned()
         }));
         if done.is_empty() {
             let phase = world.status().and_then(|status| status.phase);
@@ -91,11 +91,11 @@ fn fulfil_database(wish: &str, world: &mut Databases) -> String {
 fn databases_are_planned_as_before() {
     let mut world = Databases::new();
     let mut text = fulfil_database("a database", &mut world);
-    world.wish(json!({"limits": {"connections": 5}, "readPolicy": "Local", "tombstoneRetention": "1h"}));
+    world.desired(json!({"limits": {"connections": 5}, "readPolicy": "Local", "tombstoneRetention": "1h"}));
     text += &fulfil_database("limits and policies", &mut world);
-    world.wish(json!({"deletionPolicy": "Delete"}));
+    world.desired(json!({"deletionPolicy": "Delete"}));
     text += &fulfil_database("it is to be dropped with its object", &mut world);
-    world.wish(json!({"tombstoneRetention": "2h"}));
+    world.desired(json!({"tombstoneRetention": "2h"}));
     world.delete();
     text += &fulfil_database("it is deleted", &mut world);
     compare_text("database-plans.txt", &text);

@@ -1,8 +1,8 @@
 //! Plans of PlacementMoves.
 
-use crate::database::{ID, made};
+use crate::database::{ID, actual};
 use orion_api::admin::{
-    Database as Made, DatabaseState, MovePhase, Operation, OperationId, OperationStatus, PhaseChange,
+    Database as DatabaseInfo, DatabaseState, MovePhase, Operation, OperationId, OperationStatus, PhaseChange,
     Refusal, RefusalReason,
 };
 use orion_api::{Epoch, Version};
@@ -32,16 +32,16 @@ pub fn record(id: OperationId, status: OperationStatus, phases: &[MovePhase]) ->
         at_ms: NOW_MS + 10 * number as u64,
     };
     let history: Vec<PhaseChange> = phases.iter().enumerate().map(at).collect();
-    let (last, made) = (history[history.len() - 1], made(ID));
+    let (last, actual) = (history[history.len() - 1], actual(ID));
     let is_completed = status == OperationStatus::Completed;
     Operation {
         id,
-        database: made.name,
-        database_id: made.id,
-        source_group: made.group.clone(),
+        database: actual.name,
+        database_id: actual.id,
+        source_group: actual.group.clone(),
         target_group: "eu".parse().expect("a name"),
-        recorded_by: made.group,
-        source_epoch: made.epoch,
+        recorded_by: actual.group,
+        source_epoch: actual.epoch,
         status,
         phase: last.phase,
         fenced_version: is_completed.then_some(Version(7)),
@@ -55,16 +55,16 @@ pub fn record(id: OperationId, status: OperationStatus, phases: &[MovePhase]) ->
 }
 
 /// The database as `main` reports it after it has moved to `owner`.
-pub fn released(owner: &str) -> Made {
-    Made {
+pub fn released(owner: &str) -> DatabaseInfo {
+    DatabaseInfo {
         state: DatabaseState::Released,
         group: owner.parse().expect("a name"),
-        ..made(ID)
+        ..actual(ID)
     }
 }
 
-fn found(at: &str, made: Made) -> SubjectSeen {
-    SubjectSeen::Found(group(at), Box::new(made))
+fn found(at: &str, actual: DatabaseInfo) -> SubjectSeen {
+    SubjectSeen::Found(group(at), Box::new(actual))
 }
 
 fn observed(more: Value) -> MoveObserved {
@@ -78,7 +78,7 @@ fn observed(more: Value) -> MoveObserved {
     }
     MoveObserved {
         object: serde_json::from_value(object).expect("a move"),
-        subject: found("main", made(ID)),
+        subject: found("main", actual(ID)),
         target: TargetSeen::Open,
         operation: Seen::Known(None),
         refusal: None,
@@ -111,7 +111,7 @@ fn running(more: Value) -> (MoveObserved, OperationId) {
     (observed, id)
 }
 
-fn said<'a>(step: &'a MoveStep, type_: &str) -> (Status, &'a str) {
+fn reported<'a>(step: &'a MoveStep, type_: &str) -> (Status, &'a str) {
     let found = find(&step.status.conditions, type_).expect("the condition is set");
     (found.status, &found.reason)
 }
@@ -132,7 +132,7 @@ fn a_move_is_bound_before_it_starts() {
     assert_eq!(operation_of(&seen.object), Some((name, id)));
     assert_eq!(
         (request.target_group.as_str(), request.database_id),
-        ("eu", Some(made(ID).id))
+        ("eu", Some(actual(ID).id))
     );
     assert_eq!(
         (request.drain_timeout_ms, request.timeout_ms),
@@ -160,9 +160,9 @@ fn the_status_and_the_events_follow_the_record_of_the_source() {
     };
     let fenced = advance(OperationStatus::Running, &[Planned, Fenced]);
     assert_eq!(fenced.status.phase, Some(Phase::Fenced));
-    assert_eq!(said(&fenced, condition::FENCED).0, Status::True);
+    assert_eq!(reported(&fenced, condition::FENCED).0, Status::True);
     assert_eq!(
-        said(&fenced, condition::COMPLETE),
+        reported(&fenced, condition::COMPLETE),
         (Status::False, reason::MOVING)
     );
     let done = advance(
@@ -171,7 +171,7 @@ fn the_status_and_the_events_follow_the_record_of_the_source() {
     );
     let conditions = [condition::ACCEPTED, condition::FENCED, condition::COMPLETE];
     assert_eq!(
-        conditions.map(|type_| said(&done, type_).0),
+        conditions.map(|type_| reported(&done, type_).0),
         [Status::True, Status::False, Status::True]
     );
     let status = done.status;
@@ -217,7 +217,7 @@ fn a_move_waits_for_what_may_change_and_fails_at_its_timeout() {
             (&None, Some(Phase::Pending)),
             "{expected}"
         );
-        assert_eq!(said(&waits, condition::ACCEPTED), (Status::False, expected));
+        assert_eq!(reported(&waits, condition::ACCEPTED), (Status::False, expected));
         seen.refusal = None;
         let late = step_at(&mut seen, "2026-01-01T01:00:00Z");
         assert!(matches!(late.action, Some(MoveAction::Withdraw(..))), "{late:?}");
@@ -254,7 +254,7 @@ fn a_move_that_can_never_work_fails_at_once() {
     for (mut seen, expected) in cases {
         let failed = step(&mut seen);
         assert_eq!(failed.status.phase, Some(Phase::Failed));
-        assert_eq!(said(&failed, condition::ACCEPTED), (Status::False, expected));
+        assert_eq!(reported(&failed, condition::ACCEPTED), (Status::False, expected));
         seen.refusal = None;
         let later = step(&mut seen);
         assert_eq!((later.action, later.status), (None, failed.status), "it is final");
@@ -268,10 +268,10 @@ fn a_move_that_loses_a_race_starts_from_the_new_group_under_another_id() {
     let lost = step(&mut seen);
     assert!(matches!(lost.action, Some(MoveAction::Withdraw(_, id)) if id == first));
     assert_eq!(
-        said(&lost, condition::ACCEPTED),
+        reported(&lost, condition::ACCEPTED),
         (Status::False, reason::OTHER_MOVE)
     );
-    let arrived = Made {
+    let arrived = DatabaseInfo {
         state: DatabaseState::Active,
         epoch: Epoch(2),
         ..released("us")
@@ -283,14 +283,14 @@ fn a_move_that_loses_a_race_starts_from_the_new_group_under_another_id() {
 
 #[test]
 fn without_a_record_the_location_of_the_database_decides() {
-    for (made, expected) in [
+    for (actual, expected) in [
         (released("eu"), Phase::Completed),
         (released("us"), Phase::Failed),
-        (made(ID), Phase::Failed),
+        (actual(ID), Phase::Failed),
     ] {
         let (mut seen, _) = running(json!({}));
         step(&mut seen);
-        (seen.operation, seen.subject) = (Seen::Known(None), found("main", made));
+        (seen.operation, seen.subject) = (Seen::Known(None), found("main", actual));
         let ended = step(&mut seen);
         assert_eq!(ended.status.phase, Some(expected));
         assert!(
@@ -310,7 +310,7 @@ fn a_move_is_called_cancelled_only_when_the_source_says_so() {
     let (mut seen, id) = running(json!({}));
     seen.object.spec.cancel = true;
     let asks = step(&mut seen);
-    assert_eq!(asks.action, Some(MoveAction::Cancel(made(ID).name, id)));
+    assert_eq!(asks.action, Some(MoveAction::Cancel(actual(ID).name, id)));
     assert_eq!(asks.status.phase, Some(Phase::Planned));
     seen.operation = Seen::Unknown;
     let blind = step_at(&mut seen, "2026-01-02T00:00:00Z");
@@ -320,14 +320,14 @@ fn a_move_is_called_cancelled_only_when_the_source_says_so() {
     let ended = step(&mut seen);
     assert_eq!(ended.status.phase, Some(Phase::Cancelled));
     assert_eq!(
-        said(&ended, condition::COMPLETE),
+        reported(&ended, condition::COMPLETE),
         (Status::False, reason::MOVE_CANCELLED)
     );
 
     let (mut unstarted, id) = bound(json!({}));
     unstarted.object.spec.cancel = true;
     let ended = step(&mut unstarted);
-    assert_eq!(ended.action, Some(MoveAction::Withdraw(made(ID).name, id)));
+    assert_eq!(ended.action, Some(MoveAction::Withdraw(actual(ID).name, id)));
     assert_eq!(ended.status.phase, Some(Phase::Cancelled));
 }
 
@@ -346,9 +346,9 @@ fn each_repair_is_sent_once_and_stays_in_the_history() {
         seen.repaired = None;
         assert_eq!(step(&mut seen).action, None);
     }
-    let told = move_notices(&Default::default(), &step(&mut seen).status);
-    let told: Vec<&str> = told.iter().map(|notice| notice.reason.as_str()).collect();
-    assert_eq!(told, ["MovePlanned", "MoveRepaired", "RepairRefused"]);
+    let published = move_notices(&Default::default(), &step(&mut seen).status);
+    let published: Vec<&str> = published.iter().map(|notice| notice.reason.as_str()).collect();
+    assert_eq!(published, ["MovePlanned", "MoveRepaired", "RepairRefused"]);
 }
 
 #[test]

@@ -10,9 +10,9 @@ use orion_operator::plan::{Notice, database_notices, group_notices};
 use serde_json::json;
 use std::collections::BTreeMap;
 
-fn counted(told: &[Notice]) -> BTreeMap<String, usize> {
+fn counted(published: &[Notice]) -> BTreeMap<String, usize> {
     let mut counts = BTreeMap::new();
-    for notice in told {
+    for notice in published {
         *counts.entry(notice.reason.clone()).or_default() += 1;
     }
     counts
@@ -32,22 +32,22 @@ fn begun(replicas: u32) -> World {
 }
 
 #[test]
-fn a_beginning_is_told_once() {
+fn a_bootstrap_is_reported_once() {
     let mut world = begun(3);
     let wanted = counts(&[("Bootstrapped", 1), ("MemberAdded", 3), ("Ready", 1)]);
-    assert_eq!(counted(&world.told), wanted, "{:#?}", world.told);
-    world.told.clear();
+    assert_eq!(counted(&world.published), wanted, "{:#?}", world.published);
+    world.published.clear();
     for _ in 0..10 {
         world.step();
         world.reconcile(usize::MAX);
     }
-    assert_eq!(world.told, [], "nothing happened");
+    assert_eq!(world.published, [], "nothing happened");
 }
 
 #[test]
 fn a_roll_is_told_from_its_begin_to_its_end() {
     let mut world = begun(3);
-    world.told.clear();
+    world.published.clear();
     world.group.spec.image = Some("orion:2".into());
     world.settle(60);
     let wanted = counts(&[
@@ -57,45 +57,52 @@ fn a_roll_is_told_from_its_begin_to_its_end() {
         ("LeaderChanged", 1),
         ("RollDone", 1),
     ]);
-    assert_eq!(counted(&world.told), wanted, "{:#?}", world.told);
+    assert_eq!(counted(&world.published), wanted, "{:#?}", world.published);
 }
 
 #[test]
 fn a_bad_image_is_told_as_a_halted_roll_that_ends_when_it_is_taken_back() {
     let mut world = begun(3);
-    world.told.clear();
+    world.published.clear();
     world.group.spec.image = Some(BROKEN.into());
     for _ in 0..20 {
         world.step();
         world.reconcile(usize::MAX);
     }
-    let halted: Vec<&Notice> = world.told.iter().filter(|notice| notice.is_warning).collect();
+    let halted: Vec<&Notice> = world
+        .published
+        .iter()
+        .filter(|notice| notice.is_warning)
+        .collect();
     let [halted] = halted.as_slice() else {
-        panic!("{:#?}", world.told)
+        panic!("{:#?}", world.published)
     };
     assert_eq!(halted.reason, "RollHalted");
     assert!(halted.note.contains("ErrImagePull"), "{halted:?}");
-    world.told.clear();
+    world.published.clear();
     world.group.spec.image = Some("orion:1".into());
     world.settle(40);
-    let told = counted(&world.told);
-    assert_eq!(told.get("RollDone"), Some(&1), "{told:?}");
-    assert!(world.told.iter().all(|notice| !notice.is_warning), "{told:?}");
+    let published = counted(&world.published);
+    assert_eq!(published.get("RollDone"), Some(&1), "{published:?}");
+    assert!(
+        world.published.iter().all(|notice| !notice.is_warning),
+        "{published:?}"
+    );
 }
 
 #[test]
 fn a_lost_member_is_told_with_its_successor() {
     let mut world = begun(3);
-    world.told.clear();
+    world.published.clear();
     world.annotate(names::REPLACE, "g-a-1-0");
     world.settle(60);
-    let told = counted(&world.told);
+    let published = counted(&world.published);
     for reason in ["MemberLost", "MemberAdded", "MemberRemoved", "Ready"] {
-        assert_eq!(told.get(reason), Some(&1), "{reason}: {told:?}");
+        assert_eq!(published.get(reason), Some(&1), "{reason}: {published:?}");
     }
 }
 
-fn said(type_: &str, status: Status, reason: &str) -> Condition {
+fn reported(type_: &str, status: Status, reason: &str) -> Condition {
     Condition {
         type_: type_.into(),
         status,
@@ -107,7 +114,7 @@ fn said(type_: &str, status: Status, reason: &str) -> Condition {
 }
 
 #[test]
-fn each_condition_is_told_when_it_turns_bad_and_when_it_is_good_again() {
+fn each_condition_is_reported_when_it_fails_and_when_it_recovers() {
     use condition as of;
     let (yes, no) = (Status::True, Status::False);
     for (type_, good, bad) in [
@@ -124,9 +131,10 @@ fn each_condition_is_told_when_it_turns_bad_and_when_it_is_good_again() {
         let mut tell = |status_now: Status, reason: &str| {
             let before = status.clone();
             status.conditions.retain(|condition| condition.type_ != type_);
-            status.conditions.push(said(type_, status_now, reason));
-            let told = group_notices(&before, &status);
-            told.into_iter()
+            status.conditions.push(reported(type_, status_now, reason));
+            let published = group_notices(&before, &status);
+            published
+                .into_iter()
                 .map(|notice| (notice.is_warning, notice.reason))
                 .collect::<Vec<_>>()
         };
@@ -145,24 +153,24 @@ fn each_condition_is_told_when_it_turns_bad_and_when_it_is_good_again() {
 #[test]
 fn a_database_whose_group_does_not_serve_is_not_told_of() {
     let status = |status, reason: &str, id: Option<&str>| DatabaseStatus {
-        conditions: vec![said(condition::READY, status, reason)],
+        conditions: vec![reported(condition::READY, status, reason)],
         database_id: id.map(str::to_owned),
         ..DatabaseStatus::default()
     };
     let reasons = |before: &DatabaseStatus, now: &DatabaseStatus| counted(&database_notices(before, now));
-    let (nothing, made) = (
+    let (nothing, actual) = (
         DatabaseStatus::default(),
         status(Status::True, "AsWished", Some("x")),
     );
-    assert_eq!(reasons(&nothing, &made), counts(&[("DatabaseMade", 1)]));
-    assert_eq!(reasons(&made, &made), counts(&[]));
+    assert_eq!(reasons(&nothing, &actual), counts(&[("DatabaseMade", 1)]));
+    assert_eq!(reasons(&actual, &actual), counts(&[]));
     let waits = status(Status::False, "GroupNotReady", Some("x"));
-    assert_eq!(reasons(&made, &waits), counts(&[]));
-    assert_eq!(reasons(&waits, &made), counts(&[]));
+    assert_eq!(reasons(&actual, &waits), counts(&[]));
+    assert_eq!(reasons(&waits, &actual), counts(&[]));
     let taken = status(Status::False, "NameTaken", Some("x"));
-    assert_eq!(reasons(&made, &taken), counts(&[("NameTaken", 1)]));
+    assert_eq!(reasons(&actual, &taken), counts(&[("NameTaken", 1)]));
     assert_eq!(reasons(&taken, &taken), counts(&[]));
-    assert_eq!(reasons(&taken, &made), counts(&[("Ready", 1)]));
+    assert_eq!(reasons(&taken, &actual), counts(&[("Ready", 1)]));
 }
 
 /// Until then another default of the operator's still mends a wrong one.

@@ -1,9 +1,9 @@
 //! Plans of Databases that move, or have moved.
 
-use crate::database::{ID, database, deleting, made, made_for, observed, with_id};
+use crate::database::{ID, actual, database, deleting, made_for, observed, with_id};
 use crate::moves::{NOW, group, record, released};
 use orion_api::Epoch;
-use orion_api::admin::{Database as Made, DatabaseState, MovePhase, OperationId, OperationStatus};
+use orion_api::admin::{Database as DatabaseInfo, DatabaseState, MovePhase, OperationId, OperationStatus};
 use orion_crds::condition::{Status, find};
 use orion_crds::database::{Phase, Placement, condition};
 use orion_crds::placement_move::reason;
@@ -28,7 +28,7 @@ fn step(seen: &mut DatabaseObserved) -> DatabasePlan {
 /// A Ready database in `main`. Any other group would take it.
 fn settled() -> DatabaseObserved {
     let object = with_id(database(json!({"deletionPolicy": "Delete"})), ID);
-    let mut seen = observed(object, Seen::Known(Some(made(ID))));
+    let mut seen = observed(object, Seen::Known(Some(actual(ID))));
     (seen.placement.target, seen.placement.operations) = (TargetSeen::Open, Seen::Known(Vec::new()));
     assert_eq!(step(&mut seen).actions, []);
     seen
@@ -53,25 +53,25 @@ fn start(seen: &mut DatabaseObserved) -> (OperationId, String) {
 }
 
 fn run(seen: &mut DatabaseObserved, id: OperationId, state: DatabaseState) {
-    let moving = Made {
+    let moving = DatabaseInfo {
         operation: Some(id),
         state,
-        ..made(ID)
+        ..actual(ID)
     };
-    seen.made = Seen::Known(Some(moving));
+    seen.actual = Seen::Known(Some(moving));
     seen.placement.operations =
         Seen::Known(vec![record(id, OperationStatus::Running, &[MovePhase::Planned])]);
 }
 
 /// As the reconciler does when it has found the database in `eu`.
 fn arrive(seen: &mut DatabaseObserved) {
-    let arrived = Made {
+    let arrived = DatabaseInfo {
         state: DatabaseState::Active,
         epoch: Epoch(2),
         ..released("eu")
     };
     seen.database = relocated(&seen.database, group("eu"), &arrived, group("main"));
-    (seen.made, seen.placement.operations) = (Seen::Known(Some(arrived)), Seen::Known(Vec::new()));
+    (seen.actual, seen.placement.operations) = (Seen::Known(Some(arrived)), Seen::Known(Vec::new()));
 }
 
 fn placed(plan: &DatabasePlan) -> (Status, &str) {
@@ -142,10 +142,10 @@ fn a_database_whose_target_does_not_take_it_stays_and_says_why() {
             (&stays.status.group, is_ready(&stays)),
             (&Some(group("main")), true)
         );
-        let told = database_notices(&before, &stays.status);
+        let published = database_notices(&before, &stays.status);
         assert!(
-            matches!(&told[..], [only] if only.is_warning && only.reason == expected),
-            "{told:?}"
+            matches!(&published[..], [only] if only.is_warning && only.reason == expected),
+            "{published:?}"
         );
     }
 }
@@ -214,8 +214,8 @@ fn a_released_database_is_neither_dropped_nor_created_again() {
     let recorded = settled().database;
     let unrecorded = database(json!({"deletionPolicy": "Delete"}));
     let created = made_for(unrecorded.clone());
-    for (object, id) in [(recorded, made(ID).id), (unrecorded, created.id)] {
-        let gone = Seen::Known(Some(Made { id, ..released("eu") }));
+    for (object, id) in [(recorded, actual(ID).id), (unrecorded, created.id)] {
+        let gone = Seen::Known(Some(DatabaseInfo { id, ..released("eu") }));
         for object in [object.clone(), deleting(object)] {
             let plan = plan_database(&observed(object, gone.clone()), NOW);
             assert_eq!(plan.actions, []);

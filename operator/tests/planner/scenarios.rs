@@ -63,7 +63,7 @@ fn with_followers(world: &World, many: usize, is_ready: bool, is_reachable: bool
 fn a_quorum_is_of_those_whom_the_leader_reaches() {
     let mut world = settled(3);
     world.group.status.as_mut().expect("a status").phase = Some(Phase::Scaling);
-    for (many, is_ready, is_reachable, phase, said) in [
+    for (many, is_ready, is_reachable, phase, reported) in [
         (2, true, true, Phase::Ready, "all members are ready"),
         (2, false, true, Phase::Scaling, "1 of 3 members are ready"),
         (1, true, false, Phase::Degraded, "the leader gets no answer"),
@@ -72,8 +72,8 @@ fn a_quorum_is_of_those_whom_the_leader_reaches() {
         let status = world
             .plan_of(&with_followers(&world, many, is_ready, is_reachable))
             .status;
-        assert_eq!(status.phase, Some(phase), "{said}");
-        assert!(status.conditions[0].message.contains(said), "{status:?}");
+        assert_eq!(status.phase, Some(phase), "{reported}");
+        assert!(status.conditions[0].message.contains(reported), "{status:?}");
     }
 }
 
@@ -98,22 +98,22 @@ fn a_roll_waits_for_a_ready_pod_that_the_leader_does_not_reach() {
 }
 
 #[test]
-fn a_roll_waits_where_only_the_new_template_lacks_the_store() {
+fn a_roll_waits_if_only_the_new_template_cannot_reach_the_store() {
     let world = settled(3);
-    for (lacking, goes_on) in [(0, true), (1, false), (3, true)] {
+    for (without_store, goes_on) in [(0, true), (1, false), (3, true)] {
         let mut observed = world.observed();
         for seen in observed.members.values_mut().skip(1) {
             seen.pod.as_mut().expect("a pod").template = Some("older".into());
         }
-        for troubles in observed.answers.values_mut().take(lacking) {
-            troubles.push(Trouble {
+        for problems in observed.answers.values_mut().take(without_store) {
+            problems.push(Trouble {
                 kind: TroubleKind::ObjectStoreUnavailable,
                 message: "no answer".into(),
             });
         }
         let plan = world.plan_of(&observed);
         assert_eq!(!plan.actions.is_empty(), goes_on, "{:?}", plan.actions);
-        assert_eq!(plan.status.message.is_some(), lacking > 0);
+        assert_eq!(plan.status.message.is_some(), without_store > 0);
     }
 }
 
@@ -137,17 +137,17 @@ fn a_pod_outside_of_raft_loses_its_voters_label_and_gets_the_new_template() {
 }
 
 #[test]
-fn a_roll_hands_over_to_the_voter_without_troubles() {
+fn a_roll_hands_over_to_the_voter_without_problems() {
     let world = settled(3);
     for (full, well) in [(1, 2), (2, 1)] {
         let mut observed = world.observed();
         let leader = observed.members.get_mut(&member("a", 0)).expect("it is there");
         leader.pod.as_mut().expect("a pod").template = Some("older".into());
-        let trouble = Trouble {
+        let problem = Trouble {
             kind: TroubleKind::DiskFull,
             message: "no room".into(),
         };
-        observed.answers.insert(member("a", full), vec![trouble]);
+        observed.answers.insert(member("a", full), vec![problem]);
         let membership = observed.membership.known().expect("it is settled");
         let (node, _) = membership.node_of(&member("a", well)).expect("a voter");
         assert_eq!(world.plan_of(&observed).actions, [Action::ChangeLeader { node }]);
@@ -215,7 +215,7 @@ fn a_group_is_recovered_before_its_members_run() {
     assert_eq!(began.count(), 1);
     // It does not get to its end, and another image may help.
     let pod = world.recovery.as_mut().expect("it runs");
-    pod.trouble = Some("it ended with 1: no".into());
+    pod.problem = Some("it ended with 1: no".into());
     assert_eq!(reason_of(&world, "Bootstrapped"), reason::RECOVERY_FAILED);
     assert!(world.plan().actions.is_empty(), "the kubelet tries it again");
     world.group.spec.image = Some("orion:2".into());
@@ -231,7 +231,7 @@ fn a_group_is_recovered_before_its_members_run() {
 }
 
 #[test]
-fn a_recovery_that_is_not_wished_for_any_more_is_over_before_members_begin() {
+fn a_recovery_removed_from_the_spec_stops_before_members_start() {
     let mut world = World::new(json!([voters("a", 3)]));
     recovers(&mut world, "Recover");
     world.reconcile(usize::MAX);
@@ -254,7 +254,7 @@ fn a_group_whose_recovery_fails_can_be_deleted() {
     recovers(&mut world, "Recover");
     world.group.spec.deletion_policy = DeletionPolicy::Delete;
     world.reconcile(usize::MAX);
-    world.recovery.as_mut().expect("it runs").trouble = Some("no".into());
+    world.recovery.as_mut().expect("it runs").problem = Some("no".into());
     world.group.metadata.deletion_timestamp =
         serde_json::from_value(json!("2026-01-01T00:00:00Z")).expect("a time");
     let plan = world.plan();
@@ -301,19 +301,19 @@ fn a_group_that_began_with_a_folder_serves_and_gets_no_more_members() {
 }
 
 #[test]
-fn a_wish_that_is_not_carried_out_is_said_and_the_group_serves() {
+fn an_unsupported_setting_is_reported_and_the_group_serves() {
     let mut world = settled(1);
-    assert!(!said_unsupported(&world).0);
-    for (name, wish) in [
+    assert!(!reported_unsupported(&world).0);
+    for (name, desired) in [
         ("mode", json!("FollowTheTenant")),
         ("failover", json!({"promoteAfter": "5s"})),
     ] {
         let mut group = serde_json::to_value(&world.group).expect("JSON");
         let before = group["spec"][name].take();
-        group["spec"][name] = wish;
+        group["spec"][name] = desired;
         world.group = serde_json::from_value(group.clone()).expect("a group");
-        let (is_said, message) = said_unsupported(&world);
-        assert!(is_said && message.contains(name), "{message}");
+        let (is_reported, message) = reported_unsupported(&world);
+        assert!(is_reported && message.contains(name), "{message}");
         assert_eq!(phase(&world), Some(Phase::Ready));
         group["spec"][name] = before;
         world.group = serde_json::from_value(group).expect("a group");
@@ -321,10 +321,13 @@ fn a_wish_that_is_not_carried_out_is_said_and_the_group_serves() {
 }
 
 /// Whether the status says that a wish is not carried out, and which.
-fn said_unsupported(world: &World) -> (bool, String) {
+fn reported_unsupported(world: &World) -> (bool, String) {
     let conditions = world.plan().status.conditions;
-    let said = conditions.into_iter().find(|it| it.type_ == "SpecSupported");
-    (said.is_some(), said.map(|said| said.message).unwrap_or_default())
+    let reported = conditions.into_iter().find(|it| it.type_ == "SpecSupported");
+    (
+        reported.is_some(),
+        reported.map(|reported| reported.message).unwrap_or_default(),
+    )
 }
 
 #[test]
@@ -663,7 +666,7 @@ fn of_two_lost_voters_a_new_disk_takes_the_place_of_its_own_member() {
             member: wiped,
             role: Role::ReadReplica,
             votes: false,
-            lacks: 0,
+            missing: 0,
         };
         world.raft.insert(new, node);
         // The first look marks who is to go.
@@ -1057,17 +1060,17 @@ fn the_asked_pod_leads() {
 }
 
 #[test]
-fn the_asked_pod_does_not_lead_while_it_has_a_trouble() {
+fn the_requested_pod_does_not_lead_while_it_has_a_problem() {
     let mut world = settled(3);
     world.annotate(names::LEAD, "g-a-2-0");
     let mut observed = world.observed();
     let leads = |action: &Action| matches!(action, Action::ChangeLeader { .. });
     assert!(world.plan_of(&observed).actions.iter().any(leads));
-    let trouble = Trouble {
+    let problem = Trouble {
         kind: TroubleKind::ObjectStoreDenied,
         message: "refused".into(),
     };
-    observed.answers.insert(member("a", 2), vec![trouble]);
+    observed.answers.insert(member("a", 2), vec![problem]);
     assert!(!world.plan_of(&observed).actions.iter().any(leads));
 }
 

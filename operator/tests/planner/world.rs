@@ -10,7 +10,7 @@ use orion_crds::{Quantity, ReplicationGroup};
 use orion_operator::names::{self, MemberName};
 use orion_operator::plan::{
     Action, Certificates, ClaimSeen, Credentials, DatabasesSeen, MemberSeen, Membership, Notice, Observed,
-    Plan, PodSeen, PodTrouble, PodTroubleKind, RaftMember, RecoverySeen, Refusal, Seen, action_notice,
+    Plan, PodProblem, PodProblemKind, PodSeen, RaftMember, RecoverySeen, Refusal, Seen, action_notice,
     group_notices, is_to_run, lint, plan_group,
 };
 use orion_operator::render::{Context, MemberTemplate, TEMPLATE_REVISION, recovery_hash, template_hash};
@@ -70,7 +70,7 @@ pub struct Node {
     pub member: MemberName,
     pub role: Role,
     pub votes: bool,
-    pub lacks: u32,
+    pub missing: u32,
 }
 
 pub struct World {
@@ -103,7 +103,7 @@ pub struct World {
     refusals: Vec<Refusal>,
     pub done: Vec<Action>,
     /// What people were told.
-    pub told: Vec<Notice>,
+    pub published: Vec<Notice>,
     /// Numbers of members that ever had a disk.
     numbers_used: BTreeSet<u32>,
     next_uid: u64,
@@ -155,7 +155,7 @@ impl World {
             refuses: Vec::new(),
             refusals: Vec::new(),
             done: Vec::new(),
-            told: Vec::new(),
+            published: Vec::new(),
             numbers_used: BTreeSet::new(),
             next_uid: 1,
         }
@@ -240,8 +240,8 @@ impl World {
                 template: Some(pod.template.clone()),
                 role: pod.labels.0.clone(),
                 leader: pod.labels.1.clone(),
-                trouble: (pod.image == BROKEN).then(|| PodTrouble {
-                    kind: PodTroubleKind::Image,
+                problem: (pod.image == BROKEN).then(|| PodProblem {
+                    kind: PodProblemKind::Image,
                     message: "ErrImagePull".into(),
                 }),
                 ..PodSeen::default()
@@ -266,7 +266,7 @@ impl World {
                 member: Some(node.member.clone()),
                 role: node.role,
                 votes: node.votes,
-                is_caught_up: self.leader.map(|_| node.lacks == 0),
+                is_caught_up: self.leader.map(|_| node.missing == 0),
                 is_reachable: None,
                 is_gone: self.is_running(&node.member)
                     && self.disks.get(&node.member).is_some_and(|disk| disk.node != *id),
@@ -342,7 +342,7 @@ impl World {
     pub fn reconcile(&mut self, most: usize) -> usize {
         let (observed, plan) = (self.observed(), self.plan());
         let before = self.group.status.clone().unwrap_or_default();
-        self.told.extend(group_notices(&before, &plan.status));
+        self.published.extend(group_notices(&before, &plan.status));
         self.group.status = Some(plan.status);
         let count = plan.actions.len();
         self.refusals.clear();
@@ -365,7 +365,7 @@ impl World {
             if had_majority && !is_of_a_person && !is_alone {
                 assert!(self.has_majority(), "{action:?} took the majority away");
             }
-            self.told.extend(action_notice(&observed, &action));
+            self.published.extend(action_notice(&observed, &action));
             self.done.push(action);
         }
         count
@@ -586,7 +586,7 @@ impl World {
         let may = roles.iter().all(|(id, role)| {
             self.raft
                 .get(id)
-                .is_some_and(|node| *role != Role::Voter || node.votes || node.lacks == 0)
+                .is_some_and(|node| *role != Role::Voter || node.votes || node.missing == 0)
         });
         if !may || self.leader.is_none() || !self.has_majority() {
             return;
@@ -683,9 +683,9 @@ impl World {
             let id = disk.node;
             if let Some(node) = self.raft.get_mut(&id) {
                 if self.leader.is_some() {
-                    node.lacks = node.lacks.saturating_sub(1);
+                    node.missing = node.missing.saturating_sub(1);
                     // As the data plane does by itself.
-                    node.votes |= node.role == Role::Voter && node.lacks == 0;
+                    node.votes |= node.role == Role::Voter && node.missing == 0;
                 }
             } else if self.raft.is_empty()
                 && joins_as_voter
@@ -696,7 +696,7 @@ impl World {
                     member: member.clone(),
                     role: Role::Voter,
                     votes: true,
-                    lacks: 0,
+                    missing: 0,
                 };
                 self.raft.insert(id, node);
                 self.elect();
@@ -712,7 +712,7 @@ impl World {
                     member: member.clone(),
                     role,
                     votes: false,
-                    lacks: 2,
+                    missing: 2,
                 };
                 self.raft.insert(id, node);
             }
@@ -723,7 +723,7 @@ impl World {
     pub fn settle(&mut self, steps_max: usize) {
         for _ in 0..steps_max {
             self.step();
-            if self.reconcile(usize::MAX) == 0 && self.is_as_wished() {
+            if self.reconcile(usize::MAX) == 0 && self.matches_spec() {
                 return;
             }
         }
@@ -738,7 +738,7 @@ impl World {
     }
 
     /// The wish is fulfilled: members, votes, templates, disks.
-    pub fn is_as_wished(&self) -> bool {
+    pub fn matches_spec(&self) -> bool {
         let spec = &self.group.spec;
         let counts = spec.member_sets.iter().all(|set| {
             let of_set = self.sets.keys().filter(|member| member.set == set.name).count();

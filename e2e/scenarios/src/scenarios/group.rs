@@ -109,9 +109,9 @@ pub async fn an_application_elsewhere_uses_secret_and_service(stage: &Stage) -> 
         },
     )
     .await?;
-    let said = stage.kubectl("-n application logs writer")?;
+    let reported = stage.kubectl("-n application logs writer")?;
     // One is from the dump that the database began with.
-    ensure!(said.trim() == "11 notes", "{said}");
+    ensure!(reported.trim() == "11 notes", "{reported}");
     let (all, database) = (began.elapsed().as_secs_f32(), database.as_secs_f32());
     Ok(format!("database after {database:.1} s, all after {all:.1} s"))
 }
@@ -132,12 +132,13 @@ pub async fn the_readme_holds(stage: &Stage) -> Result<String> {
         count += 1;
     }
     ensure!(count >= 4, "the README has other commands by now");
-    let look = "-n demo get pods -l orion-db.dev/group=main -o jsonpath={.items[*].spec.containers[0].image}";
+    let reconcile =
+        "-n demo get pods -l orion-db.dev/group=main -o jsonpath={.items[*].spec.containers[0].image}";
     until(
         "three pods have the other image",
         Duration::from_secs(120),
         || async {
-            let images = stage.kubectl(look)?;
+            let images = stage.kubectl(reconcile)?;
             ensure!(images == "orion:next orion:next orion:next", "{images}");
             Ok(())
         },

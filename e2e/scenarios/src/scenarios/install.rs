@@ -1,6 +1,6 @@
 //! The operator comes, is exchanged, and comes from elsewhere: by the chart, and by kustomize.
 
-use crate::outcome::Lacks;
+use crate::outcome::MissingCapability;
 use crate::stage::{OPERATOR, Stage, until};
 use anyhow::{Result, bail, ensure};
 use k8s_openapi::api::apps::v1::Deployment;
@@ -144,7 +144,10 @@ pub async fn kustomize_takes_over_from_the_chart(stage: &Stage) -> Result<String
 
 /// After all scenarios: its role lacks nothing that it used.
 pub async fn the_operator_was_refused_nothing(stage: &Stage) -> Result<String> {
-    let machines = stage.machines.as_ref().ok_or(Lacks("an audit log to read"))?;
+    let machines = stage
+        .machines
+        .as_ref()
+        .ok_or(MissingCapability("an audit log to read"))?;
     let refused = machines.refused()?;
     ensure!(refused.is_empty(), "the operator's role lacks: {refused:?}");
     Ok("no request was Forbidden".into())

@@ -1,7 +1,7 @@
 //! Members come and go, and are restarted, while they are used.
 
 use crate::load::Load;
-use crate::outcome::Lacks;
+use crate::outcome::MissingCapability;
 use crate::stage::{DATA, Stage, until};
 use anyhow::{Result, ensure};
 use k8s_openapi::api::apps::v1::StatefulSet;
@@ -35,7 +35,7 @@ pub async fn the_group_scales_up_and_down(stage: &Stage) -> Result<String> {
 pub async fn disks_grow_while_they_are_used(stage: &Stage) -> Result<String> {
     let grows = stage.kubectl("get storageclass -o jsonpath={.items[*].allowVolumeExpansion}")?;
     if !grows.contains("true") {
-        return Err(Lacks("a storage class that lets disks grow").into());
+        return Err(MissingCapability("a storage class that lets disks grow").into());
     }
     let before = stage.identities().await?;
     let load = Load::start(stage.database("ledger").await?).await?;

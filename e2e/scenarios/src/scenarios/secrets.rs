@@ -59,11 +59,13 @@ pub async fn tokens_are_renewed_and_no_request_fails(stage: &Stage) -> Result<St
         stop.cancel();
         result
     };
-    let (made, said) = tokio::join!(application(stage, &stop), rotation);
-    let (said, made) = (said?, made?);
+    let (made, reported) = tokio::join!(application(stage, &stop), rotation);
+    let (reported, made) = (reported?, made?);
     stage.group_is_ready(before.len(), SPREAD).await?;
     ensure!(stage.identities().await? == before, "pods were made anew");
-    Ok(format!("{said}; {made} requests with the token of the Secret"))
+    Ok(format!(
+        "{reported}; {made} requests with the token of the Secret"
+    ))
 }
 
 async fn renew_tokens(stage: &Stage) -> Result<String> {

@@ -9,7 +9,7 @@ use std::fmt::Write;
 use std::time::Duration;
 
 const NAMESPACE: &str = "wrong";
-const SAID: Duration = Duration::from_secs(10);
+const REPORT_TIMEOUT: Duration = Duration::from_secs(10);
 /// A kubelet that tries again takes its time.
 const MENDED: Duration = Duration::from_secs(60);
 
@@ -66,12 +66,15 @@ pub async fn what_is_wrong_with_a_group_is_said_and_heals(stage: &Stage) -> Resu
     let mut took = String::new();
     let say = |(name, reason, _): (&'static str, &'static str, &str)| async move {
         let what = format!("{name} says {reason}");
-        let time = until(&what, SAID, || async { says(group(stage, name).await?, reason) }).await?;
+        let time = until(&what, REPORT_TIMEOUT, || async {
+            says(group(stage, name).await?, reason)
+        })
+        .await?;
         anyhow::Ok(format!("{reason} after {:.1} s, ", time.as_secs_f32()))
     };
     let (secret, image, bucket) = tokio::join!(say(MISTAKES[0]), say(MISTAKES[1]), say(MISTAKES[2]));
-    for said in [secret, image, bucket] {
-        took += &said?;
+    for reported in [secret, image, bucket] {
+        took += &reported?;
     }
     for (_, _, mend) in MISTAKES {
         stage.kubectl(&format!("-n {NAMESPACE} {mend}"))?;
@@ -87,10 +90,10 @@ pub async fn what_is_wrong_with_a_group_is_said_and_heals(stage: &Stage) -> Resu
 
 /// Two Databases want one name of their group: the second one gets it when the first one is gone.
 pub async fn a_name_that_is_taken_is_said_and_heals(stage: &Stage) -> Result<String> {
-    stage.apply("twins")?;
-    stage.database_is_ready("data", "elder", SAID).await?;
-    stage.apply("twin")?;
-    let said = until("the name is refused", SAID, || async {
+    stage.apply("name-owner")?;
+    stage.database_is_ready("data", "elder", REPORT_TIMEOUT).await?;
+    stage.apply("duplicate-name")?;
+    let reported = until("the name is refused", REPORT_TIMEOUT, || async {
         says(database(stage, "younger").await?, "NameTaken")
     })
     .await?;
@@ -100,6 +103,6 @@ pub async fn a_name_that_is_taken_is_said_and_heals(stage: &Stage) -> Result<Str
     })
     .await?;
     stage.kubectl("-n data delete db younger --timeout=60s")?;
-    let (said, healed) = (said.as_secs_f32(), healed.as_secs_f32());
-    Ok(format!("said after {said:.1} s, healed after {healed:.1} s"))
+    let (reported, healed) = (reported.as_secs_f32(), healed.as_secs_f32());
+    Ok(format!("said after {reported:.1} s, healed after {healed:.1} s"))
 }

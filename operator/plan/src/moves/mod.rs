@@ -22,8 +22,8 @@ use crate::place::qualified;
 use crate::time::{length_ms, unix_ms};
 use orion_api::DatabaseName;
 use orion_api::admin::{
-    Database as Made, DatabaseState, MovePhase, Operation, OperationId, OperationStatus, RepairOperation,
-    StartMove,
+    Database as DatabaseInfo, DatabaseState, MovePhase, Operation, OperationId, OperationStatus,
+    RepairOperation, StartMove,
 };
 use orion_crds::placement_move::{Phase, RepairPhase, Type, reason};
 use orion_crds::reference::GroupRef;
@@ -32,10 +32,10 @@ use report::Report;
 use std::time::Duration;
 
 /// How soon a move that has just started is observed again. Most moves end within a second.
-const POLL_FRESH: Duration = Duration::from_millis(200);
+const POLL_JUST_STARTED: Duration = Duration::from_millis(200);
 
 /// For how long a running move counts as just started.
-const FRESH_MS: u64 = 10_000;
+const JUST_STARTED_MS: u64 = 10_000;
 
 /// How soon a move that waits, or that has run for long, is observed again.
 const POLL_WAITING: Duration = Duration::from_secs(2);
@@ -69,7 +69,7 @@ pub enum SubjectSeen {
     /// The database could not be found, for this reason.
     Unavailable(Obstacle),
     /// This group answered with this database. The database may have left the group since.
-    Found(GroupRef, Box<Made>),
+    Found(GroupRef, Box<DatabaseInfo>),
 }
 
 /// One request to the groups, or to the store of objects. Each may be repeated.
@@ -147,8 +147,8 @@ pub fn plan_move(observed: &MoveObserved, now: &str) -> MoveStep {
             None
         }
         Seen::Known(Some(record)) => {
-            if unix_ms(now) < record.created_at_ms.saturating_add(FRESH_MS) {
-                again = POLL_FRESH;
+            if unix_ms(now) < record.created_at_ms.saturating_add(JUST_STARTED_MS) {
+                again = POLL_JUST_STARTED;
             }
             follow(observed, record, &mut report)
         }
@@ -212,10 +212,10 @@ fn start(observed: &MoveObserved, report: &mut Report<'_>, now: &str) -> Option<
     let object = &observed.object;
     let bound = operation_of(object);
     let withdraw = bound.clone().map(|(name, id)| MoveAction::Withdraw(name, id));
-    if let SubjectSeen::Found(group, made) = &observed.subject
-        && is_at(&target_of(object), group, made)
+    if let SubjectSeen::Found(group, actual) = &observed.subject
+        && is_at(&target_of(object), group, actual)
     {
-        report.find_at_target(made);
+        report.find_at_target(actual);
         return withdraw;
     }
     if report.has_started() {
@@ -235,7 +235,7 @@ fn start(observed: &MoveObserved, report: &mut Report<'_>, now: &str) -> Option<
     let created = unix_ms(&created.map_or_else(|| now.to_owned(), |time| time.0.to_string()));
     let deadline = created.saturating_add(length_ms(&object.spec.timeout));
     let left_ms = deadline.saturating_sub(unix_ms(now));
-    let (source, made, mut request) = match check(observed) {
+    let (source, actual, mut request) = match check(observed) {
         Err(obstacle) if obstacle.is_final => {
             report.refuse(&obstacle);
             return withdraw;
@@ -248,7 +248,7 @@ fn start(observed: &MoveObserved, report: &mut Report<'_>, now: &str) -> Option<
             report.wait(&obstacle);
             // The database may come to rest in another group, which the next reconcile has to look up.
             return match &observed.subject {
-                SubjectSeen::Found(group, made) if has_left(group, made) => {
+                SubjectSeen::Found(group, actual) if has_left(group, actual) => {
                     report.unbind();
                     withdraw
                 }
@@ -257,7 +257,7 @@ fn start(observed: &MoveObserved, report: &mut Report<'_>, now: &str) -> Option<
         }
         Ok(checked) => checked,
     };
-    if report.bind(source, made) {
+    if report.bind(source, actual) {
         return withdraw;
     }
     request.drain_timeout_ms = Some(length_ms(&object.spec.drain_timeout));
@@ -266,24 +266,24 @@ fn start(observed: &MoveObserved, report: &mut Report<'_>, now: &str) -> Option<
 }
 
 /// The source, the database and the request, if nothing is known to stand in the way.
-fn check(observed: &MoveObserved) -> Result<(&GroupRef, &Made, StartMove), Obstacle> {
-    let (source, made) = match &observed.subject {
+fn check(observed: &MoveObserved) -> Result<(&GroupRef, &DatabaseInfo, StartMove), Obstacle> {
+    let (source, actual) = match &observed.subject {
         SubjectSeen::Unavailable(obstacle) => return Err(obstacle.clone()),
-        SubjectSeen::Found(source, made) => (source, made),
+        SubjectSeen::Found(source, actual) => (source, actual),
     };
-    if made.state == DatabaseState::Dropped {
-        let message = format!("the database {} was dropped", made.name);
+    if actual.state == DatabaseState::Dropped {
+        let message = format!("the database {} was dropped", actual.name);
         return Err(Obstacle::lasting(reason::DATABASE_MISSING, message));
     }
-    if has_left(source, made) {
-        let message = format!("another move has taken the database to {}", made.group);
+    if has_left(source, actual) {
+        let message = format!("another move has taken the database to {}", actual.group);
         // Only a Database object says where to find the database next.
         return Err(match observed.object.spec.database_ref {
             Some(_) => Obstacle::passing(reason::OTHER_MOVE, message),
             None => Obstacle::lasting(reason::OTHER_MOVE, message),
         });
     }
-    if made.operation.is_some() {
+    if actual.operation.is_some() {
         return Err(Obstacle::passing(
             reason::OTHER_MOVE,
             "another move of the database is running",
@@ -304,21 +304,21 @@ fn check(observed: &MoveObserved) -> Result<(&GroupRef, &Made, StartMove), Obsta
         )
     })?;
     let request = StartMove {
-        database_id: Some(made.id),
+        database_id: Some(actual.id),
         ..StartMove::to(name)
     };
-    Ok((source, made, request))
+    Ok((source, actual, request))
 }
 
 /// Whether `made`, which `group` answered with, belongs to another group by now.
-fn has_left(group: &GroupRef, made: &Made) -> bool {
-    made.state == DatabaseState::Released || made.group.as_str() != group.name
+fn has_left(group: &GroupRef, actual: &DatabaseInfo) -> bool {
+    actual.state == DatabaseState::Released || actual.group.as_str() != group.name
 }
 
 /// Whether `target` owns the database, and no other move is taking it away.
-fn is_at(target: &GroupRef, group: &GroupRef, made: &Made) -> bool {
-    match has_left(group, made) {
-        true => made.group.as_str() == target.name,
-        false => group == target && made.operation.is_none() && made.state != DatabaseState::Dropped,
+fn is_at(target: &GroupRef, group: &GroupRef, actual: &DatabaseInfo) -> bool {
+    match has_left(group, actual) {
+        true => actual.group.as_str() == target.name,
+        false => group == target && actual.operation.is_none() && actual.state != DatabaseState::Dropped,
     }
 }

@@ -3,7 +3,7 @@
 use crate::finding::{Finding, shortened, timed};
 use crate::obstacle::Obstacle;
 use crate::time::{text_of, unix_ms};
-use orion_api::admin::{Database as Made, MovePhase, Operation, OperationStatus};
+use orion_api::admin::{Database as DatabaseInfo, MovePhase, Operation, OperationStatus};
 use orion_crds::condition::{Status, find};
 use orion_crds::placement_move::{Phase, Step, condition, reason};
 use orion_crds::reference::GroupRef;
@@ -50,11 +50,11 @@ impl<'a> Report<'a> {
     }
 
     /// Records the database and its source. Returns whether the stored status has other values.
-    pub(super) fn bind(&mut self, source: &GroupRef, made: &Made) -> bool {
+    pub(super) fn bind(&mut self, source: &GroupRef, actual: &DatabaseInfo) -> bool {
         let before = self.status.clone();
-        self.name(made);
+        self.name(actual);
         self.status.source = Some(source.clone());
-        self.status.source_epoch = i64::try_from(made.epoch.0).ok();
+        self.status.source_epoch = i64::try_from(actual.epoch.0).ok();
         self.status != before
     }
 
@@ -62,9 +62,9 @@ impl<'a> Report<'a> {
         (self.status.source, self.status.source_epoch) = (None, None);
     }
 
-    fn name(&mut self, made: &Made) {
-        self.status.database = Some(made.name.to_string());
-        self.status.database_id = Some(made.id.to_string());
+    fn name(&mut self, actual: &DatabaseInfo) {
+        self.status.database = Some(actual.name.to_string());
+        self.status.database_id = Some(actual.id.to_string());
     }
 
     pub(super) fn wait(&mut self, obstacle: &Obstacle) {
@@ -101,8 +101,8 @@ impl<'a> Report<'a> {
     }
 
     /// The database is in the target, and the source has no record that says how it got there.
-    pub(super) fn find_at_target(&mut self, made: &Made) {
-        self.name(made);
+    pub(super) fn find_at_target(&mut self, actual: &DatabaseInfo) {
+        self.name(actual);
         let message = format!("the database is in {} already", self.object.spec.target.name);
         self.end(Phase::Completed, reason::AS_WISHED, message);
     }

@@ -12,11 +12,11 @@
 //! that is ended between two writes goes on where it was; an authority that waited too long to be believed is made anew. The old
 //! authority's key is gone with step 1: a certificate of it lasts far longer than the change.
 //!
-//! INVARIANTS, tested by `versions_that_follow_each_other_believe_each_other`:
+//! INVARIANTS, tested by `consecutive_versions_trust_each_other`:
 //! 1. A certificate is of an authority that the version before it believed.
 //! 2. No authority is believed no more while the version before showed a certificate of it.
 //!
-//! LIMIT: no node is asked whether it has read its files: it is given [`Lives::overlap`]. A running node that is not ready halts the
+//! LIMIT: no node is asked whether it has read its files: it is given [`Lifetimes::overlap`]. A running node that is not ready halts the
 //! change, because it may be the change that hurts it.
 
 #[cfg(test)]
@@ -24,7 +24,7 @@ mod tests;
 
 /// How long things are good, in seconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Lives {
+pub struct Lifetimes {
     /// An authority.
     pub authority: i64,
     /// A certificate.
@@ -37,9 +37,9 @@ pub struct Lives {
 
 const DAY: i64 = 86_400;
 
-impl Default for Lives {
-    fn default() -> Lives {
-        Lives {
+impl Default for Lifetimes {
+    fn default() -> Lifetimes {
+        Lifetimes {
             authority: 3650 * DAY,
             certificate: 90 * DAY,
             overlap: DAY,
@@ -48,7 +48,7 @@ impl Default for Lives {
     }
 }
 
-impl Lives {
+impl Lifetimes {
     /// So many overlaps after something was made that is good since `from`.
     fn after(&self, from: i64, overlaps: i64) -> i64 {
         from + self.early + overlaps * self.overlap
@@ -86,7 +86,7 @@ pub struct PeersSeen {
     /// What they are to show.
     pub certificate: Option<Shown>,
     /// Whether all nodes that run are ready.
-    pub is_calm: bool,
+    pub all_ready: bool,
 }
 
 /// Whom nodes believe.
@@ -136,7 +136,7 @@ impl Step {
 }
 
 /// The next step, if it is time for one.
-pub fn plan_certificates(seen: &PeersSeen, lives: &Lives, now: i64) -> Option<Step> {
+pub fn plan_certificates(seen: &PeersSeen, lifetimes: &Lifetimes, now: i64) -> Option<Step> {
     let Some(authority) = seen.authority else {
         return Some(Step::Authority);
     };
@@ -145,7 +145,7 @@ pub fn plan_certificates(seen: &PeersSeen, lives: &Lives, now: i64) -> Option<St
     };
     if !roots.has_authority {
         let is_its_own = |shown: Shown| shown.is_of_authority;
-        let is_late = now >= lives.after(authority.from, 1) && !seen.certificate.is_some_and(is_its_own);
+        let is_late = now >= lifetimes.after(authority.from, 1) && !seen.certificate.is_some_and(is_its_own);
         return Some(if is_late { Step::Authority } else { Step::Trust });
     }
     // Nodes do not take what they cannot read: they have the one before.
@@ -154,11 +154,11 @@ pub fn plan_certificates(seen: &PeersSeen, lives: &Lives, now: i64) -> Option<St
     };
     if !shown.is_of_authority {
         // It is believed since one overlap at least: it was not too late for that.
-        let may_sign = seen.is_calm && now >= lives.after(authority.from, 2);
+        let may_sign = seen.all_ready && now >= lifetimes.after(authority.from, 2);
         return (may_sign || shown.span.is_urgent(now)).then_some(Step::Sign);
     }
     if let Some(others_until) = roots.others_until {
-        let may_forget = seen.is_calm && now >= lives.after(shown.span.from, 1);
+        let may_forget = seen.all_ready && now >= lifetimes.after(shown.span.from, 1);
         return (may_forget || now >= others_until).then_some(Step::Forget);
     }
     if authority.is_due(now) {

@@ -2,7 +2,7 @@
 
 use super::*;
 
-const LIVES: Lives = Lives {
+const LIFETIMES: Lifetimes = Lifetimes {
     authority: 900,
     certificate: 90,
     overlap: 5,
@@ -24,7 +24,7 @@ const WELL: PeersSeen = PeersSeen {
         span: span(950, 1040),
         is_of_authority: true,
     }),
-    is_calm: true,
+    all_ready: true,
 };
 
 fn with_roots(has_authority: bool, others_until: Option<i64>) -> PeersSeen {
@@ -66,8 +66,8 @@ fn each_step_has_its_time() {
         ..WELL
     };
     let no_roots = PeersSeen { roots: None, ..WELL };
-    let troubled = |seen: PeersSeen| PeersSeen {
-        is_calm: false,
+    let affected = |seen: PeersSeen| PeersSeen {
+        all_ready: false,
         ..seen
     };
     let new_authority = |from, seen: PeersSeen| PeersSeen {
@@ -82,7 +82,7 @@ fn each_step_has_its_time() {
         roots: with_roots(false, Some(1400)).roots,
         ..old_leaf
     };
-    let fresh_leaf = |from: i64| PeersSeen {
+    let new_leaf = |from: i64| PeersSeen {
         roots: with_roots(true, Some(1400)).roots,
         ..with_certificate(from, from + 90, true)
     };
@@ -96,7 +96,7 @@ fn each_step_has_its_time() {
         ("no certificate", no_certificate, Some(Step::Sign)),
         ("no roots", no_roots, Some(Step::Begin)),
         ("all is well", WELL, None),
-        ("all is well, but a node", troubled(WELL), None),
+        ("all is well, but a node", affected(WELL), None),
         (
             "a certificate before two thirds",
             with_certificate(941, 1031, true),
@@ -109,7 +109,7 @@ fn each_step_has_its_time() {
         ),
         (
             "renewal under the same authority waits for nobody",
-            troubled(with_certificate(940, 1030, true)),
+            affected(with_certificate(940, 1030, true)),
             Some(Step::Sign),
         ),
         (
@@ -132,10 +132,10 @@ fn each_step_has_its_time() {
         ("somebody took it out", with_roots(false, None), Some(Step::Trust)),
         ("not everywhere yet", new_authority(989, old_leaf), None),
         ("everywhere", new_authority(988, old_leaf), Some(Step::Sign)),
-        ("a node suffers", troubled(new_authority(900, old_leaf)), None),
+        ("a node suffers", affected(new_authority(900, old_leaf)), None),
         (
             "a node suffers, and the old certificate ends",
-            troubled(new_authority(
+            affected(new_authority(
                 900,
                 PeersSeen {
                     certificate: with_certificate(925, 1015, false).certificate,
@@ -144,24 +144,20 @@ fn each_step_has_its_time() {
             )),
             Some(Step::Sign),
         ),
-        ("shown not everywhere yet", fresh_leaf(994), None),
-        ("shown everywhere", fresh_leaf(993), Some(Step::Forget)),
-        (
-            "shown everywhere, a node suffers",
-            troubled(fresh_leaf(900)),
-            None,
-        ),
+        ("shown not everywhere yet", new_leaf(994), None),
+        ("shown everywhere", new_leaf(993), Some(Step::Forget)),
+        ("shown everywhere, a node suffers", affected(new_leaf(900)), None),
         (
             "the old authority is over",
             PeersSeen {
                 roots: with_roots(true, Some(1000)).roots,
-                ..troubled(fresh_leaf(996))
+                ..affected(new_leaf(996))
             },
             Some(Step::Forget),
         ),
     ];
     for (what, seen, wanted) in cases {
-        assert_eq!(plan_certificates(&seen, &LIVES, 1000), wanted, "{what}");
+        assert_eq!(plan_certificates(&seen, &LIFETIMES, 1000), wanted, "{what}");
     }
 }
 
@@ -184,7 +180,7 @@ impl World {
         &self.versions.last().expect("one at least").1
     }
 
-    fn seen(&self, is_calm: bool) -> PeersSeen {
+    fn seen(&self, all_ready: bool) -> PeersSeen {
         let own = self.authorities.len() - 1;
         let others = self.last().roots.iter().filter(|root| **root != own);
         PeersSeen {
@@ -197,7 +193,7 @@ impl World {
                 span: self.shown,
                 is_of_authority: self.last().signed_by == own,
             }),
-            is_calm,
+            all_ready,
         }
     }
 
@@ -207,13 +203,13 @@ impl World {
         match step {
             Step::Authority => {
                 self.authorities
-                    .push(span(now - LIVES.early, now + LIVES.authority));
+                    .push(span(now - LIFETIMES.early, now + LIFETIMES.authority));
                 return;
             }
             Step::Trust => next.roots.push(own),
             Step::Forget => next.roots = vec![own],
             Step::Sign | Step::Begin => {
-                self.shown = span(now - LIVES.early, now + LIVES.certificate);
+                self.shown = span(now - LIFETIMES.early, now + LIFETIMES.certificate);
                 next.signed_by = own;
             }
         }
@@ -222,7 +218,7 @@ impl World {
 }
 
 #[test]
-fn versions_that_follow_each_other_believe_each_other() {
+fn consecutive_versions_trust_each_other() {
     let mut world = World {
         authorities: vec![span(0, 900)],
         shown: span(0, 90),
@@ -237,9 +233,9 @@ fn versions_that_follow_each_other_believe_each_other() {
     let mut away_until = 0;
     for now in 0..9_000 {
         // Nodes suffer for a while, again and again; and the operator is away after half of the new authorities.
-        let is_calm = now % 100 > 7;
+        let all_ready = now % 100 > 7;
         while now >= away_until
-            && let Some(step) = plan_certificates(&world.seen(is_calm), &LIVES, now)
+            && let Some(step) = plan_certificates(&world.seen(all_ready), &LIFETIMES, now)
         {
             world.take(step, now);
             if step == Step::Authority && world.authorities.len().is_multiple_of(2) {
@@ -258,10 +254,10 @@ fn versions_that_follow_each_other_believe_each_other() {
         };
         assert!(before.roots.contains(&after.signed_by), "{pair:?}");
         assert!(after.roots.contains(&before.signed_by), "{pair:?}");
-        let changes_who_believes = before.roots != after.roots || before.signed_by != after.signed_by;
+        let changes_trusted_roots = before.roots != after.roots || before.signed_by != after.signed_by;
         let is_first_step = after.roots.len() > before.roots.len();
-        if changes_who_believes && !is_first_step {
-            assert!(now - then >= LIVES.overlap, "{pair:?}");
+        if changes_trusted_roots && !is_first_step {
+            assert!(now - then >= LIFETIMES.overlap, "{pair:?}");
         }
     }
 }

@@ -11,7 +11,7 @@
 //! How far it is stands in the Secret of the keys, which is written whole at each step: an operator that is ended anywhere goes
 //! on where it was. The old key's private part is gone with step 2.
 //!
-//! Who does not serve is waited for [`PATIENCE`], because a pod or a Database that is broken for good must not keep a key alive
+//! Who does not serve is waited for [`WAIT_MAX`], because a pod or a Database that is broken for good must not keep a key alive
 //! that somebody stole: kubelets bring a pod its files within two minutes, and a Database that serves again gets its token at once.
 //! A Database that does not serve because its whole group does not, or cannot be asked, is waited for without end. One whose status
 //! cannot be written is taken for broken.
@@ -30,7 +30,7 @@ use orion_plan::Rotation;
 mod tests;
 
 /// So long those that do not serve are waited for, in seconds.
-pub const PATIENCE: i64 = 600;
+pub const WAIT_MAX: i64 = 600;
 
 /// Times of a group's keys, in seconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -66,7 +66,7 @@ impl Behind {
     }
 
     fn is_over(&self, since: i64, now: i64) -> bool {
-        self.serving == 0 && (self.others == 0 || now >= since.saturating_add(PATIENCE))
+        self.serving == 0 && (self.others == 0 || now >= since.saturating_add(WAIT_MAX))
     }
 
     fn text(&self, what: &str) -> Option<String> {

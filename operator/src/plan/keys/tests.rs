@@ -156,7 +156,7 @@ fn it_says_whom_it_waits_for() {
 }
 
 #[test]
-fn a_wish_is_carried_out_when_the_tokens_of_before_are_refused() {
+fn a_rotation_is_complete_when_the_old_tokens_are_refused() {
     let rotation = |seen: KeysSeen| seen.rotation(&TIMES);
     let under_way = |seen: KeysSeen| match rotation(seen) {
         Rotation::UnderWay(what) => what,
@@ -190,7 +190,7 @@ enum Event {
     /// A Database is in trouble, or out of it.
     Break(usize),
     /// The operator looks at the group.
-    Look,
+    Reconciler,
     /// A person asks for another key.
     Ask,
 }
@@ -202,8 +202,8 @@ fn event() -> impl Strategy<Value = Event> {
         (0usize..3).prop_map(Event::Toggle),
         (0usize..4).prop_map(Event::Serve),
         (0usize..4).prop_map(Event::Break),
-        Just(Event::Look),
-        Just(Event::Look),
+        Just(Event::Reconciler),
+        Just(Event::Reconciler),
         Just(Event::Ask),
     ]
 }
@@ -211,7 +211,7 @@ fn event() -> impl Strategy<Value = Event> {
 #[derive(Clone, Debug, Default)]
 struct Node {
     runs: bool,
-    believes: Vec<u32>,
+    trusts: Vec<u32>,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -233,7 +233,7 @@ struct World {
     signs: (u32, i64),
     next: Option<(u32, i64)>,
     old: Option<(u32, Option<i64>)>,
-    made: u32,
+    actual: u32,
     is_asked: bool,
     forgotten: u32,
 }
@@ -242,7 +242,7 @@ impl World {
     fn new() -> World {
         let node = Node {
             runs: true,
-            believes: vec![0],
+            trusts: vec![0],
         };
         World {
             nodes: vec![node; 3],
@@ -267,7 +267,7 @@ impl World {
         let next = self.next.map(|(key, since)| {
             let mut nodes = Behind::default();
             for (name, node) in self.nodes.iter().enumerate() {
-                if !(node.runs && node.believes.contains(&key)) {
+                if !(node.runs && node.trusts.contains(&key)) {
                     nodes.add(node.runs, name);
                 }
             }
@@ -286,8 +286,8 @@ impl World {
     fn step(&mut self, step: KeyStep) {
         match step {
             KeyStep::Announce => {
-                self.made += 1;
-                self.next = Some((self.made, self.now));
+                self.actual += 1;
+                self.next = Some((self.actual, self.now));
                 self.is_asked = false;
             }
             KeyStep::Sign => {
@@ -309,12 +309,12 @@ impl World {
         let listed = self.listed();
         match event {
             Event::Wait(seconds) => self.now += seconds,
-            Event::Read(node) if self.nodes[node].runs => self.nodes[node].believes = listed,
+            Event::Read(node) if self.nodes[node].runs => self.nodes[node].trusts = listed,
             Event::Read(_) => {}
             Event::Toggle(node) => {
                 let node = &mut self.nodes[node];
                 node.runs = !node.runs;
-                node.believes = listed;
+                node.trusts = listed;
             }
             Event::Serve(base) => self.serve(base),
             Event::Break(base) => {
@@ -323,7 +323,7 @@ impl World {
                 base.was_broken = true;
                 base.before = None;
             }
-            Event::Look => {
+            Event::Reconciler => {
                 if let Some(step) = plan_keys(&self.seen(), &TIMES, self.now) {
                     self.step(step);
                 }
@@ -344,12 +344,12 @@ impl World {
     fn check(&self) {
         let running = || self.nodes.iter().filter(|node| node.runs);
         for node in running() {
-            assert!(node.believes.contains(&self.signs.0), "the operator is refused");
+            assert!(node.trusts.contains(&self.signs.0), "the operator is refused");
         }
         for base in self.bases.iter().filter(|base| !base.is_broken) {
             let before = base.before.filter(|before| self.now < before.1);
             for key in before.map(|before| before.0).into_iter().chain([base.key]) {
-                let are_all = running().all(|node| node.believes.contains(&key));
+                let are_all = running().all(|node| node.trusts.contains(&key));
                 assert!(are_all, "{key} is refused: {self:#?}");
             }
         }
@@ -383,7 +383,7 @@ proptest! {
         world.is_asked = true;
         let before = world.forgotten;
         for _ in 0..200 {
-            for event in [Event::Look, Event::Wait(20)] {
+            for event in [Event::Reconciler, Event::Wait(20)] {
                 world.happen(event);
             }
             (0..3).for_each(|node| world.happen(Event::Read(node)));

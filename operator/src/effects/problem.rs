@@ -2,7 +2,7 @@
 //! ended. Words are for people; what follows from them follows from reasons and exit codes.
 
 use crate::names;
-use crate::plan::{PodTrouble, PodTroubleKind};
+use crate::plan::{PodProblem, PodProblemKind};
 use k8s_openapi::api::core::v1::{ContainerStateTerminated, ContainerStatus, Pod};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use orion_api::exit;
@@ -11,14 +11,14 @@ use orion_api::exit;
 const RECENT: SignedDuration = SignedDuration::from_mins(5);
 
 /// What is known; None where nothing is wrong, or nothing more than that it begins.
-pub(super) fn of(pod: &Pod, now: Timestamp) -> Option<PodTrouble> {
+pub(super) fn of(pod: &Pod, now: Timestamp) -> Option<PodProblem> {
     container_of(pod)
         .and_then(|container| of_container(container, now))
         .or_else(|| unscheduled(pod))
 }
 
 /// How a container ended last, if that was recently; also of one that runs again.
-pub(super) fn last_end(pod: &Pod, now: Timestamp) -> Option<PodTrouble> {
+pub(super) fn last_end(pod: &Pod, now: Timestamp) -> Option<PodProblem> {
     let last = container_of(pod)?.last_state.as_ref()?.terminated.as_ref()?;
     is_recent(last, now).then(|| of_end(last))
 }
@@ -34,19 +34,19 @@ pub(super) fn container_of(pod: &Pod) -> Option<&ContainerStatus> {
     all.iter().find(|container| container.name == names::CONTAINER)
 }
 
-fn unscheduled(pod: &Pod) -> Option<PodTrouble> {
+fn unscheduled(pod: &Pod) -> Option<PodProblem> {
     let conditions = pod.status.as_ref()?.conditions.as_ref()?;
     let condition = conditions
         .iter()
         .find(|condition| condition.type_ == "PodScheduled" && condition.status == "False")?;
     let message = condition.message.as_deref().unwrap_or_default();
-    Some(PodTrouble {
-        kind: PodTroubleKind::Unschedulable,
+    Some(PodProblem {
+        kind: PodProblemKind::Unschedulable,
         message: format!("Unschedulable: {message}"),
     })
 }
 
-fn of_container(container: &ContainerStatus, now: Timestamp) -> Option<PodTrouble> {
+fn of_container(container: &ContainerStatus, now: Timestamp) -> Option<PodProblem> {
     let state = container.state.as_ref()?;
     let last = container
         .last_state
@@ -68,7 +68,7 @@ fn of_container(container: &ContainerStatus, now: Timestamp) -> Option<PodTroubl
             if let Some(ended) = last {
                 return Some(of_end(ended));
             }
-            PodTroubleKind::Crash
+            PodProblemKind::Crash
         }
         "ErrImagePull"
         | "ImagePullBackOff"
@@ -76,24 +76,24 @@ fn of_container(container: &ContainerStatus, now: Timestamp) -> Option<PodTroubl
         | "ErrImageNeverPull"
         | "ImageInspectError"
         | "RegistryUnavailable"
-        | "SignatureValidationFailed" => PodTroubleKind::Image,
-        _ => PodTroubleKind::Other,
+        | "SignatureValidationFailed" => PodProblemKind::Image,
+        _ => PodProblemKind::Other,
     };
     let message = waiting.message.as_deref().unwrap_or_default();
-    Some(PodTrouble {
+    Some(PodProblem {
         kind,
         message: format!("{reason}: {message}"),
     })
 }
 
 /// By the number that it ended with: see `orion_api::exit`.
-fn of_end(ended: &ContainerStateTerminated) -> PodTrouble {
+fn of_end(ended: &ContainerStateTerminated) -> PodProblem {
     let code = u8::try_from(ended.exit_code).ok();
     let kind = match code {
-        Some(exit::OBJECT_STORE_UNAVAILABLE) => PodTroubleKind::ObjectStoreUnavailable,
-        Some(exit::OBJECT_STORE_DENIED) => PodTroubleKind::ObjectStoreDenied,
-        Some(exit::GROUP_ELSEWHERE) => PodTroubleKind::GroupElsewhere,
-        _ => PodTroubleKind::Crash,
+        Some(exit::OBJECT_STORE_UNAVAILABLE) => PodProblemKind::ObjectStoreUnavailable,
+        Some(exit::OBJECT_STORE_DENIED) => PodProblemKind::ObjectStoreDenied,
+        Some(exit::GROUP_ELSEWHERE) => PodProblemKind::GroupElsewhere,
+        _ => PodProblemKind::Crash,
     };
     let words = ended.message.as_deref().unwrap_or_default().lines();
     let last = words.map(str::trim).rfind(|line| !line.is_empty());
@@ -102,7 +102,7 @@ fn of_end(ended: &ContainerStateTerminated) -> PodTrouble {
         (Some(words), Some(reason)) => format!("{reason}: {words}"),
         (None, reason) => format!("{}: it ended with {}", reason.unwrap_or("Error"), ended.exit_code),
     };
-    PodTrouble { kind, message }
+    PodProblem { kind, message }
 }
 
 #[cfg(test)]
@@ -110,10 +110,10 @@ mod tests {
     use super::*;
     use serde_json::{Value, json};
 
-    fn seen(status: Value) -> Option<(PodTroubleKind, String)> {
+    fn seen(status: Value) -> Option<(PodProblemKind, String)> {
         let pod: Pod = serde_json::from_value(json!({ "status": status })).expect("a pod");
         let now = "2026-01-01T00:10:00Z".parse().expect("a time");
-        of(&pod, now).map(|trouble| (trouble.kind, trouble.message))
+        of(&pod, now).map(|problem| (problem.kind, problem.message))
     }
 
     fn container(state: Value, last: Value) -> Value {
@@ -131,8 +131,8 @@ mod tests {
     }
 
     #[test]
-    fn each_trouble_is_known_by_what_programs_may_rely_on() {
-        use PodTroubleKind as K;
+    fn each_problem_is_classified_by_reason_or_exit_code() {
+        use PodProblemKind as K;
         let waits =
             |reason: &str| container(json!({"waiting": {"reason": reason, "message": "m"}}), json!({}));
         assert_eq!(seen(json!({})), None);
@@ -152,7 +152,7 @@ mod tests {
 
     #[test]
     fn a_node_that_ended_says_why_by_its_number_and_its_last_line() {
-        use PodTroubleKind as K;
+        use PodProblemKind as K;
         let backs_off = || json!({"waiting": {"reason": "CrashLoopBackOff", "message": "back-off 10s"}});
         let at = "2026-01-01T00:09:00Z";
         for (code, kind) in [

@@ -8,8 +8,8 @@ use orion_api::admin::{Group, RaftState};
 /// The place of the answer that counts, if any is of a member. `known` are the ids of the nodes that the group's status names.
 ///
 /// INVARIANT: no leader is believed whose successor a voter of its own knows, and no group of strangers unless a recovery made it.
-/// Tested by `a_leader_that_was_replaced_is_not_believed` and `a_group_of_strangers_is_not_believed`.
-pub fn believed(answers: &[&Group], known: &[&str]) -> Option<usize> {
+/// Tested by `a_leader_that_was_replaced_is_not_trusted` and `a_group_of_unknown_nodes_is_not_trusted`.
+pub fn authoritative_answer(answers: &[&Group], known: &[&str]) -> Option<usize> {
     let is_known = |group: &Group| {
         let mut members = group.members.iter();
         members.any(|member| known.contains(&member.node.to_string().as_str()))
@@ -62,28 +62,34 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_that_was_replaced_is_not_believed() {
+    fn a_leader_that_was_replaced_is_not_trusted() {
         let leader = answer(1, 1, 4, &[1, 2, 3]);
-        assert_eq!(believed(&[&leader, &answer(2, 1, 4, &[1, 2, 3])], &[]), Some(0));
-        assert_eq!(believed(&[&leader, &answer(2, 3, 5, &[1, 2, 3])], &[]), Some(1));
+        assert_eq!(
+            authoritative_answer(&[&leader, &answer(2, 1, 4, &[1, 2, 3])], &[]),
+            Some(0)
+        );
+        assert_eq!(
+            authoritative_answer(&[&leader, &answer(2, 3, 5, &[1, 2, 3])], &[]),
+            Some(1)
+        );
         let removed = answer(4, 3, 5, &[1, 2, 3, 4]);
-        assert_eq!(believed(&[&leader, &removed], &[]), Some(0));
+        assert_eq!(authoritative_answer(&[&leader, &removed], &[]), Some(0));
     }
 
     #[test]
-    fn a_group_of_strangers_is_not_believed() {
-        let (follower, stranger) = (answer(2, 1, 4, &[1, 2, 3]), answer(7, 7, 9, &[7]));
+    fn a_group_of_unknown_nodes_is_not_trusted() {
+        let (follower, unknown_node) = (answer(2, 1, 4, &[1, 2, 3]), answer(7, 7, 9, &[7]));
         assert_eq!(
-            believed(&[&follower, &stranger], &[&NodeId(1).to_string()]),
+            authoritative_answer(&[&follower, &unknown_node], &[&NodeId(1).to_string()]),
             Some(0)
         );
         let known = NodeId(1).to_string();
-        assert_eq!(believed(&[&stranger], &[&known]), None);
+        assert_eq!(authoritative_answer(&[&unknown_node], &[&known]), None);
         let recovered = Group {
             incarnation: 2,
-            ..stranger
+            ..unknown_node
         };
-        assert_eq!(believed(&[&recovered], &[&known]), Some(0));
-        assert_eq!(believed(&[&answer(8, 0, 0, &[])], &[]), None);
+        assert_eq!(authoritative_answer(&[&recovered], &[&known]), Some(0));
+        assert_eq!(authoritative_answer(&[&answer(8, 0, 0, &[])], &[]), None);
     }
 }

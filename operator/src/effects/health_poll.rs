@@ -14,51 +14,57 @@ use tokio::time::{sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
 /// An idle node probes its object store when it is asked, and takes 5 s to notice a silent one: this says it within ten.
-const BEAT: Duration = Duration::from_secs(2);
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Of the nodes that answer, in their members' order.
 #[derive(Debug, Default, PartialEq)]
-pub(super) struct Pulse(Vec<Signs>);
+pub(super) struct HealthSnapshot(Vec<NodeHealth>);
 
 #[derive(Debug, PartialEq)]
-struct Signs {
+struct NodeHealth {
     leader: Option<NodeId>,
     reached: Vec<Option<bool>>,
-    troubles: Vec<TroubleKind>,
+    problems: Vec<TroubleKind>,
     databases: u64,
     is_draining: bool,
 }
 
-impl Pulse {
-    pub(super) fn of<'a>(answers: impl Iterator<Item = &'a Group>) -> Pulse {
-        let signs = answers.map(|group| Signs {
+impl HealthSnapshot {
+    pub(super) fn of<'a>(answers: impl Iterator<Item = &'a Group>) -> HealthSnapshot {
+        let signs = answers.map(|group| NodeHealth {
             leader: group.leader,
             reached: group.members.iter().map(|member| member.reachable).collect(),
-            troubles: group.troubles.iter().map(|trouble| trouble.kind).collect(),
+            problems: group.troubles.iter().map(|problem| problem.kind).collect(),
             databases: group.databases,
             is_draining: group.drain.is_some(),
         });
-        Pulse(signs.collect())
+        HealthSnapshot(signs.collect())
     }
 }
 
 /// A task for each group.
 #[derive(Default)]
-pub(super) struct Pulses {
+pub(super) struct HealthPollers {
     tasks: Mutex<HashMap<ObjectKey, AbortOnDropHandle<()>>>,
 }
 
-impl Pulses {
+impl HealthPollers {
     /// Wakes the group when its nodes say anything but `seen`. It ends by itself when the next look is due, after `time`.
-    pub(super) fn watch(&self, group: ObjectKey, (nodes, seen): (Nodes, Pulse), time: Duration, wake: Wake) {
-        if time <= BEAT {
+    pub(super) fn watch(
+        &self,
+        group: ObjectKey,
+        (nodes, seen): (Nodes, HealthSnapshot),
+        time: Duration,
+        wake: Wake,
+    ) {
+        if time <= POLL_INTERVAL {
             return;
         }
         let target = Target::Group(group.clone());
         let changes = async move {
             loop {
-                sleep(BEAT).await;
-                if nodes.pulse().await != seen {
+                sleep(POLL_INTERVAL).await;
+                if nodes.snapshot().await != seen {
                     return;
                 }
             }

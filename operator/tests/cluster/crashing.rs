@@ -10,7 +10,7 @@ use kube::api::ListParams;
 use orion_operator::effects::Writes;
 use std::collections::BTreeMap;
 
-const LIVES_MAX: usize = 250;
+const RESTARTS_MAX: usize = 250;
 
 const KINDS: [&str; 11] = [
     "ConfigMap",
@@ -58,9 +58,9 @@ impl Left {
 
 impl Stage {
     /// One after the other, until all is done.
-    pub async fn until_done_by_mortals(&self, is_done: impl AsyncFn() -> bool) {
+    pub async fn until_done_with_crashes(&self, is_done: impl AsyncFn() -> bool) {
         let (mut writes, mut before) = (1, Left::on(self).await);
-        for life in 0..LIVES_MAX {
+        for life in 0..RESTARTS_MAX {
             tracing::info!(life, writes, "an operator begins");
             let operator = self.operator(Writes::limited(writes));
             let done = until("a life is over", || async {
@@ -68,7 +68,7 @@ impl Stage {
                 if done || operator.writes.is_over() {
                     Ok(done)
                 } else {
-                    Err(operator.looks())
+                    Err(operator.reconciles())
                 }
             })
             .await;
@@ -81,6 +81,6 @@ impl Stage {
             writes = if left.was_in_vain(&before) { writes + 1 } else { 1 };
             before = left;
         }
-        panic!("{LIVES_MAX} lives were not enough");
+        panic!("{RESTARTS_MAX} lives were not enough");
     }
 }

@@ -15,7 +15,7 @@ use std::borrow::Cow;
 
 /// An object; or of one that cannot be read, what a watch needs to go on.
 #[derive(Clone, Debug)]
-pub(super) struct Legible<K>(Result<K, Box<ObjectMeta>>);
+pub(super) struct Lenient<K>(Result<K, Box<ObjectMeta>>);
 
 #[derive(Deserialize)]
 struct Named {
@@ -32,15 +32,15 @@ struct Names {
 }
 
 /// The object that is gone by this event, if it cannot be read: a copy from the time when it could may be kept.
-pub(super) fn gone<K>(event: &Event<Legible<K>>) -> Option<&ObjectMeta> {
+pub(super) fn gone<K>(event: &Event<Lenient<K>>) -> Option<&ObjectMeta> {
     match event {
-        Event::Delete(Legible(Err(names))) => Some(names),
+        Event::Delete(Lenient(Err(names))) => Some(names),
         _ => None,
     }
 }
 
 /// None if it is of an object that cannot be read.
-pub(super) fn event<K>(event: Event<Legible<K>>) -> Option<Event<K>> {
+pub(super) fn event<K>(event: Event<Lenient<K>>) -> Option<Event<K>> {
     match event {
         Event::Apply(object) => object.0.ok().map(Event::Apply),
         Event::InitApply(object) => object.0.ok().map(Event::InitApply),
@@ -50,11 +50,11 @@ pub(super) fn event<K>(event: Event<Legible<K>>) -> Option<Event<K>> {
     }
 }
 
-impl<'de, K: Resource<DynamicType = ()> + DeserializeOwned> Deserialize<'de> for Legible<K> {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Legible<K>, D::Error> {
+impl<'de, K: Resource<DynamicType = ()> + DeserializeOwned> Deserialize<'de> for Lenient<K> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Lenient<K>, D::Error> {
         let text = Box::<RawValue>::deserialize(deserializer)?;
         let error = match serde_json::from_str(text.get()) {
-            Ok(object) => return Ok(Legible(Ok(object))),
+            Ok(object) => return Ok(Lenient(Ok(object))),
             Err(error) => error,
         };
         let Named { metadata } = serde_json::from_str(text.get()).map_err(D::Error::custom)?;
@@ -65,7 +65,7 @@ impl<'de, K: Resource<DynamicType = ()> + DeserializeOwned> Deserialize<'de> for
             resource_version,
         } = metadata;
         tracing::warn!(%error, kind = %K::kind(&()), namespace, name, "an object cannot be read, and is left out");
-        Ok(Legible(Err(Box::new(ObjectMeta {
+        Ok(Lenient(Err(Box::new(ObjectMeta {
             name,
             namespace,
             uid,
@@ -75,7 +75,7 @@ impl<'de, K: Resource<DynamicType = ()> + DeserializeOwned> Deserialize<'de> for
     }
 }
 
-impl<K: Resource<DynamicType = ()>> Resource for Legible<K> {
+impl<K: Resource<DynamicType = ()>> Resource for Lenient<K> {
     type DynamicType = ();
     type Scope = K::Scope;
 
@@ -116,7 +116,7 @@ mod tests {
     #[test]
     fn the_end_of_an_object_that_cannot_be_read_is_told_by_its_identity() {
         let text = r#"{"metadata": {"name": "app", "uid": "one"}, "spec": 7}"#;
-        let object: Legible<Database> = serde_json::from_str(text).expect("its names are read");
+        let object: Lenient<Database> = serde_json::from_str(text).expect("its names are read");
         assert_eq!(gone(&Event::Apply(object.clone())), None);
         let end = Event::Delete(object);
         assert_eq!(gone(&end).and_then(|names| names.uid.as_deref()), Some("one"));

@@ -6,20 +6,20 @@ use orion_crds::database::{condition, reason};
 
 impl Planner<'_> {
     /// Only where there is such a wish.
-    pub(super) fn say_unsupported(&mut self) {
+    pub(super) fn report_unsupported(&mut self) {
         let observed = self.observed;
         let spec = &observed.database.spec;
         let wants_failover = spec.failover.as_ref().is_some_and(|failover| {
             failover.automatic.unwrap_or_default() || failover.max_staleness.is_some()
         });
-        let wishes = [
+        let requested = [
             (!spec.standbys.is_empty(), "standbys"),
             (wants_failover, "failover"),
         ];
-        let wishes = wishes.into_iter().filter(|(is_wished, _)| *is_wished);
-        let names: Vec<&str> = wishes.map(|(_, name)| name).collect();
-        let message = match (&observed.refused, &observed.made) {
-            (Some(why), Seen::Known(Some(made))) if self.is_ours(made) => {
+        let requested = requested.into_iter().filter(|(is_requested, _)| *is_requested);
+        let names: Vec<&str> = requested.map(|(_, name)| name).collect();
+        let message = match (&observed.refused, &observed.actual) {
+            (Some(why), Seen::Known(Some(actual))) if self.is_ours(actual) => {
                 format!("the group does not take a change; the database serves as before: {why}")
             }
             _ if names.is_empty() => return,
@@ -28,6 +28,6 @@ impl Planner<'_> {
                 names.join(", ")
             ),
         };
-        self.say(condition::SPEC_SUPPORTED, false, reason::NOT_SUPPORTED, message);
+        self.set_condition(condition::SPEC_SUPPORTED, false, reason::NOT_SUPPORTED, message);
     }
 }

@@ -52,9 +52,9 @@ pub async fn the_chart_brings_a_group_along(stage: &Stage) -> Result<String> {
         "-n {OPERATOR} wait --for=condition=Ready rg/main --timeout=120s"
     ))?;
     stage.run("helm", &["uninstall", "orion", "-n", OPERATOR, "--wait"])?;
-    let look = format!("-n {OPERATOR} get rg/main pod/main-a-0-0 -o jsonpath={{..deletionTimestamp}}");
+    let reconcile = format!("-n {OPERATOR} get rg/main pod/main-a-0-0 -o jsonpath={{..deletionTimestamp}}");
     ensure!(
-        stage.kubectl(&look)?.is_empty(),
+        stage.kubectl(&reconcile)?.is_empty(),
         "the group goes with the release"
     );
     Ok("ready, and still there after `helm uninstall`".into())

@@ -16,25 +16,25 @@ use serde_json::{Value, json};
 use std::time::{Duration, Instant};
 
 /// What people wait for a reason.
-const SAID: Duration = Duration::from_secs(10);
+const REPORT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A condition that turns within ten seconds, with words in its message.
-async fn is_said(stage: &Stage, type_: &str, status: Status, reason: &str, words: &str) {
+async fn is_reported(stage: &Stage, type_: &str, status: Status, reason: &str, words: &str) {
     let begun = Instant::now();
     let message = stage.group_has(type_, status, reason).await;
     let took = begun.elapsed();
-    assert!(took <= SAID, "{reason} was said after {took:?}");
+    assert!(took <= REPORT_TIMEOUT, "{reason} was said after {took:?}");
     assert!(message.contains(words), "{message}");
 }
 
 /// A group whose pods do not come to run, and what is said of it; then nothing hinders them any more.
-async fn a_group_is_hindered(mishap: Mishap, type_: &str, reason: &str, words: &str) {
+async fn a_group_is_blocked(mishap: Mishap, type_: &str, reason: &str, words: &str) {
     let stage = Stage::new().await;
     let _operator = stage.operator(Writes::limited(0));
     stage.cluster.lock().expect("no panic").mishap = Some(mishap);
     stage.make_group(1).await;
-    is_said(&stage, condition::READY, Status::False, reason, words).await;
-    is_said(&stage, type_, Status::False, reason, words).await;
+    is_reported(&stage, condition::READY, Status::False, reason, words).await;
+    is_reported(&stage, type_, Status::False, reason, words).await;
     let status = stage.groups().get("main").await.expect("it is there").status;
     let message = status.and_then(|status| status.message).unwrap_or_default();
     assert!(message.contains(words), "the column WHY says: {message}");
@@ -43,15 +43,15 @@ async fn a_group_is_hindered(mishap: Mishap, type_: &str, reason: &str, words: &
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn no_room_for_pods_is_said_and_mended() {
+async fn unschedulable_pods_are_reported_and_recover() {
     let (type_, reason) = (condition::PLACEMENT_SATISFIED, reason::UNSCHEDULABLE);
-    a_group_is_hindered(Mishap::Unschedulable, type_, reason, "Insufficient cpu").await;
+    a_group_is_blocked(Mishap::Unschedulable, type_, reason, "Insufficient cpu").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_image_that_does_not_exist_is_said_and_mended() {
     let (type_, reason) = (condition::READY, reason::IMAGE_UNAVAILABLE);
-    a_group_is_hindered(Mishap::Image, type_, reason, "ErrImagePull").await;
+    a_group_is_blocked(Mishap::Image, type_, reason, "ErrImagePull").await;
 }
 
 /// There is nothing here that lets disks grow.
@@ -64,7 +64,7 @@ async fn a_disk_that_may_not_grow_is_said_and_the_rest_goes_on() {
     let set = json!({"name": "a", "replicas": 1, "storage": {"size": "2Gi"}});
     stage.change_group(json!({"spec": {"memberSets": [set]}})).await;
     let (type_, no, reason) = (condition::READY, Status::False, reason::REFUSED);
-    is_said(&stage, type_, no, reason, "data-main-a-0-0").await;
+    is_reported(&stage, type_, no, reason, "data-main-a-0-0").await;
     stage.change_group(json!({"spec": {"image": "orion:2"}})).await;
     until("the pod runs the new image", || async {
         let pod = stage.get("Pod", "main-a-0-0").await.map(|pod| pod.data);
@@ -78,7 +78,7 @@ async fn a_disk_that_may_not_grow_is_said_and_the_rest_goes_on() {
         }
     })
     .await;
-    is_said(&stage, type_, no, reason, "data-main-a-0-0").await;
+    is_reported(&stage, type_, no, reason, "data-main-a-0-0").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -91,17 +91,17 @@ async fn an_unreachable_bucket_of_a_new_group_is_said_and_mended() {
         condition::OBJECT_STORE_REACHABLE,
         reason::OBJECT_STORE_UNAVAILABLE,
     );
-    a_group_is_hindered(ends, type_, reason, "does not answer").await;
+    a_group_is_blocked(ends, type_, reason, "does not answer").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn credentials_that_the_bucket_refuses_are_said_and_mended() {
     let ends = Mishap::Ends(exit::OBJECT_STORE_DENIED, "orion: access denied\n");
     let (type_, reason) = (condition::CREDENTIALS_VALID, reason::OBJECT_STORE_DENIED);
-    a_group_is_hindered(ends, type_, reason, "access denied").await;
+    a_group_is_blocked(ends, type_, reason, "access denied").await;
 }
 
-fn trouble(kind: TroubleKind, message: &str) -> Vec<Trouble> {
+fn problem(kind: TroubleKind, message: &str) -> Vec<Trouble> {
     vec![Trouble {
         kind,
         message: message.into(),
@@ -115,11 +115,11 @@ async fn a_prefix_that_another_group_has_is_said() {
     {
         let mut cluster = stage.cluster.lock().expect("no panic");
         cluster.mishap = Some(Mishap::Stays);
-        cluster.troubles = trouble(TroubleKind::GroupElsewhere, "begun by node 17");
+        cluster.problems = problem(TroubleKind::GroupElsewhere, "begun by node 17");
     }
     stage.make_group(3).await;
     let reason = reason::GROUP_EXISTS;
-    is_said(
+    is_reported(
         &stage,
         condition::READY,
         Status::False,
@@ -127,7 +127,7 @@ async fn a_prefix_that_another_group_has_is_said() {
         "begun by node 17",
     )
     .await;
-    is_said(
+    is_reported(
         &stage,
         condition::BOOTSTRAPPED,
         Status::False,
@@ -143,7 +143,7 @@ async fn what_nodes_say_of_a_group_that_serves_is_said_and_mended() {
     let _operator = stage.operator(Writes::limited(0));
     stage.make_group(1).await;
     stage.group_is_ready(1).await;
-    let say = |troubles| stage.cluster.lock().expect("no panic").troubles = troubles;
+    let say = |problems| stage.cluster.lock().expect("no panic").problems = problems;
     let cases = [
         (
             TroubleKind::ObjectStoreUnavailable,
@@ -171,12 +171,12 @@ async fn what_nodes_say_of_a_group_that_serves_is_said_and_mended() {
         ),
     ];
     for (kind, type_, (bad, good), reason) in cases {
-        say(trouble(kind, "in its own words"));
-        is_said(&stage, type_, bad, reason, "in its own words").await;
+        say(problem(kind, "in its own words"));
+        is_reported(&stage, type_, bad, reason, "in its own words").await;
         // It serves: that is another condition.
         stage.group_is_ready(1).await;
         say(Vec::new());
-        is_said(&stage, type_, good, reason::AS_WISHED, "").await;
+        is_reported(&stage, type_, good, reason::AS_WISHED, "").await;
     }
 }
 
@@ -197,22 +197,22 @@ async fn a_wrong_secret_is_said_by_its_missing_key_and_mended() {
     let store = json!({"url": "s3://bucket", "credentialsSecret": {"name": "s3"}});
     stage.make_group_with(1, json!({ "objectStore": store })).await;
     let (type_, no) = (condition::CREDENTIALS_VALID, Status::False);
-    is_said(&stage, type_, no, reason::SECRET_MISSING, "s3").await;
+    is_reported(&stage, type_, no, reason::SECRET_MISSING, "s3").await;
     put_secret(
         &stage,
         "s3",
         json!({"AWS_ACCESS_KEY_ID": "x", "AWS_SECRET_ACCESS_KEY": ""}),
     )
     .await;
-    is_said(&stage, type_, no, reason::SECRET_INVALID, "AWS_SECRET_ACCESS_KEY").await;
-    is_said(&stage, condition::READY, no, reason::SECRET_INVALID, "s3").await;
+    is_reported(&stage, type_, no, reason::SECRET_INVALID, "AWS_SECRET_ACCESS_KEY").await;
+    is_reported(&stage, condition::READY, no, reason::SECRET_INVALID, "s3").await;
     put_secret(
         &stage,
         "s3",
         json!({"AWS_ACCESS_KEY_ID": "x", "AWS_SECRET_ACCESS_KEY": "y"}),
     )
     .await;
-    is_said(&stage, type_, Status::True, reason::AS_WISHED, "").await;
+    is_reported(&stage, type_, Status::True, reason::AS_WISHED, "").await;
     stage.group_is_ready(1).await;
 }
 
@@ -233,19 +233,19 @@ async fn certificates_that_are_of_no_use_are_said_and_mended() {
         .make_group_with(1, json!({"tls": {"issuer": "Secret", "secret": {"name": "tls"}}}))
         .await;
     let (type_, no) = (condition::CERTIFICATES_VALID, Status::False);
-    is_said(&stage, type_, no, reason::SECRET_MISSING, "tls").await;
+    is_reported(&stage, type_, no, reason::SECRET_MISSING, "tls").await;
     let put = async |certificate: &str, key: &str| {
         let data = json!({"ca.crt": certificate, "tls.crt": certificate, "tls.key": key});
         put_secret(&stage, "tls", data).await;
     };
     put("no certificate", "no key").await;
-    is_said(&stage, type_, no, reason::SECRET_INVALID, "ca.crt").await;
+    is_reported(&stage, type_, no, reason::SECRET_INVALID, "ca.crt").await;
     let (old, key) = certificate(2021);
     put(&old, &key).await;
-    is_said(&stage, type_, no, reason::CERTIFICATE_EXPIRED, "2021-01-01").await;
+    is_reported(&stage, type_, no, reason::CERTIFICATE_EXPIRED, "2021-01-01").await;
     let (good, key) = certificate(2999);
     put(&good, &key).await;
-    is_said(&stage, type_, Status::True, reason::AS_WISHED, "2999-01-01").await;
+    is_reported(&stage, type_, Status::True, reason::AS_WISHED, "2999-01-01").await;
     let group = stage.group_is_ready(1).await;
     let status = group.status.expect("it has one");
     assert_eq!(
@@ -255,7 +255,7 @@ async fn certificates_that_are_of_no_use_are_said_and_mended() {
 }
 
 /// Waits for the reason of a Database's condition Ready.
-async fn database_says(stage: &Stage, name: &str, reason: &str) {
+async fn database_reports(stage: &Stage, name: &str, reason: &str) {
     let begun = Instant::now();
     until(reason, || async {
         let database = stage.databases().get(name).await.expect("it is there");
@@ -269,7 +269,7 @@ async fn database_says(stage: &Stage, name: &str, reason: &str) {
     })
     .await;
     let took = begun.elapsed();
-    assert!(took <= SAID, "{reason} was said after {took:?}");
+    assert!(took <= REPORT_TIMEOUT, "{reason} was said after {took:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -279,12 +279,12 @@ async fn a_name_that_is_taken_in_the_group_is_said_and_mended() {
     stage.make_group(1).await;
     stage.group_is_ready(1).await;
     stage.make_database("app", json!({"name": "shared"})).await;
-    database_says(&stage, "app", "AsWished").await;
+    database_reports(&stage, "app", "AsWished").await;
     stage.make_database("other", json!({"name": "shared"})).await;
-    database_says(&stage, "other", "NameTaken").await;
+    database_reports(&stage, "other", "NameTaken").await;
     let greedy = json!({"name": "shared", "adopt": "Existing"});
     stage.make_database("greedy", greedy).await;
-    database_says(&stage, "greedy", "NameTaken").await;
+    database_reports(&stage, "greedy", "NameTaken").await;
     stage.delete_database("greedy").await;
     // Who has the name lets it go, in the group too.
     let gone = |database: &mut orion_api::admin::Database| {
@@ -320,16 +320,16 @@ async fn a_database_goes_over_to_the_object_that_waits_for_it() {
     stage.group_is_ready(1).await;
     let spec = |adopt: Option<&str>| json!({"name": "shared", "deletionPolicy": "Delete", "adopt": adopt});
     stage.make_database("old", spec(None)).await;
-    database_says(&stage, "old", "AsWished").await;
+    database_reports(&stage, "old", "AsWished").await;
     let id = async |name: &str| {
         let database = stage.databases().get(name).await.expect("it is there");
         database.status.and_then(|status| status.database_id)
     };
     let before = id("old").await;
     stage.make_database("new", spec(Some("Existing"))).await;
-    database_says(&stage, "new", "NameTaken").await;
+    database_reports(&stage, "new", "NameTaken").await;
     stage.delete_database("old").await;
-    database_says(&stage, "new", "AsWished").await;
+    database_reports(&stage, "new", "AsWished").await;
     assert_eq!(id("new").await, before);
     let cluster = stage.cluster.lock().expect("no panic");
     assert_eq!(cluster.databases["shared"].state, DatabaseState::Active);
@@ -342,9 +342,9 @@ async fn a_group_that_is_being_deleted_takes_no_database_and_says_so() {
     stage.make_group(1).await;
     stage.group_is_ready(1).await;
     stage.make_database("app", json!({})).await;
-    database_says(&stage, "app", "AsWished").await;
+    database_reports(&stage, "app", "AsWished").await;
     stage.delete_group().await;
-    is_said(
+    is_reported(
         &stage,
         condition::DELETION_BLOCKED,
         Status::True,
@@ -353,7 +353,7 @@ async fn a_group_that_is_being_deleted_takes_no_database_and_says_so() {
     )
     .await;
     stage.make_database("late", json!({})).await;
-    database_says(&stage, "late", "GroupClosed").await;
+    database_reports(&stage, "late", "GroupClosed").await;
 }
 
 /// Waits until the API server answers so to a new Service.
@@ -393,13 +393,13 @@ async fn a_service_that_the_api_server_refuses_is_said_and_mended() {
     counted.expect("it is taken");
     until_services_get(&stage, 403).await;
     stage.make_database("app", json!({})).await;
-    database_says(&stage, "app", "Refused").await;
+    database_reports(&stage, "app", "Refused").await;
     let status = stage.databases().get("app").await.expect("it is there").status;
     let id = status.and_then(|status| status.database_id);
     assert!(id.is_some(), "it is known whose the database is");
     let gone = quotas.delete("few", &DeleteParams::default()).await;
     gone.expect("it is there");
-    database_says(&stage, "app", "AsWished").await;
+    database_reports(&stage, "app", "AsWished").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -410,7 +410,7 @@ async fn a_webhook_that_is_away_leaves_no_status_behind() {
     stage.make_group(1).await;
     stage.make_database("app", json!({})).await;
     stage.group_is_ready(1).await;
-    database_says(&stage, "app", "AsWished").await;
+    database_reports(&stage, "app", "AsWished").await;
     let hook = json!({"metadata": {"name": "away"}, "webhooks": [{
         "name": "away.example.com", "admissionReviewVersions": ["v1"], "sideEffects": "None", "failurePolicy": "Fail",
         "clientConfig": {"url": "https://127.0.0.1:1/"},
@@ -428,13 +428,13 @@ async fn a_webhook_that_is_away_leaves_no_status_behind() {
         gone.expect("it is there");
     }
 
-    database_says(&stage, "app", "Refused").await;
+    database_reports(&stage, "app", "Refused").await;
     stage.scale(3).await;
     until("three are as wished, but for the Service", || async {
         let status = stage.groups().get("main").await.expect("it is there").status;
         let status = status.unwrap_or_default();
-        let is_said = status.conditions[0].message.contains("Service main-ro: it fails");
-        if is_said && status.members.len() == 3 {
+        let is_reported = status.conditions[0].message.contains("Service main-ro: it fails");
+        if is_reported && status.members.len() == 3 {
             Ok(())
         } else {
             Err(status)
@@ -442,7 +442,7 @@ async fn a_webhook_that_is_away_leaves_no_status_behind() {
     })
     .await;
     stage.change_group(json!({"spec": {"hibernated": true}})).await;
-    stage.group_says(reason::HIBERNATED).await;
+    stage.group_reports(reason::HIBERNATED).await;
     let (ready, waits) = (condition::READY, orion_crds::database::reason::GROUP_NOT_READY);
     stage.database_has("app", ready, Status::False, waits).await;
     assert!(stage.get("Service", "main-ro").await.is_none());
@@ -464,7 +464,7 @@ async fn a_damaged_secret_of_keys_is_said_and_mended() {
     };
     put(json!("eA==")).await;
     let (type_, reason) = (condition::READY, reason::REFUSED);
-    is_said(&stage, type_, Status::False, reason, "damaged").await;
+    is_reported(&stage, type_, Status::False, reason, "damaged").await;
     put(json!(key)).await;
     stage.group_is_ready(1).await;
 }
@@ -491,8 +491,8 @@ async fn an_api_server_that_is_away_costs_no_pod_and_its_watches_begin_anew() {
     stage.own_server().interrupt();
     let failed = operator.ended("error");
     // It goes on looking, by what it knew, and finds nobody to write to.
-    stage.cluster.lock().expect("no panic").troubles =
-        trouble(TroubleKind::ObjectStoreUnavailable, "no answer");
+    stage.cluster.lock().expect("no panic").problems =
+        problem(TroubleKind::ObjectStoreUnavailable, "no answer");
     until("it notices that nobody answers", || async {
         let now = operator.ended("error");
         if now > failed + 1 { Ok(()) } else { Err(now) }
@@ -501,7 +501,7 @@ async fn an_api_server_that_is_away_costs_no_pod_and_its_watches_begin_anew() {
     stage.own_server().resume().expect("it starts again");
     let back = stage.own_server().client().await.expect("it answers");
     drop(back);
-    stage.cluster.lock().expect("no panic").troubles.clear();
+    stage.cluster.lock().expect("no panic").problems.clear();
     stage.group_is_ready(3).await;
     assert_eq!(pods().await, before, "no pod was made anew");
     // What only the new watches can tell.

@@ -1,7 +1,7 @@
 //! Bad days: processes are killed, machines are cut off or emptied, and what the group needs is away for a while.
 
 use crate::load::Load;
-use crate::outcome::Lacks;
+use crate::outcome::MissingCapability;
 use crate::stage::{OPERATOR, Stage, until};
 use anyhow::{Context, Result, bail, ensure};
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
@@ -14,7 +14,8 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 const MENDED: Duration = Duration::from_secs(120);
-const NOT_OURS: Lacks = Lacks("machines that scenarios may cut off, or kill processes on");
+const NOT_OURS: MissingCapability =
+    MissingCapability("machines that scenarios may cut off, or kill processes on");
 
 fn node_of(pod: &Pod) -> Result<String> {
     let node = pod.spec.as_ref().and_then(|spec| spec.node_name.clone());
