@@ -127,7 +127,7 @@ impl Authority {
             return false;
         };
         let key = UnparsedPublicKey::new(&ECDSA_P256_SHA256_ASN1, self.key.public_key_raw());
-        key.verify(what, signature).is_ok()
+        key.verify(&what, &signature).is_ok()
     }
 
     fn sign(self, maker: &Maker<'_>, lifetimes: &Lifetimes, now: i64) -> Result<[String; 2], Error> {

@@ -1,20 +1,15 @@
-//! From when until when a certificate is good, and what was signed of it: so little is read that no parser of certificates is
-//! needed. DER as in X.690, the certificate as in RFC 5280, section 4.1.
+//! Reads the validity period and the signature of X.509 certificates.
+//!
+//! Renewal and the condition CertificatesValid need to know when a certificate expires and which CA signed
+//! it. `x509-parser` does the parsing. Malformed input yields `None`.
 
 use crate::plan::Span;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use k8s_openapi::jiff::civil::DateTime;
-use k8s_openapi::jiff::tz::TimeZone;
+use x509_parser::parse_x509_certificate;
 
-const SEQUENCE: u8 = 0x30;
-const BIT_STRING: u8 = 0x03;
-const VERSION: u8 = 0xa0;
-const UTC_TIME: u8 = 0x17;
-const GENERALIZED_TIME: u8 = 0x18;
-
-/// When the first of the certificates in a PEM file expires, in seconds of Unix. None where one cannot be read, or none is
-/// there.
+/// The earliest expiry among the certificates in a PEM file, in Unix seconds. None if the file has no
+/// certificate or a malformed one.
 pub(super) fn expires(pem: &[u8]) -> Option<i64> {
     let ends: Option<Vec<i64>> = certificates(pem)?
         .iter()
@@ -23,7 +18,7 @@ pub(super) fn expires(pem: &[u8]) -> Option<i64> {
     ends?.into_iter().min()
 }
 
-/// The certificates in a PEM file, in DER. None where one is no PEM.
+/// The certificates in a PEM file, in DER. None if a block is malformed.
 pub(super) fn certificates(pem: &[u8]) -> Option<Vec<Vec<u8>>> {
     let text = std::str::from_utf8(pem).ok()?;
     let blocks = text.split("-----BEGIN CERTIFICATE-----").skip(1);
@@ -36,71 +31,21 @@ pub(super) fn certificates(pem: &[u8]) -> Option<Vec<Vec<u8>>> {
         .collect()
 }
 
-/// What of a certificate was signed, and the signature.
-pub(super) fn signed(certificate: &[u8]) -> Option<(&[u8], &[u8])> {
-    let (content, _) = of(SEQUENCE, certificate)?;
-    let (_, after) = of(SEQUENCE, content)?;
-    let (_, _, rest) = element(after)?;
-    let (bits, _) = of(BIT_STRING, rest)?;
-    // The first byte says how many bits of the last one do not count: none.
-    Some((&content[..content.len() - after.len()], bits.get(1..)?))
+/// The signed part of a certificate (`tbsCertificate`, in DER) and its signature.
+pub(super) fn signed(certificate: &[u8]) -> Option<(Vec<u8>, Vec<u8>)> {
+    let (_, parsed) = parse_x509_certificate(certificate).ok()?;
+    let content: &[u8] = parsed.tbs_certificate.as_ref();
+    Some((content.to_vec(), parsed.signature_value.data.to_vec()))
 }
 
-/// `tbsCertificate.validity`.
+/// The validity period of a certificate.
 pub(super) fn span(certificate: &[u8]) -> Option<Span> {
-    let (certificate, _) = of(SEQUENCE, certificate)?;
-    let (mut rest, _) = of(SEQUENCE, certificate)?;
-    if let Some((_, after)) = of(VERSION, rest) {
-        rest = after;
-    }
-    // serialNumber, signature, issuer.
-    for _ in 0..3 {
-        (_, _, rest) = element(rest)?;
-    }
-    let (validity, _) = of(SEQUENCE, rest)?;
-    let (tag, from, rest) = element(validity)?;
-    let from = second(tag, from)?;
-    let (tag, until, _) = element(rest)?;
-    let until = second(tag, until)?;
-    Some(Span { from, until })
-}
-
-/// A time, in seconds of Unix.
-fn second(tag: u8, text: &[u8]) -> Option<i64> {
-    let text = std::str::from_utf8(text).ok()?.strip_suffix('Z')?;
-    let text = match tag {
-        // Two digits of the year: 50 to 99 are of the last century.
-        UTC_TIME if text >= "50" => format!("19{text}"),
-        UTC_TIME => format!("20{text}"),
-        GENERALIZED_TIME => text.to_owned(),
-        _ => return None,
-    };
-    let time = DateTime::strptime("%Y%m%d%H%M%S", text).ok()?;
-    Some(time.to_zoned(TimeZone::UTC).ok()?.timestamp().as_second())
-}
-
-/// The content of the first element, if it has this tag, and what follows it.
-fn of(tag: u8, bytes: &[u8]) -> Option<(&[u8], &[u8])> {
-    let (found, content, rest) = element(bytes)?;
-    (found == tag).then_some((content, rest))
-}
-
-/// Tag and content of the first element, and what follows it.
-fn element(bytes: &[u8]) -> Option<(u8, &[u8], &[u8])> {
-    let (tag, bytes) = bytes.split_first()?;
-    let (first, bytes) = bytes.split_first()?;
-    let (length, bytes) = match usize::from(*first) {
-        short @ 0..0x80 => (short, bytes),
-        long => {
-            let (length, bytes) = bytes.split_at_checked(long - 0x80)?;
-            let length = length.iter().try_fold(0usize, |length, byte| {
-                length.checked_mul(256)?.checked_add(usize::from(*byte))
-            })?;
-            (length, bytes)
-        }
-    };
-    let (content, rest) = bytes.split_at_checked(length)?;
-    Some((*tag, content, rest))
+    let (_, parsed) = parse_x509_certificate(certificate).ok()?;
+    let validity = &parsed.tbs_certificate.validity;
+    Some(Span {
+        from: validity.not_before.timestamp(),
+        until: validity.not_after.timestamp(),
+    })
 }
 
 #[cfg(test)]
