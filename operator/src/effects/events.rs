@@ -1,146 +1,127 @@
-//! Events of Kubernetes (events.k8s.io/v1) for people. They hold nobody up: they are sent on the side, at a pace of their own,
-//! and what is too much is left out. The same thing again within minutes counts one Event up and makes no other; within
-//! seconds it is the same thing still, and is not told.
+//! Publishes Kubernetes Events (`events.k8s.io/v1`) without delaying a reconcile.
 //!
-//! LIMIT: what was told is known to this process only: after a change of the acting replica the same may be told anew.
+//! [`Events::publish`] puts each [`Notice`] into a bounded queue, and drops it if the queue is full. A
+//! background [`Publisher`] sends the queue through kube's [`Recorder`], using a client that has its own rate
+//! limit. A repetition within [`SUPPRESS_FOR`] is dropped. A later one within [`SERIES_FOR`] increments the
+//! count of the existing Event.
+//!
+//! LIMIT: only this process knows what it has published. After a leader change the same Event may be
+//! published again.
 
 use crate::names::MANAGER;
 use crate::plan::Notice;
 use k8s_openapi::api::core::v1::ObjectReference;
-use k8s_openapi::api::events::v1::Event;
-use k8s_openapi::jiff::Timestamp;
-use kube::api::{Patch, PatchParams, PostParams};
-use kube::{Api, Client};
-use serde_json::{Value, json};
+use kube::Client;
+use kube::runtime::events::{Event, EventType, Recorder, Reporter};
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
 use tokio::sync::mpsc;
 
-/// Events that wait. More are left out.
+/// The capacity of the queue. Further Events are dropped.
 const WAITING_MAX: usize = 1000;
 
-/// Within so long the same thing is not told again.
-const SAME: Duration = Duration::from_secs(10);
+/// For how long a repetition of an Event is dropped.
+const SUPPRESS_FOR: Duration = Duration::from_secs(10);
 
-/// Within so long after it was told last the same thing counts its Event up. Servers keep Events for an hour.
-const SERIES: Duration = Duration::from_secs(1800);
+/// For how long a [`Recorder`] remembers an Event, and so can add a repetition to its series.
+const SERIES_FOR: Duration = Duration::from_secs(360);
 
-/// Bytes of a note that the server takes.
+/// The API server's limit for the length of a note.
 const NOTE_BYTES_MAX: usize = 1024;
 
-/// Where looks leave what people are to know.
+/// The handle through which reconciles publish Events.
 #[derive(Clone)]
 pub struct Events {
     sender: mpsc::Sender<(ObjectReference, Notice)>,
 }
 
 impl Events {
-    /// The sending side, and what sends until the last of them is gone. Who the `instance` is stands in each Event.
+    /// Returns the handle, and a future that sends Events until the last handle is dropped. `instance` names
+    /// this replica in each Event.
     pub fn new(client: Client, instance: &str) -> (Events, impl Future<Output = ()> + Send + use<>) {
         let (sender, waiting) = mpsc::channel(WAITING_MAX);
-        let teller = Teller {
+        let publisher = Publisher {
             client,
-            // The server takes 128 characters.
-            instance: instance.chars().take(128).collect(),
-            published: HashMap::new(),
+            reporter: Reporter {
+                controller: MANAGER.to_owned(),
+                // The API server accepts at most 128 characters.
+                instance: Some(instance.chars().take(128).collect()),
+            },
+            series: HashMap::new(),
         };
-        (Events { sender }, teller.run(waiting))
+        (Events { sender }, publisher.run(waiting))
     }
 
-    /// Tells people.
+    /// Queues Events about `object`. Never waits.
     pub(crate) fn publish(&self, object: &ObjectReference, notices: impl IntoIterator<Item = Notice>) {
         for notice in notices {
             if self.sender.try_send((object.clone(), notice)).is_err() {
-                tracing::debug!("too many Events: one is left out");
+                tracing::debug!("the Event queue is full; dropping an Event");
             }
         }
     }
 }
 
-/// An Event that was sent.
-struct Told {
-    name: String,
-    count: i32,
+/// An Event that was published, with its repetitions.
+struct Series {
+    /// A recorder merges Events that differ only in their note, and keeps the first note. Our notes name
+    /// members and databases, so each series has its own recorder.
+    recorder: Recorder,
     last: Instant,
 }
 
-/// What makes two Events the same: the object, the reason, the sentence.
+/// The identity of a series: the object's uid, the reason and the note.
 type Key = (Option<String>, String, String);
 
-struct Teller {
+struct Publisher {
     client: Client,
-    instance: String,
-    published: HashMap<Key, Told>,
+    reporter: Reporter,
+    series: HashMap<Key, Series>,
 }
 
-impl Teller {
+impl Publisher {
     async fn run(mut self, mut waiting: mpsc::Receiver<(ObjectReference, Notice)>) {
         while let Some((object, notice)) = waiting.recv().await {
             if let Err(error) = self.publish(&object, &notice).await {
-                tracing::info!(%error, reason = notice.reason, "an Event could not be written");
+                tracing::info!(%error, reason = notice.reason, "failed to publish an Event");
             }
         }
     }
 
     async fn publish(&mut self, object: &ObjectReference, notice: &Notice) -> kube::Result<()> {
-        self.published
-            .retain(|_, published| published.last.elapsed() < SERIES);
-        let events: Api<Event> = Api::namespaced(
-            self.client.clone(),
-            object.namespace.as_deref().unwrap_or("default"),
-        );
+        self.series.retain(|_, series| series.last.elapsed() < SERIES_FOR);
         let key = (object.uid.clone(), notice.reason.clone(), notice.note.clone());
-        if let Some(published) = self.published.get_mut(&key) {
-            if published.last.elapsed() < SAME {
+        let event = event_of(notice);
+        if let Some(series) = self.series.get_mut(&key) {
+            if series.last.elapsed() < SUPPRESS_FOR {
                 return Ok(());
             }
-            (published.count, published.last) = (published.count + 1, Instant::now());
-            let series = json!({ "series": { "count": published.count, "lastObservedTime": now() } });
-            match events
-                .patch(&published.name, &PatchParams::default(), &Patch::Merge(series))
-                .await
-            {
-                // The server has forgotten it.
+            series.last = Instant::now();
+            match series.recorder.publish(&event, object).await {
+                // The API server no longer has the Event, so a new series starts.
                 Err(kube::Error::Api(status)) if status.is_not_found() => {}
-                other => return other.map(drop),
+                other => return other,
             }
         }
-        let name = format!(
-            "{}.{:x}",
-            object.name.as_deref().unwrap_or(MANAGER),
-            Timestamp::now().as_nanosecond()
-        );
-        let event = self.event(&name, object, notice);
-        let event: Event = serde_json::from_value(event).map_err(kube::Error::SerdeError)?;
-        events.create(&PostParams::default(), &event).await?;
-        let published = Told {
-            name,
-            count: 1,
-            last: Instant::now(),
-        };
-        self.published.insert(key, published);
+        let recorder = Recorder::new(self.client.clone(), self.reporter.clone());
+        recorder.publish(&event, object).await?;
+        let last = Instant::now();
+        self.series.insert(key, Series { recorder, last });
         Ok(())
-    }
-
-    fn event(&self, name: &str, object: &ObjectReference, notice: &Notice) -> Value {
-        json!({
-            "apiVersion": "events.k8s.io/v1", "kind": "Event",
-            "metadata": { "name": name, "namespace": object.namespace },
-            "eventTime": now(),
-            "type": if notice.is_warning { "Warning" } else { "Normal" },
-            "reason": notice.reason,
-            "action": notice.action,
-            "note": shortened(&notice.note),
-            "regarding": object,
-            "reportingController": MANAGER,
-            "reportingInstance": self.instance
-        })
     }
 }
 
-/// With microseconds, as the server wants it.
-fn now() -> String {
-    Timestamp::now().strftime("%Y-%m-%dT%H:%M:%S%.6fZ").to_string()
+fn event_of(notice: &Notice) -> Event {
+    Event {
+        type_: match notice.is_warning {
+            true => EventType::Warning,
+            false => EventType::Normal,
+        },
+        reason: notice.reason.clone(),
+        note: Some(shortened(&notice.note).to_owned()),
+        action: notice.action.to_owned(),
+        secondary: None,
+    }
 }
 
 fn shortened(note: &str) -> &str {
