@@ -8,7 +8,7 @@ use std::borrow::Cow;
 /// What the schema admits; [`Duration::std`] reads exactly this.
 const RULE: Rule = rule(
     "self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$')",
-    "write a time as 500ms, 30s, 5m or 1h30m; a day is 24h",
+    "must be a duration such as 500ms, 30s, 5m or 1h30m; write a day as 24h",
 );
 
 /// Text such as `30s`. Kept as it was written, so that nothing changes what a person wrote.

@@ -12,7 +12,7 @@ const PATTERN: &str = "^[+]?([0-9]+([.][0-9]*)?|[.][0-9]+)(([KMGTPE]i)|[numkMGTP
 /// Adds a readable message to that of the pattern.
 const RULE: Rule = rule(
     "isQuantity(string(self))",
-    "write an amount as 10Gi, 500Mi, 500m or 1024",
+    "must be a quantity such as 10Gi, 500Mi, 500m or 1024",
 );
 
 /// Text such as `10Gi`. A number in YAML is taken too, and is text from then on.

@@ -61,7 +61,7 @@ impl Bucket {
 
 /// Writes that must not go on.
 #[derive(Debug, thiserror::Error)]
-#[error("this replica does not lead any more: nothing is written")]
+#[error("this replica is no longer the leader; the write was not sent")]
 struct Closed;
 
 /// A client that repeats reads where the server is busy, as kube's does, and no writes.

@@ -100,9 +100,11 @@ async fn main() -> Result<()> {
         LogFormat::Json => log.json().init(),
         LogFormat::Text => log.init(),
     }
-    let mut config = kube::Config::infer().await.context("no cluster is known")?;
+    let mut config = kube::Config::infer()
+        .await
+        .context("cannot find a Kubernetes configuration (ServiceAccount or KUBECONFIG)")?;
     config.read_timeout = Some(SILENCE_MAX);
-    const USELESS: &str = "the cluster's configuration is of no use";
+    const USELESS: &str = "cannot create a client from the Kubernetes configuration";
     match arguments.command {
         Command::Run(run) => {
             let client = api::connect(config).context(USELESS)?;
@@ -151,7 +153,7 @@ fn stop_on_signal() -> Result<CancellationToken> {
     let asked = stop.clone();
     tokio::spawn(async move {
         tokio::select! { _ = terminate.recv() => {}, _ = interrupt.recv() => {} }
-        tracing::info!("asked to stop");
+        tracing::info!("received a signal; shutting down");
         asked.cancel();
     });
     Ok(stop)

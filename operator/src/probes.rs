@@ -16,7 +16,7 @@ pub struct Readiness {
 
 impl Default for Readiness {
     fn default() -> Readiness {
-        let problem = "it has not looked at the installed kinds yet";
+        let problem = "the installed CRDs have not been checked yet";
         Readiness {
             problem: Arc::new(Mutex::new(Some(problem.to_owned()))),
         }

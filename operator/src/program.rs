@@ -121,7 +121,7 @@ async fn work(
     let controller = Controller::start(measured, settings);
     state.shows(controller.caches(), controller.queues());
     readiness.set(Some(
-        "the first lists have not ended yet; the log says which are refused".into(),
+        "the caches have not synced yet; the log names any list request that is refused".into(),
     ));
     tokio::select! {
         () = stop.cancelled() => return Ok(()),
@@ -163,12 +163,12 @@ async fn kinds_are_right(client: &Client, readiness: &Readiness, stop: &Cancella
         match schema::problem(client).await {
             Ok(None) => return true,
             Ok(Some(problem)) => {
-                tracing::warn!(trouble = problem, "waiting for the kinds");
+                tracing::warn!(trouble = problem, "waiting for the CRDs");
                 readiness.set(Some(problem));
             }
             Err(error) => {
-                tracing::warn!(%error, "the installed kinds could not be looked at");
-                readiness.set(Some(format!("the API server: {error}")));
+                tracing::warn!(%error, "failed to check the installed CRDs");
+                readiness.set(Some(format!("API server request failed: {error}")));
             }
         }
         tokio::select! {

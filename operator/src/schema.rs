@@ -21,7 +21,7 @@ pub async fn problem(client: &Client) -> kube::Result<Option<String>> {
         let found = serde_json::to_value(found).map_err(kube::Error::SerdeError)?;
         if let Some(why) = incompatible(&found, &wanted) {
             return Ok(Some(format!(
-                "the CustomResourceDefinition {name} is of another release: {why}; run `orion-operator crds apply`"
+                "the CustomResourceDefinition {name} is from another release: {why}; run `orion-operator crds apply`"
             )));
         }
     }
@@ -38,7 +38,7 @@ pub async fn apply(client: &Client) -> kube::Result<()> {
         let name = wanted["metadata"]["name"].as_str().unwrap_or_default();
         let found = serde_json::to_value(api.get_opt(name).await?).map_err(kube::Error::SerdeError)?;
         if incompatible(&found, &wanted).is_none() && incompatible(&wanted, &found).is_some() {
-            tracing::info!(name, "is of a newer release, and stays");
+            tracing::info!(name, "keeping a CRD from a newer release");
             continue;
         }
         let parameters = PatchParams::apply(MANAGER).force();
@@ -65,7 +65,7 @@ fn incompatible(found: &Value, wanted: &Value) -> Option<String> {
         };
         let schema = |version: &Value| version["schema"]["openAPIV3Schema"].clone();
         if let Some(path) = first_missing(&schema(same), &schema(version), String::new()) {
-            return Some(format!("it lacks {path}"));
+            return Some(format!("missing {path}"));
         }
     }
     None
@@ -124,7 +124,7 @@ mod tests {
         fields.expect("status").remove("nextMember");
         assert_eq!(
             incompatible(&older, &wanted),
-            Some("it lacks .status.nextMember".into())
+            Some("missing .status.nextMember".into())
         );
         let mut other = wanted.clone();
         other.pointer_mut(schema).expect("status")["nextMember"]["type"] = json!("string");

@@ -21,8 +21,7 @@ macro_rules! secrets_are_apart {
     };
 }
 
-const SECRETS: &str =
-    "tokens: give each a secretName of its own; <name>-db, <name>-db-keys and that of connection are taken";
+const SECRETS: &str = "tokens: each token needs its own secretName, different from <name>-db, <name>-db-keys and connection.secretName";
 
 /// Rules over the whole object. That of the Secrets is two: one for new objects, and one for changes of the spec. Else an object that is
 /// older than the rule could be given no status, and not be let go.
@@ -40,7 +39,7 @@ pub(crate) const ROOT_RULES: [Rule; 3] = [
 
 const NAME_RULES: [Rule; 1] = [rule(
     "self.matches('^[a-z0-9]([-_.a-z0-9]*[a-z0-9])?$')",
-    "a to z, 0 to 9, '-', '_' and '.', beginning and ending with a letter or digit",
+    "must contain only a to z, 0 to 9, '-', '_' and '.', and must begin and end with a letter or digit",
 )];
 
 /// Value of [`adopt`](DatabaseSpec::adopt) for whatever has the name.
@@ -48,17 +47,17 @@ pub const EXISTING: &str = "Existing";
 
 const ADOPT_RULES: [Rule; 1] = [rule(
     "self == 'Existing' || self.matches('^[0-9a-fA-F]{8}(-[0-9a-fA-F]{4}){3}-[0-9a-fA-F]{12}$')",
-    "adopt: the id of a database (orion db list shows it), or Existing",
+    "adopt: must be the id of a database (see orion db list), or Existing",
 )];
 
 const SERVICE_RULES: [Rule; 1] = [rule(
     "self.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')",
-    "a Service's name has a to z, 0 to 9 and '-', begins with a letter and ends with a letter or digit",
+    "a Service's name must contain only a to z, 0 to 9 and '-', begin with a letter and end with a letter or digit",
 )];
 
 const SECRET_RULES: [Rule; 1] = [rule(
     "self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$')",
-    "a Secret's name has a to z, 0 to 9, '-' and '.', and begins and ends with a letter or digit",
+    "a Secret's name must contain only a to z, 0 to 9, '-' and '.', and begin and end with a letter or digit",
 )];
 
 const RULES: [Rule; 2] = [
@@ -68,7 +67,7 @@ const RULES: [Rule; 2] = [
     ),
     rule(
         "has(self.source) == has(oldSelf.source) && (!has(self.source) || self.source == oldSelf.source)",
-        "source: is read once, at creation; cannot change",
+        "source: cannot change, because it is read only when the database is created",
     ),
 ];
 
@@ -172,11 +171,11 @@ pub enum ReadPolicy {
 const LIMITS_RULES: [Rule; 2] = [
     rule(
         "!has(self.size) || !isQuantity(string(self.size)) || quantity(string(self.size)).compareTo(quantity('1')) >= 0",
-        "limits.size: at least a byte (500m is half of one; write 500M or 500Mi); leave it out for the group's",
+        "limits.size: must be at least one byte (500m is half a byte; write 500M or 500Mi); omit it to use the group's limit",
     ),
     rule(
         "!has(self.statementTimeout) || self.statementTimeout.matches('[1-9]')",
-        "limits.statementTimeout: more than 0; leave it out for the node's",
+        "limits.statementTimeout: must be more than 0; omit it to use the node's default",
     ),
 ];
 

@@ -7,12 +7,12 @@ use serde::{Deserialize, Serialize};
 
 const RULES: [Rule; 1] = [rule(
     "[has(self.sqlDump), has(self.branchOf), has(self.restore)].filter(x, x).size() == 1",
-    "source: set exactly one of sqlDump, branchOf and restore; leave source out for an empty database",
+    "source: set exactly one of sqlDump, branchOf and restore; omit source for an empty database",
 )];
 
 const URL_RULES: [Rule; 1] = [rule(
     "self.matches('^https?://')",
-    "begin with https://, or with http:// and add sha256",
+    "must begin with https://, or with http:// if sha256 is set",
 )];
 
 const DUMP_RULES: [Rule; 2] = [
@@ -22,7 +22,7 @@ const DUMP_RULES: [Rule; 2] = [
     ),
     rule(
         "!has(self.url) || self.url.startsWith('https:') || has(self.sha256)",
-        "sqlDump: a script that comes by http:// needs its sha256; or use https://",
+        "sqlDump: an http:// URL requires sha256; set it, or use https://",
     ),
 ];
 

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 
 const NAME_RULES: [Rule; 1] = [rule(
     "self.matches('^[a-z][a-z0-9]*$')",
-    "a to z and 0 to 9, beginning with a letter, and no dash: names of Pods are made from it",
+    "must begin with a letter and contain only a to z and 0 to 9 (no dash), because Pod names are derived from it",
 )];
 
 const RULES: [Rule; 1] = [rule(

@@ -27,15 +27,15 @@ pub(crate) const ROOT_RULES: [Rule; 3] = [
     // Of new objects only: one that is older than the rule could not be let go.
     rule(
         "has(self.status) || self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')",
-        "name: begin it with a letter and use no dots, because its Service has this name",
+        "name: must begin with a letter and contain no dots, because the group's Service has the same name",
     ),
     rule(
         "self.metadata.name.size() <= 30 && !self.metadata.name.matches('-(rw|ro|peers)$')",
-        "name: at most 30 characters, not ending in -rw, -ro or -peers (names of Pods and Services are made from it)",
+        "name: must have at most 30 characters and not end in -rw, -ro or -peers, because Pod and Service names are derived from it",
     ),
     rule(
         "!has(oldSelf.status) || !has(oldSelf.status.groupId) || self.spec.bootstrap == oldSelf.spec.bootstrap",
-        "bootstrap: cannot change once the group exists; make a new group",
+        "bootstrap: cannot change once the group exists; create a new group",
     ),
 ];
 
@@ -74,7 +74,7 @@ const RULES: [Rule; 5] = [
     namespaced,
     status = "ReplicationGroupStatus",
     derive = "PartialEq",
-    doc = "Nodes that agree by Raft, and the SQLite databases they hold.",
+    doc = "A Raft group of Orion nodes and the SQLite databases that it hosts.",
     printcolumn = r#"{"name":"Phase","type":"string","jsonPath":".status.phase"}"#,
     printcolumn = r#"{"name":"Ready","type":"string","jsonPath":".status.ready"}"#,
     printcolumn = r#"{"name":"Leader","type":"string","jsonPath":".status.leader.pod"}"#,

@@ -66,19 +66,19 @@ pub enum From {
 const TLS_RULES: [Rule; 4] = [
     rule(
         "(self.issuer == 'CertManager') == has(self.issuerRef) && (self.issuer == 'Secret') == has(self.secret)",
-        "tls: CertManager needs issuerRef, Secret needs secret, and only those",
+        "tls: set issuerRef if and only if issuer is CertManager, and secret if and only if issuer is Secret",
     ),
     rule(
         "(!has(self.peers) || !has(oldSelf.peers) || self.peers == oldSelf.peers) && (!has(self.issuer) || !has(oldSelf.issuer) || self.issuer == oldSelf.issuer) && has(self.issuerRef) == has(oldSelf.issuerRef) && (!has(self.issuerRef) || self.issuerRef == oldSelf.issuerRef)",
-        "tls: peers, issuer and issuerRef do not change, because nodes would not believe each other meanwhile; make another group",
+        "tls: peers, issuer and issuerRef cannot change, because nodes would not trust each other during the change; create a new group",
     ),
     rule(
         "!has(self.clients) || self.clients == 'Disabled' || !has(self.peers) || self.peers == 'Required'",
-        "tls: clients: Required needs peers: Required, whose certificate nodes show to clients too",
+        "tls: clients: Required needs peers: Required, because nodes present the peer certificate to clients too",
     ),
     rule(
         "!has(self.clients) || !has(oldSelf.clients) || self.clients == oldSelf.clients",
-        "tls: clients does not change, because applications have the URL; make another group",
+        "tls: clients cannot change, because that would change the URL that applications use; create a new group",
     ),
 ];
 
@@ -171,7 +171,7 @@ pub enum IssuerKind {
 /// Nodes learn of another mode only by a restart, and until then the operator could not ask them what a roll needs to know.
 const AUTH_RULES: [Rule; 1] = [rule(
     "!has(self.mode) || !has(oldSelf.mode) || self.mode == oldSelf.mode",
-    "auth: mode does not change, because nodes, operator and applications would disagree about tokens meanwhile; make another group",
+    "auth: mode cannot change, because nodes, operator and applications would disagree about tokens during the change; create a new group",
 )];
 
 /// Who may do what.
@@ -273,34 +273,34 @@ pub type StandbyGroup = crate::reference::GroupRef;
 /// the new configuration at once, and reads it at its next restart. Tested by `the_least_that_a_group_may_ask_for_is_the_least_that_a_node_takes`.
 const LIMITS_RULES: [Rule; 1] = [rule(
     "!has(self.databaseSize) || !isQuantity(string(self.databaseSize)) || quantity(string(self.databaseSize)).compareTo(quantity('64Ki')) >= 0",
-    "limits.databaseSize: at least 64Ki (500m is half a byte; write 500M or 500Mi)",
+    "limits.databaseSize: must be at least 64Ki (500m is half a byte; write 500M or 500Mi)",
 )];
 
 const OVERLAY_RULES: [Rule; 2] = [
     rule(
         "!has(self.databaseBytes) || !isQuantity(string(self.databaseBytes)) || quantity(string(self.databaseBytes)).compareTo(quantity('8Mi')) >= 0",
-        "overlay.databaseBytes: at least 8Mi, from which on pages go to the object store",
+        "overlay.databaseBytes: must be at least 8Mi, the size at which pages are written to the object store",
     ),
     rule(
         "!has(self.databaseBytes) || !has(self.nodeBytes) || !isQuantity(string(self.databaseBytes)) || !isQuantity(string(self.nodeBytes)) || quantity(string(self.nodeBytes)).compareTo(quantity(string(self.databaseBytes))) >= 0",
-        "overlay.nodeBytes: at least overlay.databaseBytes; it is 512Mi where it is left out",
+        "overlay.nodeBytes: must be at least overlay.databaseBytes; the default is 512Mi",
     ),
 ];
 
 const CACHE_RULES: [Rule; 2] = [
     rule(
         "!has(self.pageBytes) || !isQuantity(string(self.pageBytes)) || quantity(string(self.pageBytes)).compareTo(quantity('1Mi')) >= 0",
-        "cache.pageBytes: at least 1Mi (500m is half a byte; write 500M or 500Mi)",
+        "cache.pageBytes: must be at least 1Mi (500m is half a byte; write 500M or 500Mi)",
     ),
     rule(
         "!has(self.wakingBytes) || !isQuantity(string(self.wakingBytes)) || quantity(string(self.wakingBytes)).compareTo(quantity('2Gi')) <= 0",
-        "cache.wakingBytes: at most 2Gi",
+        "cache.wakingBytes: must be at most 2Gi",
     ),
 ];
 
 const PEERS_RULES: [Rule; 1] = [rule(
     "!has(self.timeout) || (duration(self.timeout) >= duration('100ms') && duration(self.timeout) <= duration('5s'))",
-    "peers.timeout: from 100ms to 5s",
+    "peers.timeout: must be from 100ms to 5s",
 )];
 
 /// What a group takes.

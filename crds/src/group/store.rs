@@ -16,7 +16,7 @@ const URL_RULES: [Rule; 3] = [
     ),
     rule(
         "!self.matches('[?#]|^[a-z0-9]+://[^/]*[@ ]')",
-        "no password, ? or #; credentials go into credentialsSecret",
+        "must not contain a password, ? or #; put credentials into credentialsSecret",
     ),
 ];
 
@@ -28,7 +28,7 @@ const ENDPOINT_RULES: [Rule; 1] = [rule(
 const RULES: [Rule; 3] = [
     rule(
         "self.url == oldSelf.url",
-        "objectStore.url: cannot change; make a group at the new URL and move the databases",
+        "objectStore.url: cannot change; create a group at the new URL and move the databases",
     ),
     rule(
         "[has(self.credentialsSecret), has(self.workloadIdentity), self.url.startsWith('file:')].filter(x, x).size() == 1",
@@ -36,7 +36,7 @@ const RULES: [Rule; 3] = [
     ),
     rule(
         "!self.url.startsWith('az:') || !has(self.workloadIdentity) || has(self.endpoint)",
-        "objectStore.endpoint: with a workloadIdentity on Azure it names the account; write https://<account>.blob.core.windows.net",
+        "objectStore.endpoint: is required with workloadIdentity on Azure, to name the account; write https://<account>.blob.core.windows.net",
     ),
 ];
 

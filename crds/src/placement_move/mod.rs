@@ -19,15 +19,15 @@ const RULES: [Rule; 4] = [
     ),
     rule(
         "has(self.databaseRef) == has(oldSelf.databaseRef) && (!has(self.databaseRef) || self.databaseRef == oldSelf.databaseRef) && has(self.unmanaged) == has(oldSelf.unmanaged) && (!has(self.unmanaged) || self.unmanaged == oldSelf.unmanaged) && self.target == oldSelf.target && self.type == oldSelf.type && self.force == oldSelf.force",
-        "a move cannot be changed into another; make a new PlacementMove",
+        "the database, target, type and force of a move cannot change; create a new PlacementMove",
     ),
     rule(
         "self.cancel || !oldSelf.cancel",
-        "cancel: cannot be taken back; make a new PlacementMove",
+        "cancel: cannot be undone; create a new PlacementMove",
     ),
     rule(
         "self.type == 'Promote' || (!self.force && !has(self.maxStaleness))",
-        "force and maxStaleness: only with type Promote",
+        "force and maxStaleness: allowed only with type Promote",
     ),
 ];
 

@@ -4,12 +4,11 @@ use super::{Case, Kind};
 use serde_json::{Value, json};
 
 const SOURCE: &str =
-    "source: set exactly one of sqlDump, branchOf and restore; leave source out for an empty database";
+    "source: set exactly one of sqlDump, branchOf and restore; omit source for an empty database";
 const DUMP: &str = "sqlDump: set exactly one of url, secret and configMap";
-const PLAIN: &str = "sqlDump: a script that comes by http:// needs its sha256; or use https://";
+const PLAIN: &str = "sqlDump: an http:// URL requires sha256; set it, or use https://";
 const NAME: &str = "name: must be a DNS label, because its Service has this name";
-const SECRETS: &str =
-    "tokens: give each a secretName of its own; <name>-db, <name>-db-keys and that of connection are taken";
+const SECRETS: &str = "tokens: each token needs its own secretName, different from <name>-db, <name>-db-keys and connection.secretName";
 
 async fn kind() -> Kind {
     Kind::installed("Database", "databases", json!({"groupRef": {"name": "main"}})).await
@@ -40,7 +39,7 @@ async fn databases_are_taken_or_refused_with_a_sentence() {
         ),
         (
             spec(json!({"tombstoneRetention": "7d"})),
-            Some("write a time as 500ms, 30s, 5m or 1h30m; a day is 24h"),
+            Some("must be a duration such as 500ms, 30s, 5m or 1h30m; write a day as 24h"),
         ),
         (
             spec(json!({"limits": {"size": "1Gi", "connections": 10, "statementTimeout": "5s"}})),
@@ -52,11 +51,11 @@ async fn databases_are_taken_or_refused_with_a_sentence() {
         ),
         (
             spec(json!({"limits": {"size": 0}})),
-            Some("limits.size: at least a byte"),
+            Some("limits.size: must be at least one byte"),
         ),
         (
             spec(json!({"limits": {"size": "500m"}})),
-            Some("limits.size: at least a byte"),
+            Some("limits.size: must be at least one byte"),
         ),
         (
             spec(json!({"limits": {"statementTimeout": "0s"}})),
@@ -65,7 +64,7 @@ async fn databases_are_taken_or_refused_with_a_sentence() {
         (spec(json!({"adopt": "Existing"})), None),
         (
             spec(json!({"adopt": "app"})),
-            Some("adopt: the id of a database (orion db list shows it), or Existing"),
+            Some("adopt: must be the id of a database (see orion db list), or Existing"),
         ),
         (spec(json!({"source": {}})), Some(SOURCE)),
         (
@@ -107,20 +106,20 @@ async fn databases_are_taken_or_refused_with_a_sentence() {
         ),
         (
             spec(json!({"connection": {"serviceName": "App.db"}})),
-            Some("a Service's name has"),
+            Some("a Service's name must contain only"),
         ),
         (
             spec(json!({"connection": {"secretName": "app_db"}})),
-            Some("a Secret's name has"),
+            Some("a Secret's name must contain only"),
         ),
         (
             spec(json!({"connection": {"secretName": "app..db"}})),
-            Some("a Secret's name has"),
+            Some("a Secret's name must contain only"),
         ),
         (spec(json!({"connection": {"secretName": "app.db-1"}})), None),
         (
             spec(json!({"limits": {"size": "1GB"}})),
-            Some("write an amount as 10Gi"),
+            Some("must be a quantity such as 10Gi"),
         ),
         (
             spec(json!({"connection": {"service": "Headless"}})),
@@ -138,7 +137,7 @@ async fn what_may_not_change_does_not() {
         (spec(json!({"name": "other"})), Some("name: cannot change")),
         (
             spec(json!({"source": {"restore": {"databaseId": "x"}}})),
-            Some("source: is read once, at creation; cannot change"),
+            Some("source: cannot change, because it is read only when the database is created"),
         ),
         (
             spec(json!({"tokens": [{"name": "a", "secretName": "one-db"}]})),

@@ -9,12 +9,14 @@ const REGIONS: &str =
 const HOME: &str = "mode: with this mode every Voter set must have location.region equal to home.region";
 const CLOUDS: &str = "mode DualCloudQuorum: no cloud may hold half of the voters, so a third cloud needs at least a small Voter set";
 const CLOUD: &str = "mode DualCloudQuorum: needs location.cloud in every member set";
-const NAME: &str = "name: at most 30 characters, not ending in -rw, -ro or -peers (names of Pods and Services are made from it)";
-const LABEL: &str = "name: begin it with a letter and use no dots, because its Service has this name";
+const NAME: &str = "name: must have at most 30 characters and not end in -rw, -ro or -peers, because Pod and Service names are derived from it";
+const LABEL: &str =
+    "name: must begin with a letter and contain no dots, because the group's Service has the same name";
 const STORE: &str =
     "objectStore: set exactly one of credentialsSecret and workloadIdentity (neither for file://)";
-const TLS_STAYS: &str = "tls: peers, issuer and issuerRef do not change, because nodes would not believe each other meanwhile; make another group";
-const TLS: &str = "tls: CertManager needs issuerRef, Secret needs secret, and only those";
+const TLS_STAYS: &str = "tls: peers, issuer and issuerRef cannot change, because nodes would not trust each other during the change; create a new group";
+const TLS: &str =
+    "tls: set issuerRef if and only if issuer is CertManager, and secret if and only if issuer is Secret";
 
 fn set(name: &str, replicas: u32) -> Value {
     json!({"name": name, "replicas": replicas, "storage": {"size": "10Gi"}})
@@ -76,10 +78,13 @@ async fn groups_are_taken_or_refused_with_a_sentence() {
             store(json!({"endpoint": "https://minio:65536"})),
             Some("write https://host"),
         ),
-        (store(json!({"url": "s3://bucket/a#b"})), Some("no password")),
+        (
+            store(json!({"url": "s3://bucket/a#b"})),
+            Some("must not contain a password"),
+        ),
         (
             store(json!({"url": "s3://key:secret@bucket/a"})),
-            Some("no password"),
+            Some("must not contain a password"),
         ),
         (
             store(json!({"endpoint": "minio:9000"})),
@@ -107,11 +112,11 @@ async fn groups_are_taken_or_refused_with_a_sentence() {
         ),
         (
             with_sets(json!([set("A", 3)])),
-            Some("beginning with a letter, and no dash"),
+            Some("must begin with a letter and contain only a to z and 0 to 9 (no dash)"),
         ),
         (
             with_sets(json!([{"name": "a", "replicas": 3, "storage": {"size": "big"}}])),
-            Some("write an amount as 10Gi"),
+            Some("must be a quantity such as 10Gi"),
         ),
         (
             with_sets(json!([{
@@ -237,7 +242,7 @@ async fn groups_are_taken_or_refused_with_a_sentence() {
             store(
                 json!({"url": "az://container", "credentialsSecret": null, "workloadIdentity": {"serviceAccountName": "x"}}),
             ),
-            Some("it names the account"),
+            Some("to name the account"),
         ),
         (
             store(json!({
@@ -314,7 +319,7 @@ async fn what_may_not_change_does_not() {
         ),
         (
             of_a(json!({"storage": {"size": "big"}})),
-            Some("write an amount as 10Gi"),
+            Some("must be a quantity such as 10Gi"),
         ),
         (
             of_a(json!({"storage": {"size": "10Gi", "storageClassName": "fast"}})),
@@ -329,7 +334,7 @@ async fn what_may_not_change_does_not() {
         (spec(json!({"memberSets": [set("b", 3)]})), None),
         (
             spec(json!({"objectStore": {"url": "s3://other"}})),
-            Some("objectStore.url: cannot change; make a group at the new URL and move the databases"),
+            Some("objectStore.url: cannot change; create a group at the new URL and move the databases"),
         ),
         (
             spec(json!({"bootstrap": {"policy": "Recover", "dropLost": ["app"]}})),
@@ -350,11 +355,11 @@ async fn what_may_not_change_does_not() {
         (spec(json!({"tls": {"peers": "Disabled"}})), Some(TLS_STAYS)),
         (
             spec(json!({"tls": {"clients": "Required"}})),
-            Some("tls: clients does not change"),
+            Some("tls: clients cannot change"),
         ),
         (
             spec(json!({"auth": {"mode": "None"}})),
-            Some("auth: mode does not change"),
+            Some("auth: mode cannot change"),
         ),
         (spec(json!({"auth": {"tokenLifetime": "1h"}})), None),
     ];
@@ -372,7 +377,7 @@ async fn the_beginning_of_a_group_is_not_changed_after_it() {
         .patch_status("one", &PatchParams::default(), &Patch::Merge(&status))
         .await;
     written.expect("the status is taken");
-    let refusal = "bootstrap: cannot change once the group exists; make a new group";
+    let refusal = "bootstrap: cannot change once the group exists; create a new group";
     let cases: Vec<Case> = vec![
         (spec(json!({"bootstrap": {"policy": "Recover"}})), Some(refusal)),
         (spec(json!({"schedulable": false})), None),

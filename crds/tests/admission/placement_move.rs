@@ -4,8 +4,9 @@ use super::{Case, Kind};
 use serde_json::{Value, json};
 
 const WHICH: &str = "set exactly one of databaseRef and unmanaged";
-const FIXED: &str = "a move cannot be changed into another; make a new PlacementMove";
-const PROMOTE: &str = "force and maxStaleness: only with type Promote";
+const FIXED: &str =
+    "the database, target, type and force of a move cannot change; create a new PlacementMove";
+const PROMOTE: &str = "force and maxStaleness: allowed only with type Promote";
 
 async fn kind() -> Kind {
     let spec = json!({"databaseRef": {"name": "app"}, "target": {"name": "other"}});
@@ -56,7 +57,7 @@ async fn a_move_stays_the_same_move() {
         .await;
     let back: Case = (
         spec(json!({"cancel": false})),
-        Some("cancel: cannot be taken back; make a new PlacementMove"),
+        Some("cancel: cannot be undone; create a new PlacementMove"),
     );
     kind.check_change("two", &[back]).await;
 }

@@ -14,7 +14,7 @@ impl Planner<'_> {
                 false
             }
             None => {
-                let message = "the group lets it in";
+                let message = "the group accepts the database";
                 self.set_condition(condition::GROUP_ACCEPTED, true, reason::AS_WISHED, message);
                 true
             }
@@ -29,11 +29,11 @@ impl Planner<'_> {
             GroupSeen::Missing => {
                 return pending(
                     reason::GROUP_MISSING,
-                    format!("there is no ReplicationGroup {name}"),
+                    format!("ReplicationGroup {name} does not exist"),
                 );
             }
             GroupSeen::Refuses => {
-                let message = format!("allowedNamespaces of {name} does not let this namespace in");
+                let message = format!("allowedNamespaces of {name} does not admit this namespace");
                 return pending(reason::NAMESPACE_REFUSED, message);
             }
             GroupSeen::There {
@@ -46,8 +46,9 @@ impl Planner<'_> {
             return pending(reason::GROUP_CLOSED, format!("{name} is being deleted"));
         }
         if is_new && !is_schedulable {
-            let message =
-                format!("{name} takes no new databases: spec.schedulable is false, or it is being drained");
+            let message = format!(
+                "{name} accepts no new databases: spec.schedulable is false, or the group is being drained"
+            );
             return pending(reason::GROUP_CLOSED, message);
         }
         if is_ready {
@@ -61,7 +62,7 @@ impl Planner<'_> {
         Some((
             phase,
             reason::GROUP_NOT_READY,
-            format!("{name} does not serve now"),
+            format!("group {name} is not ready"),
         ))
     }
 }

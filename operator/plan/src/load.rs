@@ -35,7 +35,7 @@ impl Load {
             let sum = digest(&SHA256, &bytes);
             let is: String = sum.as_ref().iter().map(|byte| format!("{byte:02x}")).collect();
             if !wanted.eq_ignore_ascii_case(&is) {
-                return Err(format!("{what} has another checksum than sqlDump.sha256 says"));
+                return Err(format!("the checksum of {what} does not match sqlDump.sha256"));
             }
         }
         let text = decode(&bytes).map_err(|why| format!("{what} cannot be read: {why}"))?;
@@ -67,7 +67,7 @@ impl Load {
     pub fn ran(&self, results: &[Outcome], before: Version) -> SourceSeen {
         match results {
             [Outcome::Error(error), ..] if before != Version(0) && error.message == NOT_EMPTY => {
-                refused_script("a script runs in an empty database only".into(), before)
+                refused_script("a script can run only in an empty database".into(), before)
             }
             [Outcome::Error(error), ..] => {
                 let what = self.visible_error(&error.code, &error.message);
@@ -116,7 +116,7 @@ pub fn refused_script(why: String, before: Version) -> SourceSeen {
     SourceSeen::Refused(match before {
         Version(0) => why,
         _ => format!(
-            "the database holds something already, maybe the script's: to keep it, delete this object with deletionPolicy Retain, and apply it with adopt and no source ({why})"
+            "the database already contains data, possibly from this script; to keep the data, delete this object with deletionPolicy Retain and apply it again with adopt and without source ({why})"
         ),
     })
 }

@@ -89,7 +89,7 @@ impl TargetSeen {
     pub fn obstacle(self, source: &GroupRef, target: &GroupRef) -> Option<Obstacle> {
         let name = &target.name;
         let (reason, message) = match self {
-            TargetSeen::Missing => (reason::GROUP_MISSING, format!("there is no group {name}")),
+            TargetSeen::Missing => (reason::GROUP_MISSING, format!("group {name} does not exist")),
             TargetSeen::Refuses => (
                 reason::NAMESPACE_REFUSED,
                 format!("allowedNamespaces of {name} does not admit the database's namespace"),
@@ -106,7 +106,7 @@ impl TargetSeen {
                 reason::GROUP_CLOSED,
                 format!("spec.schedulable of {name} is false"),
             ),
-            TargetSeen::NotReady => (reason::GROUP_NOT_READY, format!("{name} does not serve now")),
+            TargetSeen::NotReady => (reason::GROUP_NOT_READY, format!("group {name} is not ready")),
             TargetSeen::Open => return None,
         };
         Some(Obstacle::passing(reason, message))

@@ -44,7 +44,7 @@ impl Planner<'_> {
                 if actual.is_some() {
                     self.moving_to = None;
                 }
-                let message = "it is where the spec says";
+                let message = "the database is in the group that the spec names";
                 return self.set_condition(
                     condition::PLACEMENT_MATCHES_SPEC,
                     true,
@@ -109,7 +109,7 @@ impl Planner<'_> {
         if !is_loaded(self.observed) {
             return Err(Obstacle::passing(
                 reason::SOURCE_NOT_LOADED,
-                "its script has to run first",
+                "the source script has to run first",
             ));
         }
         if let Some(obstacle) = seen.target.obstacle(&present, &named) {
@@ -118,7 +118,7 @@ impl Planner<'_> {
         let target = named.name.parse().map_err(|_| {
             Obstacle::lasting(
                 reason::GROUP_MISSING,
-                format!("{} is not a name of a group", named.name),
+                format!("{} is not a valid group name", named.name),
             )
         })?;
         let operations = seen.operations.known();

@@ -34,23 +34,23 @@ impl Planner<'_> {
         let (reason, message) = match rotation {
             Rotation::NoSecrets => (
                 reason::NOT_SUPPORTED,
-                "nobody keeps its tokens here: make a key (`orion token keys`), sign new ones (`orion token create`), and let the database count that key (`orion db set-token-keys`)",
+                "this server does not manage the database's tokens: create a key (`orion token keys`), sign new tokens (`orion token create`), and make the database trust that key (`orion db set-token-keys`)",
             ),
-            Rotation::NoTokens => (reason::NOT_SUPPORTED, "its group asks nobody for a token"),
+            Rotation::NoTokens => (reason::NOT_SUPPORTED, "the group does not require tokens"),
             Rotation::OldFormat => (
                 reason::FORMAT_PENDING,
-                "its group still writes a format without keys of single databases; it begins when that is raised",
+                "the group's format level does not support per-database keys; the rotation starts when the level is raised",
             ),
             Rotation::NameTaken(name) => {
                 taken = format!(
-                    "the Secret {name} belongs to somebody else, and a key is to be in it; delete it"
+                    "the Secret {name} is needed for the database's key but has another owner; delete it"
                 );
                 (reason::NAME_TAKEN, taken.as_str())
             }
             Rotation::UnderWay(what) => (reason::ROTATING_KEYS, what.as_str()),
             Rotation::Done => (
                 reason::AS_WISHED,
-                "a key of its own signs its tokens; those of before are refused",
+                "the database's own key signs its tokens; older tokens are rejected",
             ),
         };
         self.set_condition(

@@ -63,7 +63,9 @@ pub(crate) fn as_one_transaction(script: &str) -> Result<String, &'static str> {
         match body.pop().map(first_word).as_deref() {
             Some("COMMIT" | "END") => {}
             Some("ROLLBACK") => {
-                return Err("it ends in ROLLBACK: whoever dumped it found an error in the database");
+                return Err(
+                    "it ends in ROLLBACK, which means that the dump tool found an error in the database",
+                );
             }
             _ => return Err("it begins a transaction that its last statement does not commit"),
         }
@@ -71,7 +73,9 @@ pub(crate) fn as_one_transaction(script: &str) -> Result<String, &'static str> {
     let (mut needed, mut translator) = (Vec::new(), DumpTranslator::default());
     for sql in inside.into_iter().chain(body) {
         if is_pragma(sql, "FOREIGN_KEYS") {
-            return Err("PRAGMA foreign_keys does nothing within a transaction; put it before all else");
+            return Err(
+                "PRAGMA foreign_keys has no effect within a transaction; put it before all other statements",
+            );
         }
         let ends = match first_word(sql).as_str() {
             "BEGIN" | "COMMIT" | "END" => true,
@@ -80,7 +84,7 @@ pub(crate) fn as_one_transaction(script: &str) -> Result<String, &'static str> {
         };
         if ends {
             return Err(
-                "it has more than one transaction; leave BEGIN and COMMIT out, or put one pair around all of it",
+                "it has more than one transaction; remove BEGIN and COMMIT, or put one pair around the whole script",
             );
         }
         needed.extend(translator.translate(sql.to_owned())?);

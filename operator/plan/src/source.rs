@@ -50,11 +50,11 @@ impl Planner<'_> {
         }
         let message = match &source.sql_dump {
             _ if self.observed.database.spec.adopt.is_some() => {
-                "a database that is adopted has its data already; leave source out"
+                "an adopted database already has its data; remove spec.source"
             }
-            None => "this version carries out neither branchOf nor restore; leave source out",
+            None => "this version supports neither branchOf nor restore; remove spec.source",
             Some(_) if self.observed.source == SourceSeen::Unreadable => {
-                "without a cluster there are no Secrets and no ConfigMaps: name the script's url, or leave source out and run it yourself (orion cli)"
+                "Secrets and ConfigMaps require Kubernetes: set sqlDump.url, or remove spec.source and run the script yourself (orion cli)"
             }
             Some(_) => return true,
         };
@@ -79,7 +79,7 @@ impl Planner<'_> {
         let (phase, message) = match (&self.observed.source, failure) {
             (SourceSeen::Refused(why), _) => (Phase::Failed, why.as_str()),
             (_, Some(why)) if has_failed => (Phase::Failed, why),
-            _ => (Phase::Importing, "the script is to run"),
+            _ => (Phase::Importing, "the script has not run yet"),
         };
         self.stop(
             phase,

@@ -49,20 +49,23 @@ impl Planner<'_> {
                 failing.reason,
                 failing.message.clone(),
             ),
-            (None, Phase::Ready | Phase::Moving) if actual.is_some() => {
-                Finding::new(condition::READY, Status::True, reason::AS_WISHED, "it serves")
-            }
+            (None, Phase::Ready | Phase::Moving) if actual.is_some() => Finding::new(
+                condition::READY,
+                Status::True,
+                reason::AS_WISHED,
+                "the database is ready",
+            ),
             (None, Phase::Deleting) => Finding::new(
                 condition::READY,
                 Status::False,
                 reason::DELETING,
-                "it is being deleted",
+                "the database is being deleted",
             ),
             (None, _) => Finding::new(
                 condition::READY,
                 Status::False,
                 reason::GROUP_NOT_READY,
-                "it is being made",
+                "the database is being created",
             ),
         };
         let message = (ready.status != Status::True).then(|| shortened(&ready.message, 256));

@@ -95,7 +95,7 @@ impl<'a> Planner<'a> {
         }
         let Seen::Known(found) = &observed.actual else {
             let why = observed.refused.as_deref();
-            let message = why.unwrap_or("the group could not be asked for the database");
+            let message = why.unwrap_or("the group could not be queried for the database");
             self.stop(
                 Phase::Unavailable,
                 condition::NAME_ACCEPTED,
@@ -151,11 +151,11 @@ impl<'a> Planner<'a> {
                 condition::NAME_ACCEPTED,
                 true,
                 reason::AS_WISHED,
-                "the name is its own",
+                "the name belongs to this Database",
             ),
             Some(other) => {
                 let message = format!(
-                    "it has the database {} already, not {other}; correct spec.adopt, or remove it",
+                    "this object already manages the database {}, not {other}; correct or remove spec.adopt",
                     actual.id
                 );
                 self.stop(
@@ -175,7 +175,7 @@ impl<'a> Planner<'a> {
                 Phase::Degraded,
                 condition::STORED,
                 reason::CORRUPT,
-                "its objects are damaged or gone, so it takes no writes; the leader's log says which",
+                "the database's objects in the object store are damaged or missing, so it rejects writes; the leader's log names them",
             ),
             _ => self.phase = Phase::Degraded,
         }
@@ -207,7 +207,7 @@ impl<'a> Planner<'a> {
         };
         if let Some(name) = shared_secret(&self.observed.database) {
             let message = format!(
-                "the Secret {name} would hold two things; spec.connection and each of spec.tokens need a secretName of their own"
+                "the Secret {name} is named twice; spec.connection and each entry of spec.tokens need their own secretName"
             );
             self.stop(Phase::Degraded, condition::SECRET_READY, reason::REFUSED, message);
             return;
@@ -217,9 +217,8 @@ impl<'a> Planner<'a> {
             false => condition::SECRET_READY,
         };
         if let Some(name) = objects.foreign.first() {
-            let message = format!(
-                "{name} belongs to somebody else; delete it or choose another name in spec.connection"
-            );
+            let message =
+                format!("{name} has another owner; delete it or choose another name in spec.connection");
             self.stop(Phase::Degraded, at_fault, reason::NAME_TAKEN, message);
             return;
         }
@@ -227,7 +226,7 @@ impl<'a> Planner<'a> {
             self.actions.push(DatabaseAction::ApplyObjects);
         }
         if let Some(why) = &objects.refused {
-            let message = format!("the API server refuses a part of it: {why}");
+            let message = format!("the API server refuses a Secret or Service of the database: {why}");
             self.stop(Phase::Degraded, at_fault, reason::REFUSED, message);
             return;
         }
@@ -243,8 +242,11 @@ impl<'a> Planner<'a> {
         if !objects.are_right && (!had_tokens || objects.is_secret_missing || objects.are_keys_lost) {
             let (reason, message) = match objects.must_wait {
                 // It has keys of its own, which were lost or which it was adopted without: others are made first.
-                true => (reason::ROTATING_KEYS, "other keys for its tokens are being made"),
-                false => (reason::SECRET_PENDING, "its Secret is being made"),
+                true => (
+                    reason::ROTATING_KEYS,
+                    "a new signing key for the database's tokens is being created",
+                ),
+                false => (reason::SECRET_PENDING, "the Secret is being created"),
             };
             let phase = if had_tokens {
                 Phase::Degraded
@@ -258,13 +260,13 @@ impl<'a> Planner<'a> {
             condition::SECRET_READY,
             true,
             reason::AS_WISHED,
-            "the Secret is there",
+            "the Secret is up to date",
         );
         self.set_condition(
             condition::SERVICE_READY,
             true,
             reason::AS_WISHED,
-            "the Service is as spec.connection says",
+            "the Service matches spec.connection",
         );
     }
 
@@ -283,7 +285,7 @@ impl<'a> Planner<'a> {
             .is_some();
         let objects = self.observed.objects.as_ref();
         if !has_secret && objects.is_some_and(|objects| !objects.are_right) {
-            let message = "its Secret is made when the move has ended";
+            let message = "the Secret will be created when the move has ended";
             self.stop(
                 Phase::Moving,
                 condition::SECRET_READY,
@@ -316,13 +318,13 @@ impl<'a> Planner<'a> {
         let adopt = self.observed.database.spec.adopt.as_deref();
         let anothers = (
             reason::NAME_TAKEN,
-            format!("another object has the database {name}"),
+            format!("another Database object manages the database {name}"),
         );
         let (reason, message) = match (self.known_id(), adopt) {
             (Some(own), _) if own == id => anothers,
             (Some(_), _) => (
                 reason::NAME_TAKEN,
-                format!("the name {name} is another database's now, with the id {id}"),
+                format!("the name {name} now belongs to another database, with the id {id}"),
             ),
             (None, None) if self.observed.refused.is_none() => return self.create(),
             (None, _) if !may_adopt(&self.observed.database, id) => (
@@ -343,7 +345,7 @@ impl<'a> Planner<'a> {
             ),
             (None, None) => (
                 reason::NAME_TAKEN,
-                format!("there is a database {name}; to have it, set spec.adopt to {id} or {EXISTING}"),
+                format!("database {name} already exists; to adopt it, set spec.adopt to {id} or {EXISTING}"),
             ),
         };
         self.stop(Phase::Failed, condition::NAME_ACCEPTED, reason, message);
@@ -353,12 +355,12 @@ impl<'a> Planner<'a> {
         let database = &self.observed.database;
         if let Some(id) = self.known_id() {
             // INVARIANT: what was there and is gone is not made anew: an empty database under an old name hides a loss.
-            let message = format!("the database {id} is not in the group any more; it was dropped there");
+            let message = format!("the database {id} no longer exists in the group; it was dropped there");
             self.stop(Phase::Failed, condition::NAME_ACCEPTED, reason::REFUSED, message);
             return;
         }
         if let Some(id) = database.spec.adopt.as_ref().filter(|id| *id != EXISTING) {
-            let message = format!("no database of this name with the id {id} is in the group");
+            let message = format!("the group has no database with this name and the id {id}");
             self.stop(
                 Phase::Failed,
                 condition::NAME_ACCEPTED,
@@ -369,7 +371,7 @@ impl<'a> Planner<'a> {
         }
         let name = name_in_group(database);
         let Ok(name) = name.parse::<DatabaseName>() else {
-            let message = format!("{name} is no name of a database");
+            let message = format!("{name} is not a valid database name");
             self.stop(Phase::Failed, condition::NAME_ACCEPTED, reason::REFUSED, message);
             return;
         };
@@ -413,8 +415,9 @@ impl<'a> Planner<'a> {
         match &observed.actual {
             Seen::Unknown => {
                 let why = observed.refused.as_deref();
-                let message =
-                    why.unwrap_or("the group could not be asked; the database is dropped when it answers");
+                let message = why.unwrap_or(
+                    "the group could not be queried; the database will be dropped when the group answers",
+                );
                 self.stop(
                     Phase::Deleting,
                     condition::GROUP_ACCEPTED,
@@ -447,7 +450,7 @@ impl<'a> Planner<'a> {
                 self.actions.push(action);
                 if let Some(why) = &observed.refused {
                     let message = format!(
-                        "it is dropped when the group takes spec.tombstoneRetention, which it refuses: {why}"
+                        "the database cannot be dropped until the group accepts spec.tombstoneRetention, which it refuses: {why}"
                     );
                     self.stop(
                         Phase::Deleting,

@@ -20,11 +20,11 @@ impl Planner<'_> {
         let names: Vec<&str> = requested.map(|(_, name)| name).collect();
         let message = match (&observed.refused, &observed.actual) {
             (Some(why), Seen::Known(Some(actual))) if self.is_ours(actual) => {
-                format!("the group does not take a change; the database serves as before: {why}")
+                format!("the group refused a change; the database serves with its previous settings: {why}")
             }
             _ if names.is_empty() => return,
             _ => format!(
-                "this version does not carry out {}; the database serves without it",
+                "this version does not support {}; the database serves without it",
                 names.join(", ")
             ),
         };

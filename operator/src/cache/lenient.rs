@@ -64,7 +64,7 @@ impl<'de, K: Resource<DynamicType = ()> + DeserializeOwned> Deserialize<'de> for
             uid,
             resource_version,
         } = metadata;
-        tracing::warn!(%error, kind = %K::kind(&()), namespace, name, "an object cannot be read, and is left out");
+        tracing::warn!(%error, kind = %K::kind(&()), namespace, name, "ignoring an object that cannot be parsed");
         Ok(Lenient(Err(Box::new(ObjectMeta {
             name,
             namespace,

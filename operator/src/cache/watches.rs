@@ -196,7 +196,7 @@ impl Watches {
                         Event::InitDone
                     }
                     Err(error) => {
-                        tracing::warn!(%error, kind = %K::kind(&()), "a watch failed; it begins anew");
+                        tracing::warn!(%error, kind = %K::kind(&()), "a watch failed; restarting it");
                         continue;
                     }
                 };

@@ -326,7 +326,7 @@ impl Worker<'_> {
             }
         };
         if tokio::time::timeout(END_TIME_MAX, end).await.is_err() {
-            tracing::warn!(kind = ?self.kind, "looks did not end in time and were given up");
+            tracing::warn!(kind = ?self.kind, "aborted reconciles that did not finish in time");
         }
     }
 
@@ -344,7 +344,7 @@ impl Worker<'_> {
             Ok(Some(again)) => Outcome::Again(again),
             Ok(None) => Outcome::Gone,
             Err(error) => {
-                tracing::warn!(%error, kind = ?self.kind, object = %key, "not carried out; it is tried again");
+                tracing::warn!(%error, kind = ?self.kind, object = %key, "reconcile failed; retrying");
                 Outcome::Failed
             }
         };

@@ -52,7 +52,12 @@ impl Reconciler<'_> {
                     let Some(why) = error.refusal() else {
                         return Err(error);
                     };
-                    tracing::warn!(group = self.group.name_any(), ?action, why, "refused");
+                    tracing::warn!(
+                        group = self.group.name_any(),
+                        ?action,
+                        why,
+                        "an action was refused"
+                    );
                     let action = action.clone();
                     refusals.push(Refusal { action, why });
                 }
@@ -65,7 +70,7 @@ impl Reconciler<'_> {
     }
 
     async fn carry_out(&self, action: &Action) -> Result<Outcome, Error> {
-        tracing::info!(group = self.group.name_any(), ?action, "carrying out");
+        tracing::info!(group = self.group.name_any(), ?action, "applying an action");
         self.shared.metrics.acts(metrics::Kind::Group, action.name());
         match action {
             Action::CreateMember {
@@ -250,7 +255,7 @@ impl Reconciler<'_> {
             {
                 // The same words each time: a status that changes is looked at again at once.
                 Ok(Outcome::Refused(match error.kind() {
-                    Kind::Unavailable => "the object store does not answer them, or does not let them delete; their log says more".into(),
+                    Kind::Unavailable => "the object store does not answer the nodes or denies them deletion; see the nodes' logs".into(),
                     _ => error.to_string(),
                 }))
             }

@@ -199,7 +199,7 @@ impl Peers {
     ) -> Result<Files, Error> {
         let authority = self
             .authority
-            .ok_or_else(|| Error::Keys("there is no authority yet".into()))?;
+            .ok_or_else(|| Error::Keys("the group has no CA yet".into()))?;
         let [roots, certificate, key] = ["ca.crt", "tls.crt", "tls.key"].map(|name| {
             let there = before.and_then(|data| text(data, name));
             there.unwrap_or_default().to_owned()

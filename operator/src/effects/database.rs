@@ -188,9 +188,7 @@ impl<'a> Reconciler<'a> {
         let (mut key, mut transport, mut node, mut refused) = (None, Transport::Unknown, None, None);
         if let Some(group) = group.as_deref().filter(|_| is_let_in) {
             match secrets::key_of(shared, group).await {
-                Err(Error::Keys(why)) => {
-                    refused = Some(format!("the group's Secret of keys is damaged: {why}"))
-                }
+                Err(Error::Keys(why)) => refused = Some(format!("the group's key Secret is damaged: {why}")),
                 found => {
                     key = found?;
                     transport = secrets::transport(shared, group).await?;
@@ -243,7 +241,7 @@ impl<'a> Reconciler<'a> {
             Err(Error::Keys(why)) => {
                 // Without its keys nothing may be written: no token would be one that counts.
                 reconciler.observed.actual = Seen::Unknown;
-                reconciler.observed.refused = Some(format!("its Secret of keys is damaged: {why}"));
+                reconciler.observed.refused = Some(format!("the database's key Secret is damaged: {why}"));
                 None
             }
             keys => keys?,
@@ -469,7 +467,7 @@ impl<'a> Reconciler<'a> {
         let answer_code = error.code().map_or("nothing", |code| code.as_str());
         self.observed.actual = Seen::Unknown;
         self.observed.refused = Some(format!(
-            "the group answered {answer_code}; it is asked again. It needs a leader and its object store: see the group's conditions"
+            "the group answered {answer_code}; retrying. The group needs a leader and its object store: see the group's conditions"
         ));
     }
 
@@ -497,7 +495,7 @@ impl<'a> Reconciler<'a> {
             && refused.is_none()
             && let Err(error) = self.remove_unwanted().await
         {
-            let title = "what the spec does not name any more";
+            let title = "objects that the spec no longer names";
             refused = Some(format!("to delete {title}: {}", error.into_reason(title)?));
         }
         let are_right = foreign.is_empty() && refused.is_none();
@@ -603,7 +601,7 @@ pub(super) async fn found(node: &Client, name: &str) -> Seen<Option<DatabaseInfo
         Ok(actual) => Seen::Known(Some(actual)),
         Err(error) if error.kind() == Kind::NotFound => Seen::Known(None),
         Err(error) => {
-            tracing::info!(%error, %name, "a database could not be asked for");
+            tracing::info!(%error, %name, "failed to query a database");
             Seen::Unknown
         }
     }

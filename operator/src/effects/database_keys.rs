@@ -147,12 +147,12 @@ impl Reconciler<'_> {
                 Some(name) => Rotation::NameTaken(name.clone()),
                 None => match keys.seen.rotation(&keys.times) {
                     Rotation::Done if !self.are_trusted(&keys.ring) => {
-                        Rotation::UnderWay("its group has yet to give up the key of before".to_owned())
+                        Rotation::UnderWay("the group still trusts the previous key".to_owned())
                     }
                     rotation => rotation,
                 },
             },
-            (_, None) => Rotation::UnderWay("its group has no key yet".to_owned()),
+            (_, None) => Rotation::UnderWay("the group has no signing key yet".to_owned()),
         }
     }
 
@@ -233,7 +233,7 @@ impl Reconciler<'_> {
             writer.create(&empty).await?;
             return Ok(Some(AGAIN));
         };
-        tracing::info!(database = self.database.name_any(), ?step, "keys of tokens");
+        tracing::info!(database = self.database.name_any(), ?step, "rotating token keys");
         self.shared.metrics.acts(Kind::Database, step.name());
         keys.ring.take(step, rotation_request(self.database), now)?;
         let wanted = database_keys_secret(self.database, &keys.ring.to_data());

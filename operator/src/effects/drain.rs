@@ -152,7 +152,7 @@ impl Reconciler<'_> {
             self.shared.metrics.acts(Kind::Group, "ChangePlacement");
             self.shared.writes.next()?;
             if let Err(error) = leader.change_placement(&name, change).await {
-                tracing::warn!(%error, group = %name, "the group did not take its placement settings");
+                tracing::warn!(%error, group = %name, "the group did not accept its placement settings");
                 return Ok(Some(AGAIN_WAITING));
             }
         }
@@ -183,7 +183,7 @@ impl Reconciler<'_> {
         Departure { actual, target }: &Departure,
     ) -> Result<Result<(), Obstacle>, Error> {
         let Ok(target_name) = target.name.parse() else {
-            let message = format!("{} is not a name of a group", target.name);
+            let message = format!("{} is not a valid group name", target.name);
             return Ok(Err(Obstacle::lasting(reason::GROUP_MISSING, message)));
         };
         let Seen::Known(records) = operations(source, &actual.name).await else {

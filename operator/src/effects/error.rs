@@ -4,22 +4,22 @@
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// The API server refused or did not answer.
-    #[error("the API server: {0}")]
+    #[error("API server request failed: {0}")]
     Kube(#[from] kube::Error),
     /// A node refused or did not answer.
-    #[error("a node: {0}")]
+    #[error("node request failed: {0}")]
     Node(#[from] orion_api::client::Error),
     /// An object is not JSON as it must be.
-    #[error("an object cannot be read or written: {0}")]
+    #[error("cannot serialize or parse an object: {0}")]
     Json(#[from] serde_json::Error),
     /// No key or certificate could be made or read.
-    #[error("keys and certificates: {0}")]
+    #[error("key or certificate error: {0}")]
     Keys(String),
     /// A plan was made that must not be: a fault of ours, nothing of it is done.
-    #[error("the plan is not carried out: {0}")]
+    #[error("the plan failed its safety check and was not applied: {0}")]
     Plan(String),
     /// It does not lead any more, or a test ended it.
-    #[error("it was stopped: nothing more is written")]
+    #[error("the operator was stopped and makes no more writes")]
     Stopped,
 }
 
@@ -52,8 +52,8 @@ impl Error {
         match self.refusal() {
             Some(why) => Ok(why),
             None if self.may_last() => {
-                tracing::warn!(error = %self, object, "not written; it is tried again");
-                Ok("it fails, as where an admission webhook is away; the operator's log says why".to_owned())
+                tracing::warn!(error = %self, object, "failed to write an object; retrying");
+                Ok("the request fails, possibly because an admission webhook is unavailable; see the operator's log".to_owned())
             }
             None => Err(self),
         }
@@ -62,7 +62,7 @@ impl Error {
     /// Why a Secret of ours cannot be used or made, for people.
     pub(super) fn of_secrets(&self) -> Option<String> {
         match self {
-            Error::Keys(why) => Some(format!("a Secret of the group's own is damaged: {why}")),
+            Error::Keys(why) => Some(format!("one of the group's own Secrets is damaged: {why}")),
             _ => self.refusal(),
         }
     }

@@ -503,6 +503,6 @@ fn shown(actual: &DatabaseInfo) -> String {
 /// What the kinds can say and this version cannot do. Better no group than one that lacks what was asked for; one that is there goes on,
 /// and its status says it.
 fn unsupported(group: &ReplicationGroup) -> Option<String> {
-    let message = "failover.automatic is not carried out by this version; take it out of the spec";
+    let message = "this version does not support failover.automatic; remove it from the spec";
     group.spec.failover.automatic.then(|| message.to_owned())
 }

@@ -270,7 +270,7 @@ fn time(data: &BTreeMap<String, Vec<u8>>, name: &str) -> Result<Option<i64>, Err
     let parse = |text: String| {
         let time: Result<Timestamp, _> = text.trim().parse();
         time.map(Timestamp::as_second)
-            .map_err(|_| Error::Keys(format!("{name} is no time as in 2026-01-31T00:00:00Z")))
+            .map_err(|_| Error::Keys(format!("{name} is not a timestamp such as 2026-01-31T00:00:00Z")))
     };
     text(data, name)?.map(parse).transpose()
 }

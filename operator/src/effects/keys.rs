@@ -22,13 +22,13 @@ impl Key {
     pub(crate) fn generate() -> Result<Key, Error> {
         let random = aws_lc_rs::rand::SystemRandom::new();
         let document = Ed25519KeyPair::generate_pkcs8v1(&random)
-            .map_err(|_| Error::Keys("the system gave no randomness".into()))?;
+            .map_err(|_| Error::Keys("the system's random number generator failed".into()))?;
         Key::of(document.as_ref())
     }
 
     fn of(pkcs8: &[u8]) -> Result<Key, Error> {
         let pair = Ed25519KeyPair::from_pkcs8_maybe_unchecked(pkcs8)
-            .map_err(|_| Error::Keys("it is no Ed25519 key in PKCS #8".into()))?;
+            .map_err(|_| Error::Keys("the key is not an Ed25519 key in PKCS #8 format".into()))?;
         Ok(Key {
             pair: Arc::new(pair),
             pkcs8: pkcs8.to_vec(),

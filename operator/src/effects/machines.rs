@@ -65,7 +65,7 @@ async fn has_lost_its_machine(shared: &Shared, volume: &str) -> bool {
     match Api::<Node>::all(shared.client.clone()).list(&of_host).await {
         Ok(nodes) => nodes.iter().all(|node| MachineSeen::of(node).is_out_of_service),
         Err(error) => {
-            tracing::warn!(%error, host, "Nodes could not be asked for");
+            tracing::warn!(%error, host, "failed to list Nodes");
             false
         }
     }
@@ -75,7 +75,8 @@ async fn host_of(shared: &Shared, volume: &str) -> Option<String> {
     let found = Api::<PersistentVolume>::all(shared.client.clone())
         .get_opt(volume)
         .await;
-    let found = found.inspect_err(|error| tracing::warn!(%error, volume, "a volume could not be asked for"));
+    let found =
+        found.inspect_err(|error| tracing::warn!(%error, volume, "failed to read a PersistentVolume"));
     only_host(&found.ok()??).map(str::to_owned)
 }
 
@@ -105,7 +106,7 @@ async fn is_gone(shared: &Shared, machine: &str) -> bool {
         Ok(Some(node)) => MachineSeen::of(&node).is_out_of_service,
         Ok(None) => true,
         Err(error) => {
-            tracing::warn!(%error, machine, "a Node could not be asked for");
+            tracing::warn!(%error, machine, "failed to read a Node");
             false
         }
     }

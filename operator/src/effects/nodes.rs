@@ -237,7 +237,7 @@ pub(crate) fn wire_role(role: Role) -> WireRole {
 pub(super) fn settled<T>(answer: Result<T, orion_api::client::Error>) -> Result<Outcome, Error> {
     match answer {
         Err(error) if matches!(error.kind(), Kind::Conflict | Kind::NotLeader | Kind::Retry) => {
-            tracing::info!(%error, "a change of members is not possible now");
+            tracing::info!(%error, "a membership change is not possible now");
             Ok(Outcome::Nothing)
         }
         other => Ok(other.map(|_| Outcome::Done)?),

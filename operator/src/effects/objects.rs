@@ -218,7 +218,7 @@ impl<'a> Objects<'a> {
             Err(error) if error.is_not_found() => {}
             // A role without rights on an optional kind must not hold up the group.
             Err(error) if error.refusal().is_some() => {
-                tracing::warn!(object = title(object), %error, "if it exists, it is left in place");
+                tracing::warn!(object = title(object), %error, "not allowed to delete an optional object; leaving it in place if it exists");
             }
             Err(error) => return Err(error),
         }

@@ -192,7 +192,7 @@ impl<'a> Pass<'a> {
         let Some(source) = self.shared.caches.groups.get(&key_of_group(group)) else {
             return Ok(Err(Obstacle::passing(
                 reason::GROUP_MISSING,
-                format!("there is no group {}", group.name),
+                format!("group {} does not exist", group.name),
             )));
         };
         if !admits_namespace(self.shared, &source, &namespace).await? {
@@ -308,7 +308,7 @@ impl<'a> Pass<'a> {
 fn address_of(shared: &Shared, key: &ObjectKey) -> Result<Address, Obstacle> {
     let not_found = |message| Obstacle::passing(reason::DATABASE_MISSING, message);
     let database = shared.caches.databases.get(key);
-    let database = database.ok_or_else(|| not_found(format!("there is no Database {}", key.name)))?;
+    let database = database.ok_or_else(|| not_found(format!("Database {} does not exist", key.name)))?;
     if database.metadata.deletion_timestamp.is_some() {
         return Err(not_found(format!("the Database {} is being deleted", key.name)));
     }

@@ -98,9 +98,15 @@ fn of_end(ended: &ContainerStateTerminated) -> PodProblem {
     let words = ended.message.as_deref().unwrap_or_default().lines();
     let last = words.map(str::trim).rfind(|line| !line.is_empty());
     let message = match (last, ended.reason.as_deref()) {
-        (Some(words), Some("Error") | None) => format!("it ended with {}: {words}", ended.exit_code),
+        (Some(words), Some("Error") | None) => {
+            format!("the container exited with code {}: {words}", ended.exit_code)
+        }
         (Some(words), Some(reason)) => format!("{reason}: {words}"),
-        (None, reason) => format!("{}: it ended with {}", reason.unwrap_or("Error"), ended.exit_code),
+        (None, reason) => format!(
+            "{}: the container exited with code {}",
+            reason.unwrap_or("Error"),
+            ended.exit_code
+        ),
     };
     PodProblem { kind, message }
 }
@@ -162,7 +168,7 @@ mod tests {
             (1, K::Crash),
             (137, K::Crash),
         ] {
-            let words = format!("it ended with {code}: orion: object x: access denied");
+            let words = format!("the container exited with code {code}: orion: object x: access denied");
             assert_eq!(
                 seen(container(backs_off(), ended(code, at))),
                 Some((kind, words.clone()))

@@ -62,7 +62,7 @@ pub(super) async fn certificates(
         let Some(step) = plan_certificates(&found.seen(all_ready), lifetimes, now) else {
             break;
         };
-        tracing::info!(group = group.name_any(), ?step, "certificates of peers");
+        tracing::info!(group = group.name_any(), ?step, "updating peer certificates");
         shared.metrics.acts(Kind::Group, step.name());
         let (wanted, there) = match step {
             Step::Authority => (

@@ -142,7 +142,7 @@ impl Reconciler<'_> {
         if let Some(step) = plan_keys(&seen, &times(self.group), now)
             && let Some((mut ring, version)) = self.ring.take()
         {
-            tracing::info!(group = self.group.name_any(), ?step, "keys of tokens");
+            tracing::info!(group = self.group.name_any(), ?step, "rotating token keys");
             shared.metrics.acts(Kind::Group, step.name());
             ring.take(step, rotation_request(self.group), now)?;
             let wanted = keys_secret(&self.context(), &ring.to_data());

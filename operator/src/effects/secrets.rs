@@ -296,7 +296,10 @@ pub(super) async fn certificates(shared: &Shared, group: &ReplicationGroup) -> C
     };
     let ends = ["ca.crt", "tls.crt"].map(|name| match validity::expires(&seen.data[name]) {
         Some(end) => Ok(end),
-        None => Err(format!("{name} of the Secret {} is no certificate", key.name)),
+        None => Err(format!(
+            "{name} of the Secret {} is not a valid certificate",
+            key.name
+        )),
     });
     match ends {
         [Ok(authority), Ok(certificate)] => Certificates::Until(authority.min(certificate)),

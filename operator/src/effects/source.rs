@@ -96,7 +96,9 @@ async fn run(
     let load = found.and_then(|bytes| Load::new(database, script, &what, bytes));
     let named = node.get_database(&actual.name).await?;
     if named.id != actual.id {
-        return Ok(SourceSeen::Refused("another database has its name".into()));
+        return Ok(SourceSeen::Refused(
+            "the name now belongs to another database".into(),
+        ));
     }
     let before = named.version;
     let load = match load {
@@ -138,7 +140,7 @@ async fn read(
     {
         return Ok((
             "the script".to_owned(),
-            Err(format!("{:?} is no name of an object", at.name)),
+            Err(format!("{:?} is not a valid object name", at.name)),
         ));
     }
     Ok(if let Some(url) = &script.url {
@@ -180,14 +182,14 @@ fn is_name(name: &str) -> bool {
 }
 
 fn value(kind: &str, at: &KeyRef, found: Option<Option<Vec<u8>>>) -> Result<Vec<u8>, String> {
-    let object = found.ok_or_else(|| format!("there is no {kind} {}", at.name))?;
+    let object = found.ok_or_else(|| format!("{kind} {} does not exist", at.name))?;
     object.ok_or_else(|| format!("the {kind} {} has no key {}", at.name, at.key))
 }
 
 fn not_read(why: DownloadError) -> String {
     match why {
         DownloadError::NotAllowed => {
-            "the operator reads no scripts from there; its --source-urls (sourceUrls of the chart) say from where it does"
+            "the operator may not read scripts from this URL; allow it with --source-urls (sourceUrls in the chart)"
                 .into()
         }
         why => format!("sqlDump.url: {why}"),

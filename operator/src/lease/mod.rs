@@ -58,7 +58,7 @@ pub struct Election {
 
 /// The Lease could not be renewed in time, or another one has it.
 #[derive(Debug, thiserror::Error)]
-#[error("the Lease is lost: nothing may be done any more")]
+#[error("lost the Lease; this replica must stop")]
 pub struct Lost;
 
 /// A Lease that is held.
@@ -78,13 +78,13 @@ impl Election {
             match attempt {
                 Ok(Ok(Some(lease))) => {
                     self.gate.open_until(begun + self.times.renewal);
-                    tracing::info!(identity = self.identity, "the Lease is held");
+                    tracing::info!(identity = self.identity, "acquired the Lease");
                     let election = self;
                     return Some(Held { election, lease });
                 }
                 Ok(Ok(None)) => {}
-                Ok(Err(error)) => tracing::warn!(%error, "the Lease could not be asked for"),
-                Err(_) => tracing::warn!("the Lease could not be asked for: no answer"),
+                Ok(Err(error)) => tracing::warn!(%error, "failed to read or acquire the Lease"),
+                Err(_) => tracing::warn!("failed to read or acquire the Lease: timed out"),
             }
             tokio::select! {
                 () = stop.cancelled() => return None,
@@ -142,9 +142,9 @@ impl Held {
                     self.election.gate.open_until(begun + renewal);
                 }
                 Ok(Ok(Renewal::Raced)) => {}
-                Ok(Ok(Renewal::Taken)) => return self.lose("another one has it"),
+                Ok(Ok(Renewal::Taken)) => return self.lose("another replica holds it"),
                 Ok(Err(error)) => tracing::warn!(%error, "the Lease could not be renewed"),
-                Err(_) => tracing::warn!("the Lease could not be renewed: no answer"),
+                Err(_) => tracing::warn!("the Lease could not be renewed: timed out"),
             }
             if !self.election.gate.is_open() {
                 let since = renewed.elapsed();
@@ -156,7 +156,7 @@ impl Held {
 
     fn lose(&self, why: &'static str) -> Lost {
         self.election.gate.close();
-        tracing::error!(why, "the Lease is lost");
+        tracing::error!(why, "lost the Lease");
         Lost
     }
 
@@ -183,9 +183,9 @@ impl Held {
     pub async fn release(self) {
         self.election.gate.close();
         match timeout(self.election.times.retry, self.give_up()).await {
-            Ok(Ok(())) => tracing::info!("the Lease is released"),
-            Ok(Err(error)) => tracing::warn!(%error, "the Lease is not released; it ends by itself"),
-            Err(_) => tracing::warn!("the Lease is not released, no answer; it ends by itself"),
+            Ok(Ok(())) => tracing::info!("released the Lease"),
+            Ok(Err(error)) => tracing::warn!(%error, "failed to release the Lease; it will expire"),
+            Err(_) => tracing::warn!("timed out releasing the Lease; it will expire"),
         }
     }
 

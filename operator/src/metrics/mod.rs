@@ -147,19 +147,23 @@ impl Metrics {
         let mut registry = Registry::with_prefix("orion_operator");
         registry.register(
             "reconciles",
-            "Looks at objects that ended",
+            "Completed reconciles, by kind and result",
             self.reconciles.clone(),
         );
         let seconds = &self.reconcile_seconds;
-        registry.register("reconcile_seconds", "How long looks took", seconds.clone());
-        let help = "How long objects waited after their time had come";
+        registry.register("reconcile_seconds", "Duration of reconciles", seconds.clone());
+        let help = "Time that objects waited in the queue after they became due";
         registry.register("queue_seconds", help, self.queue_seconds.clone());
-        registry.register("actions", "Actions that were begun", self.actions.clone());
-        let help = "Requests to the API server, by status; 0 where there was no answer";
+        registry.register("actions", "Actions that were started", self.actions.clone());
+        let help = "Requests to the API server, by status code; code 0 means no response";
         registry.register("api_requests", help, self.requests.clone());
-        let help = "Writes to the API server that wait for their turn";
+        let help = "Writes to the API server that are waiting for the rate limiter";
         registry.register("api_writes_waiting", help, self.writes_waiting.clone());
-        registry.register("leader", "1 on the replica that acts", self.leader.clone());
+        registry.register(
+            "leader",
+            "1 if this replica is the leader, otherwise 0",
+            self.leader.clone(),
+        );
         registry
     }
 }

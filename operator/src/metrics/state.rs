@@ -59,13 +59,13 @@ impl Collector for State {
             return Ok(());
         };
         let gauge = ConstGauge::new(0i64);
-        let help = "Objects by what their status says";
+        let help = "Objects by status phase";
         let mut objects = encoder.encode_descriptor("objects", help, None, gauge.metric_type())?;
         for ((kind, phase), count) in phases(caches) {
             let labels = [("kind", kind), ("phase", phase.as_str())];
             ConstGauge::new(count).encode(objects.encode_family(&labels)?)?;
         }
-        let help = "Objects whose time for a look has come";
+        let help = "Objects that are due for a reconcile";
         let mut depth = encoder.encode_descriptor("queue_depth", help, None, gauge.metric_type())?;
         for kind in [Kind::Group, Kind::Database, Kind::Move] {
             let count = i64::try_from(queues.depth(kind)).unwrap_or(i64::MAX);

@@ -90,7 +90,7 @@ pub fn plan_drain(group: &ReplicationGroup, seen: &DrainSeen) -> DrainPlan {
         return plan;
     }
     let Some(residents) = &seen.residents else {
-        let message = "no leader could be asked which databases remain";
+        let message = "no leader could be queried for the remaining databases";
         plan.finding = Some(Finding::new(
             condition::DRAINED,
             Status::Unknown,

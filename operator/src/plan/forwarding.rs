@@ -70,7 +70,7 @@ impl Forwarding {
             )),
             Forwarding::Unknown => Some((
                 reason::UNKNOWN,
-                "the leader has not yet said when the last database moved away".to_owned(),
+                "the leader has not yet reported when the last database moved away".to_owned(),
             )),
         }
     }

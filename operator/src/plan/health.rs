@@ -51,7 +51,7 @@ fn group_exists_in_store(report: &Report<'_>) -> Option<String> {
     let (node, pod) = (TroubleKind::GroupElsewhere, PodProblemKind::GroupElsewhere);
     let why = first_report(report, &[node], &[pod])?;
     Some(format!(
-        "{why}; if it lost its disks, bootstrap.policy: Recover brings it back"
+        "{why}; if that group lost its disks, set bootstrap.policy: Recover to restore it"
     ))
 }
 
@@ -83,11 +83,11 @@ fn recovery(report: &Report<'_>) -> Option<(&'static str, String)> {
         _ if !report.recovers => None,
         Some(why) => Some((
             reason::RECOVERY_FAILED,
-            format!("the recovery is tried again: {why}"),
+            format!("the recovery failed and is being retried: {why}"),
         )),
         None => Some((
             reason::RECOVERING,
-            "the group is recovered from its object store".into(),
+            "the group is being recovered from its object store".into(),
         )),
     }
 }
@@ -104,9 +104,13 @@ pub(super) fn bootstrapped(report: &Report<'_>, has_begun: bool) -> Finding {
         group_exists_in_store(report),
         report.observed.answers.is_empty(),
     ) {
-        (true, ..) => finding(Status::True, reason::AS_WISHED, "the group has begun".into()),
+        (true, ..) => finding(
+            Status::True,
+            reason::AS_WISHED,
+            "the group has bootstrapped".into(),
+        ),
         (false, Some(why), _) => finding(Status::False, reason::GROUP_EXISTS, why),
-        (false, None, false) => finding(Status::False, waits, "nobody leads yet".into()),
+        (false, None, false) => finding(Status::False, waits, "the group has no leader yet".into()),
         (false, None, true) => finding(Status::False, waits, "no node answers yet".into()),
     }
 }
@@ -121,12 +125,12 @@ pub(super) fn object_store(report: &Report<'_>) -> Finding {
         (None, Some(_), _) => finding(
             Status::True,
             reason::AS_WISHED,
-            "it answers, and refuses the credentials".into(),
+            "the object store is reachable but rejects the credentials".into(),
         ),
         (None, None, true) => finding(
             Status::True,
             reason::AS_WISHED,
-            "it answered all nodes that asked it last".into(),
+            "the object store answered the latest request of every node".into(),
         ),
         (None, None, false) => nobody(condition::OBJECT_STORE_REACHABLE),
     }
@@ -139,14 +143,14 @@ pub(super) fn credentials(report: &Report<'_>) -> Finding {
         (Credentials::Missing(name), _) => finding(
             Status::False,
             reason::SECRET_MISSING,
-            format!("there is no Secret {name}"),
+            format!("Secret {name} does not exist"),
         ),
         (Credentials::Invalid(why), _) => finding(Status::False, reason::SECRET_INVALID, why.clone()),
         (_, Some(why)) => finding(Status::False, reason::OBJECT_STORE_DENIED, why),
         (Credentials::Valid, None) => finding(
             Status::True,
             reason::AS_WISHED,
-            "all Secrets are there, and nothing refuses them".into(),
+            "all Secrets exist, and no credentials were rejected".into(),
         ),
         (Credentials::Unknown, None) => finding(
             Status::Unknown,
@@ -165,31 +169,31 @@ pub(super) fn certificates(report: &Report<'_>) -> Finding {
         Certificates::Unwanted => finding(
             Status::True,
             reason::AS_WISHED,
-            "tls.peers is Disabled: none are needed".into(),
+            "tls.peers is Disabled, so no certificates are needed".into(),
         ),
         Certificates::Missing(name) => finding(
             Status::False,
             reason::SECRET_MISSING,
             match report.observed.group.spec.tls.issuer {
-                Issuer::CertManager => format!("cert-manager has not made the Secret {name} yet"),
-                _ => format!("there is no Secret {name}"),
+                Issuer::CertManager => format!("cert-manager has not created the Secret {name} yet"),
+                _ => format!("Secret {name} does not exist"),
             },
         ),
         Certificates::Invalid(why) => finding(Status::False, reason::SECRET_INVALID, why.clone()),
         Certificates::Until(second) if now.is_some_and(|now| *second <= now.as_second()) => finding(
             Status::False,
             reason::CERTIFICATE_EXPIRED,
-            format!("the peers' certificates expired at {}", date(*second)),
+            format!("the peer certificates expired at {}", date(*second)),
         ),
         Certificates::Until(second) => finding(
             Status::True,
             reason::AS_WISHED,
-            format!("the peers' certificates are good until {}", date(*second)),
+            format!("the peer certificates are valid until {}", date(*second)),
         ),
         Certificates::Unknown => finding(
             Status::Unknown,
             reason::UNKNOWN,
-            "the peers' certificates could not be read".into(),
+            "the peer certificates could not be read".into(),
         ),
     }
 }
@@ -217,17 +221,13 @@ pub(super) fn placement(report: &Report<'_>) -> Finding {
     // Allowed, where antiAffinity is Preferred; but worth knowing.
     let shared = machines.iter().find(|(_, members)| **members > 1);
     match (machines.is_empty(), shared) {
-        (true, _) => finding(
-            Status::Unknown,
-            reason::UNKNOWN,
-            "no pod has a machine yet".into(),
-        ),
+        (true, _) => finding(Status::Unknown, reason::UNKNOWN, "no pod is scheduled yet".into()),
         (false, Some((machine, members))) => finding(
             Status::True,
             reason::AS_WISHED,
-            format!("all pods have a machine; {members} of them share {machine}"),
+            format!("all pods are scheduled; {members} of them share {machine}"),
         ),
-        (false, None) => finding(Status::True, reason::AS_WISHED, "all pods have a machine".into()),
+        (false, None) => finding(Status::True, reason::AS_WISHED, "all pods are scheduled".into()),
     }
 }
 
@@ -243,7 +243,7 @@ pub(super) fn disks(report: &Report<'_>) -> Finding {
         None => finding(
             Status::False,
             reason::AS_WISHED,
-            "all disks of nodes that answer have room".into(),
+            "all responding nodes have free disk space".into(),
         ),
     }
 }

@@ -19,7 +19,7 @@ pub fn lint(observed: &Observed, actions: &[Action]) -> Vec<String> {
         .iter()
         .filter(|action| matches!(action, Action::RestartPod { .. }));
     if restarts.count() > 1 {
-        objections.push("more than one pod is restarted".into());
+        objections.push("the plan restarts more than one pod".into());
     }
     let changes = actions.iter().filter(|action| {
         matches!(
@@ -28,7 +28,7 @@ pub fn lint(observed: &Observed, actions: &[Action]) -> Vec<String> {
         )
     });
     if changes.count() > 1 {
-        objections.push("more than one change of Raft's membership".into());
+        objections.push("the plan has more than one Raft membership change".into());
     }
     objections
 }
@@ -38,22 +38,24 @@ fn one(observed: &Observed, action: &Action) -> Option<String> {
         Action::CreateMember { member, .. } => create(observed, member),
         Action::RemoveNode { node } => {
             let known = observed.membership.known()?.members.get(node)?;
-            known.votes.then(|| format!("node {node} votes and is removed"))
+            known
+                .votes
+                .then(|| format!("the plan removes node {node}, which is still a voter"))
         }
         Action::ChangeRoles { roles } => {
             let membership = observed.membership.known();
             let Some(membership) = membership else {
-                return Some("roles change while nobody knows them".into());
+                return Some("the plan changes roles while the membership is unknown".into());
             };
             let next = voters_after(membership, roles.iter().map(|(node, role)| (*node, *role)));
             if next.is_empty() {
-                return Some("nobody would be left who votes".into());
+                return Some("the plan leaves no voter".into());
             }
             (!has_majority(observed, membership, &next, None))
                 .then(|| "the new voters would have no majority that is ready".into())
         }
         Action::DeleteMember { member } => gone_from_raft(observed, member, "its StatefulSet is deleted"),
-        Action::MarkClaim { member } => gone_from_raft(observed, member, "its disk is marked to go"),
+        Action::MarkClaim { member } => gone_from_raft(observed, member, "its disk is marked for deletion"),
         Action::DeleteClaim { member } => {
             gone_from_raft(observed, member, "its disk is deleted").or_else(|| unmarked(observed, member))
         }
@@ -61,7 +63,9 @@ fn one(observed: &Observed, action: &Action) -> Option<String> {
         Action::BindClaim { member } => keeps_data(observed).or_else(|| {
             let membership = observed.membership.known();
             let has_ended = membership.is_some_and(|membership| membership.has_ended);
-            (!has_ended).then(|| format!("{member}: its disk goes with a group that did not end"))
+            (!has_ended).then(|| {
+                format!("{member}: its disk would be deleted with a group whose data has not been deleted")
+            })
         }),
         Action::StartRecovery => recover(observed),
         Action::RestartPod { member, how, .. } => restart(observed, member, *how),
@@ -92,7 +96,8 @@ fn create(observed: &Observed, member: &MemberName) -> Option<String> {
 
 fn recover(observed: &Observed) -> Option<String> {
     let runs = observed.members.values().any(|seen| seen.pod.is_some());
-    (observed.group.has_begun() || runs).then(|| "a group that is there is recovered".into())
+    (observed.group.has_begun() || runs)
+        .then(|| "the plan recovers a group that has bootstrapped or has pods".into())
 }
 
 /// Why the group's data must stay.
@@ -105,22 +110,23 @@ fn keeps_data(observed: &Observed) -> Option<String> {
         .databases
         .known()
         .is_some_and(|databases| databases.total == 0);
-    (!is_asked || !is_empty).then(|| "the group's data goes, and nobody asked for that".into())
+    (!is_asked || !is_empty)
+        .then(|| "the plan deletes the group's data, which was not requested or is still in use".into())
 }
 
 fn unmarked(observed: &Observed, member: &MemberName) -> Option<String> {
     let claim = observed.members.get(member).and_then(|seen| seen.claim.as_ref());
     let is_to_go = claim.is_some_and(|claim| claim.is_to_go);
-    (!is_to_go).then(|| format!("{member}: its disk is deleted, and its set did not say so when it went"))
+    (!is_to_go).then(|| {
+        format!("{member}: its disk is deleted although it was not marked when the member was removed")
+    })
 }
 
 fn gone_from_raft(observed: &Observed, member: &MemberName, what: &str) -> Option<String> {
     match observed.membership.known() {
-        None => Some(format!(
-            "{member}: {what} while nobody knows whether it is in Raft"
-        )),
+        None => Some(format!("{member}: {what} while the Raft membership is unknown")),
         Some(membership) if membership.leader.is_none() => {
-            Some(format!("{member}: {what} while nobody leads"))
+            Some(format!("{member}: {what} while the group has no leader"))
         }
         Some(membership) if membership.node_of(member).is_some() => {
             Some(format!("{member}: {what} while it is in Raft"))
@@ -137,12 +143,14 @@ fn restart(observed: &Observed, member: &MemberName, how: Restart) -> Option<Str
             .then(|| format!("{member} runs and is deleted without an eviction"));
     }
     let Some(membership) = observed.membership.known() else {
-        return Some(format!("{member} is restarted while nobody knows who votes"));
+        return Some(format!("{member} is restarted while the voters are unknown"));
     };
     let now: BTreeSet<NodeId> = voters_after(membership, []);
     let (node, _) = membership.node_of(member)?;
     if membership.leader == Some(node) && now.len() > 1 {
-        return Some(format!("{member} leads and is restarted before it handed over"));
+        return Some(format!(
+            "{member} is restarted before it has transferred leadership"
+        ));
     }
     let takes_away = now.contains(&node) && now.len() > 1 && pod.is_ready;
     (takes_away && !has_majority(observed, membership, &now, Some(member)))

@@ -66,7 +66,7 @@ pub fn group_notices(before: &ReplicationGroupStatus, now: &ReplicationGroupStat
     let has_begun = before.group_id.is_some();
     let mut notices = Vec::new();
     if !has_begun && now.group_id.is_some() {
-        notices.push(normal("Bootstrapped", "Bootstrap", "the group has begun"));
+        notices.push(normal("Bootstrapped", "Bootstrap", "the group has bootstrapped"));
     }
     for (type_, good, well) in REPORTED_CONDITIONS {
         notices.extend(turned(then, conditions, type_, good, well));
@@ -119,9 +119,9 @@ fn roll(then: &[Condition], now: &[Condition]) -> Option<Notice> {
         (false, false, true, _) => Some(normal(
             "RollBegun",
             "Roll",
-            "pods are restarted, one at a time, the leader last",
+            "restarting pods one at a time, the leader last",
         )),
-        (_, true, true, _) => Some(normal("RollGoesOn", "Roll", "pods are restarted again")),
+        (_, true, true, _) => Some(normal("RollGoesOn", "Roll", "the rolling restart has resumed")),
         (_, false, _, true) => Some(warning("RollHalted", "Roll", message(condition::READY))),
         (true, ..) | (_, true, ..) if !rolls(now) && !halts(now) => Some(normal(
             "RollDone",
@@ -171,9 +171,9 @@ fn led(before: &ReplicationGroupStatus, now: &ReplicationGroupStatus) -> Option<
         Some(old) => Some(normal(
             "LeaderChanged",
             "Observe",
-            format!("{new} leads, after {old}"),
+            format!("{new} is the leader, replacing {old}"),
         )),
-        None => Some(normal("LeaderChanged", "Observe", format!("{new} leads"))),
+        None => Some(normal("LeaderChanged", "Observe", format!("{new} is the leader"))),
     }
 }
 
@@ -181,7 +181,7 @@ fn lost(before: &[Member], now: &[Member]) -> Vec<Notice> {
     let is_lost = |member: &&Member| member.state == Some(MemberState::Lost);
     let was_lost = |pod: &str| before.iter().filter(is_lost).any(|member| member.pod == pod);
     let newly_lost = now.iter().filter(is_lost).filter(|member| !was_lost(&member.pod));
-    let note = |member: &Member| format!("{} is lost for good: another member takes its place", member.pod);
+    let note = |member: &Member| format!("{} is permanently lost; a new member replaces it", member.pod);
     newly_lost
         .map(|member| warning("MemberLost", "Replace", note(member)))
         .collect()
@@ -194,49 +194,53 @@ pub fn action_notice(observed: &Observed, action: &Action) -> Option<Notice> {
         Action::CreateMember { member, .. } if observed.members.contains_key(member) => (
             "MemberRestored",
             "AddMember",
-            of(member, "lacked its StatefulSet, which is made anew"),
+            of(member, "had no StatefulSet; it was recreated"),
         ),
-        Action::CreateMember { member, .. } => ("MemberAdded", "AddMember", of(member, "is added")),
+        Action::CreateMember { member, .. } => ("MemberAdded", "AddMember", of(member, "was added")),
         Action::DeleteMember { member } => (
             "MemberRemoved",
             "RemoveMember",
-            of(member, "is out of the group; its pod goes"),
+            of(member, "was removed from the group; its pod is being deleted"),
         ),
         Action::DeleteClaim { member } => (
             "DiskDeleted",
             "DeleteDisk",
             of(
                 member,
-                "is out of the group; its disk is deleted, as onScaleDown says",
+                "was removed from the group; its disk is being deleted because onScaleDown is Delete",
             ),
         ),
         Action::GrowClaim { member, size } => (
             "DiskGrown",
             "GrowDisk",
-            of(member, &format!("gets a disk of {size}")),
+            of(member, &format!("is having its disk expanded to {size}")),
         ),
         Action::RestartPod { member, how, .. } => match how {
             Restart::Evict => (
                 "PodRestarted",
                 "Restart",
-                of(member, "is restarted with the new template"),
+                of(member, "is being restarted with the new template"),
             ),
             Restart::Delete => (
                 "PodReplaced",
                 "Restart",
-                of(member, "did not run; its pod is made anew"),
+                of(member, "was not running; its pod is being recreated"),
             ),
         },
         Action::ChangeLeader { node } => {
             let membership = observed.membership.known();
             let member = membership.and_then(|known| known.members.get(node)?.member.clone());
             let who = member.map_or_else(|| node.to_string(), |member| format!("member {member}"));
-            ("HandOver", "HandOver", format!("{who} is asked to lead"))
+            (
+                "HandOver",
+                "HandOver",
+                format!("transferring leadership to {who}"),
+            )
         }
         Action::StartRecovery => (
             "RecoveryBegun",
             "Recover",
-            "the group is recovered from its object store".into(),
+            "the group is being recovered from its object store".into(),
         ),
         Action::StopRecovery { .. }
         | Action::UpdateMember { .. }
@@ -256,19 +260,19 @@ pub fn key_notice(step: KeyStep) -> Option<Notice> {
     let (reason, note) = match step {
         KeyStep::Announce => (
             "TokenKeyAnnounced",
-            "another key is to sign the tokens; it does when all nodes believe it",
+            "a new signing key was created; it is used once all nodes trust it",
         ),
         KeyStep::Sign => (
             "TokenKeyChanged",
-            "another key signs the tokens from now on; Secrets get new ones",
+            "the new key now signs the tokens; Secrets are being updated",
         ),
         KeyStep::Replace => (
             "TokenKeyReplaced",
-            "nobody has the key that signed the tokens; another one does from now on",
+            "the signing key was lost; a new key now signs the tokens",
         ),
         KeyStep::Forget => (
             "TokenKeyForgotten",
-            "the key before is believed no more; its tokens are worth nothing",
+            "the previous key is no longer trusted; its tokens are rejected",
         ),
         KeyStep::Count | KeyStep::Recount => return None,
     };
@@ -296,7 +300,7 @@ pub fn database_notices(before: &DatabaseStatus, now: &DatabaseStatus) -> Vec<No
         notices.push(normal(
             "DatabaseMade",
             "Create",
-            format!("the database {name} is there"),
+            format!("the database {name} was created or adopted"),
         ));
     }
     let affected = |conditions: &[Condition]| {
@@ -314,7 +318,11 @@ pub fn database_notices(before: &DatabaseStatus, now: &DatabaseStatus) -> Vec<No
             notices.push(warning(now.reason, "Observe", now.message));
         }
         (before, None) if is_ready && (before.is_some() || was_pending) => {
-            notices.push(normal("Ready", "Observe", format!("{name} serves")));
+            notices.push(normal(
+                "Ready",
+                "Observe",
+                format!("the database {name} is ready"),
+            ));
         }
         _ => {}
     }
@@ -359,7 +367,7 @@ pub fn retained_notice(observed: &DatabaseObserved) -> Option<Notice> {
 pub fn database_action_notice(action: &DatabaseAction) -> Option<Notice> {
     match action {
         DatabaseAction::Drop(name, _) => {
-            let note = format!("the database {name} is dropped, as deletionPolicy says");
+            let note = format!("the database {name} was dropped because deletionPolicy is Delete");
             Some(normal("DatabaseDropped", "Drop", note))
         }
         _ => None,

@@ -40,7 +40,11 @@ pub(super) fn quorum(report: &Report<'_>) -> Finding {
     let finding =
         |status, reason, message: String| Finding::new(condition::QUORUM_HEALTHY, status, reason, message);
     let Some(membership) = report.observed.membership.known() else {
-        return finding(Status::Unknown, reason::UNKNOWN, "no node could be asked".into());
+        return finding(
+            Status::Unknown,
+            reason::UNKNOWN,
+            "no node could be queried".into(),
+        );
     };
     let voters = membership.members.values().filter(|node| node.votes).count();
     let ready = report
@@ -57,17 +61,17 @@ pub(super) fn quorum(report: &Report<'_>) -> Finding {
         false if is_young(report) => finding(
             Status::False,
             reason::WAITING_FOR_MEMBERS,
-            format!("{ready} of {voters} voters are ready yet"),
+            format!("{ready} of {voters} voters are ready so far"),
         ),
         false if 2 * ready > voters => finding(
             Status::False,
             reason::QUORUM_LOST,
-            "nobody leads; nothing can be written".into(),
+            "the group has no leader; writes are unavailable".into(),
         ),
         false => finding(
             Status::False,
             reason::QUORUM_LOST,
-            format!("{ready} of {voters} voters are ready; nothing can be written"),
+            format!("{ready} of {voters} voters are ready; writes are unavailable"),
         ),
     }
 }

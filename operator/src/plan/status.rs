@@ -173,7 +173,7 @@ fn unsupported(report: &Report<'_>) -> Option<Finding> {
     let names: Vec<&str> = requested.map(|(_, name)| name).collect();
     (!names.is_empty()).then(|| {
         let message = format!(
-            "this version does not carry out {}; the group serves without it",
+            "this version does not support {}; the group serves without it",
             names.join(", ")
         );
         Finding::new(
@@ -197,7 +197,7 @@ fn is_ready(report: &Report<'_>, has_begun: bool) -> Finding {
     }
     let conflict = match (observed.foreign.first(), &observed.refused) {
         (Some(name), _) => {
-            let message = format!("{name} belongs to somebody else; delete it or rename the group");
+            let message = format!("{name} has another owner; delete it or rename the group");
             Some(no(reason::NAME_TAKEN, message))
         }
         (None, Some(why)) => Some(no(reason::REFUSED, why.clone())),
@@ -239,7 +239,7 @@ fn is_ready(report: &Report<'_>, has_begun: bool) -> Finding {
     if let Some(why) = report.refused {
         return no(
             reason::REFUSED,
-            format!("what the spec asks for is refused: {why}"),
+            format!("a change that the spec requires was refused: {why}"),
         );
     }
     if !serves {
@@ -249,7 +249,7 @@ fn is_ready(report: &Report<'_>, has_begun: bool) -> Finding {
         return unready(report, has_begun, reason::MEMBERS_NOT_READY);
     }
     if !report.is_settled {
-        return no(reason::SCALING, "members come or go".into());
+        return no(reason::SCALING, "members are being added or removed".into());
     }
     // What members can do without.
     conflict.unwrap_or_else(|| {
@@ -275,7 +275,7 @@ fn fenced(report: &Report<'_>) -> Option<String> {
         .collect();
     (!pods.is_empty()).then(|| {
         format!(
-            "the annotation {} holds {} stopped",
+            "the annotation {} keeps {} stopped",
             names::FENCE,
             pods.join(", ")
         )
@@ -341,19 +341,23 @@ fn progressing(report: &Report<'_>) -> Finding {
         ),
         _ if refused.is_some() => finding(Status::False, reason::REFUSED, refused.unwrap_or_default()),
         (_, Roll::Next(_) | Roll::Waiting, true, _) => {
-            finding(Status::True, reason::ROLLING, "pods are restarted, one at a time")
+            finding(Status::True, reason::ROLLING, "restarting pods one at a time")
         }
         (_, _, true, false) if rotates.is_some() => {
             finding(Status::True, reason::ROTATING_KEYS, &rotates.unwrap_or_default())
         }
-        (_, _, true, false) => finding(Status::False, reason::AS_WISHED, "nothing is to be done"),
+        (_, _, true, false) => finding(Status::False, reason::AS_WISHED, "the group matches its spec"),
         (.., false) if report.observed.group.spec.hibernated => {
             finding(Status::False, reason::HIBERNATED, "there are no pods")
         }
         (.., false) if fenced(report).is_some() => {
-            finding(Status::False, reason::FENCED, "pods are held stopped")
+            finding(Status::False, reason::FENCED, "pods are fenced by an annotation")
         }
-        _ => finding(Status::True, reason::SCALING, "members come or go"),
+        _ => finding(
+            Status::True,
+            reason::SCALING,
+            "members are being added or removed",
+        ),
     }
 }
 
@@ -372,7 +376,7 @@ fn update(report: &Report<'_>) -> Finding {
         (Roll::Halted { by }, _) => finding(
             Status::False,
             reason::ROLL_HALTED,
-            format!("member {by} does not start with the new template; no other one is restarted"),
+            format!("member {by} does not start with the new template; no other member will be restarted"),
         ),
         (Roll::Next(_) | Roll::Waiting, _) => finding(
             Status::False,
@@ -388,20 +392,21 @@ fn update(report: &Report<'_>) -> Finding {
         (Roll::Done, None) => finding(
             Status::Unknown,
             reason::UNKNOWN,
-            "no node could be asked which format is written".to_owned(),
+            "no node could be queried for the format level".to_owned(),
         ),
         (Roll::Done, Some(known)) if known.format_level < known.reads_level => finding(
             Status::False,
             reason::FORMAT_PENDING,
             format!(
-                "all members read the format {}, and {} is written: until then the older release can be started again",
+                "all members support format level {}, but the group still writes level {}; the older release can be restored until the level is raised",
                 known.reads_level, known.format_level
             ),
         ),
         (Roll::Done, Some(_)) => finding(
             Status::True,
             reason::AS_WISHED,
-            "all pods have the newest template, and the formats of their release are written".to_owned(),
+            "all pods have the newest template, and the group writes the format level of their release"
+                .to_owned(),
         ),
     }
 }
@@ -418,7 +423,7 @@ fn deletion(report: &Report<'_>) -> Finding {
         observed.referring.first(),
         observed.databases.known(),
     ) {
-        (false, ..) => finding(Status::False, reason::AS_WISHED, "nothing is in the way".into()),
+        (false, ..) => finding(Status::False, reason::AS_WISHED, "nothing blocks deletion".into()),
         (true, Some(name), _) => {
             let count = observed.referring.len();
             let message =
@@ -433,30 +438,34 @@ fn deletion(report: &Report<'_>) -> Finding {
             finding(Status::True, reason::DATABASES_REMAIN, message)
         }
         (true, None, None) if !keeps => {
-            let message = "no node could be asked which databases remain".to_owned();
+            let message = "no node could be queried for the remaining databases".to_owned();
             finding(Status::True, reason::UNKNOWN, message)
         }
         (true, None, _) if let Some((reason, message)) = report.forwarding.blocker() => {
             finding(Status::True, reason, message)
         }
         (true, None, _) if super::group::awaits_store(observed) => {
-            let message = "its newest commits may not be in the object store yet; mend that, or give them up by the annotation orion-db.dev/abandon";
+            let message = "the newest commits may not be in the object store yet; restore access to the store, or set the annotation orion-db.dev/abandon to delete the group and lose them";
             finding(Status::True, reason::OBJECT_STORE_UNAVAILABLE, message.to_owned())
         }
-        (true, None, _) if keeps => finding(Status::False, reason::DELETING, "nothing is in the way".into()),
+        (true, None, _) if keeps => {
+            finding(Status::False, reason::DELETING, "nothing blocks deletion".into())
+        }
         (true, None, _) if report.is_paused => {
-            let message = "its data is deleted when the annotation orion-db.dev/paused is gone".to_owned();
+            let message =
+                "the group's data will be deleted when the annotation orion-db.dev/paused is removed"
+                    .to_owned();
             finding(Status::True, reason::PAUSED, message)
         }
         (true, None, _) => match observed.refusals.iter().find(|it| it.action == Action::EndGroup) {
             Some(refusal) => {
-                let message = format!("its nodes do not delete its data: {}", refusal.why);
+                let message = format!("the nodes cannot delete the group's data: {}", refusal.why);
                 finding(Status::True, reason::REFUSED, message)
             }
             None => finding(
                 Status::False,
                 reason::DELETING,
-                "what it has in the object store is being deleted".into(),
+                "the group's data in the object store is being deleted".into(),
             ),
         },
     }

@@ -72,7 +72,7 @@ async fn cert_manager_makes_the_certificate_and_the_operator_leaves_it_alone() {
     assert_eq!(made.owner_references()[0].name, "main", "it goes with the group");
     let (type_, not) = (condition::CERTIFICATES_VALID, Status::False);
     let message = stage.group_has(type_, not, reason::SECRET_MISSING).await;
-    assert_eq!(message, "cert-manager has not made the Secret main-peers yet");
+    assert_eq!(message, "cert-manager has not created the Secret main-peers yet");
 
     let theirs = authority(-1, 3000);
     let [shown, key] = certificate(&theirs, -1, 2);

@@ -410,7 +410,7 @@ async fn the_tokens_of_one_database_are_revoked_and_no_others() {
         &stage,
         Status::False,
         of_databases::ROTATING_KEYS,
-        "are good until",
+        "are valid until",
     )
     .await;
     assert!(counted(&stage, "app").with_group, "a day is not over");

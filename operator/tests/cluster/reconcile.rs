@@ -260,7 +260,7 @@ async fn a_script_fills_a_database_before_anybody_gets_a_token() {
         })
         .await;
     };
-    says("there is no ConfigMap seed").await;
+    says("ConfigMap seed does not exist").await;
     let maps: Api<ConfigMap> = Api::namespaced(stage.client.clone(), &stage.namespace);
     let with = |script: &str| {
         let map = json!({"metadata": {"name": "seed"}, "data": {"schema.sql": script}});
@@ -377,7 +377,7 @@ async fn a_script_behind_a_url_is_read_where_that_is_allowed() {
         .await;
     };
     message_or_phase("far", "phase: Some(Ready)").await;
-    message_or_phase("elsewhere", "the operator reads no scripts from there").await;
+    message_or_phase("elsewhere", "the operator may not read scripts from this URL").await;
     let scripts = stage.cluster.lock().expect("no panic").scripts.clone();
     assert_eq!(scripts.len(), 1);
 }

@@ -67,7 +67,7 @@ fn a_quorum_is_of_those_whom_the_leader_reaches() {
         (2, true, true, Phase::Ready, "all members are ready"),
         (2, false, true, Phase::Scaling, "1 of 3 members are ready"),
         (1, true, false, Phase::Degraded, "the leader gets no answer"),
-        (2, true, false, Phase::Failed, "nothing can be written"),
+        (2, true, false, Phase::Failed, "writes are unavailable"),
     ] {
         let status = world
             .plan_of(&with_followers(&world, many, is_ready, is_reachable))

@@ -300,7 +300,7 @@ fn check(observed: &MoveObserved) -> Result<(&GroupRef, &DatabaseInfo, StartMove
     let name = target.name.parse().map_err(|_| {
         Obstacle::lasting(
             reason::GROUP_MISSING,
-            format!("{} is not a name of a group", target.name),
+            format!("{} is not a valid group name", target.name),
         )
     })?;
     let request = StartMove {

@@ -113,15 +113,15 @@ impl KeysSeen {
     /// What is waited for, in words; None where nothing is, or only time.
     pub fn waiting(&self) -> Option<String> {
         if let Some(next) = &self.next {
-            let who = next.nodes.text("nodes that do not say yet that they believe it");
-            let who = who.unwrap_or_else(|| "all nodes believe it".to_owned());
-            return Some(format!("another key is to sign the tokens; {who}"));
+            let who = next.nodes.text("nodes that do not trust it yet");
+            let who = who.unwrap_or_else(|| "all nodes trust it".to_owned());
+            return Some(format!("a new signing key is being distributed; {who}"));
         }
         let is_replacing = self.old.is_some_and(|old| old.replaced_since.is_none());
         is_replacing.then(|| {
-            let who = self.databases.text("Databases with tokens of the old one");
-            let who = who.unwrap_or_else(|| "all Databases have tokens of it".to_owned());
-            format!("another key signs the tokens; {who}")
+            let who = self.databases.text("Databases with tokens of the old key");
+            let who = who.unwrap_or_else(|| "all Databases have new tokens".to_owned());
+            format!("the new key signs the tokens; {who}")
         })
     }
 
@@ -135,11 +135,11 @@ impl KeysSeen {
             let end = Timestamp::from_second(since.saturating_add(times.overlap));
             let end = end.map_or_else(|_| "the overlap ends".to_owned(), |end| end.to_string());
             return Rotation::UnderWay(format!(
-                "another key signs its tokens; those of before are good until {end}"
+                "the new key signs the database's tokens; older tokens are valid until {end}"
             ));
         }
         match self.is_asked || self.is_lost {
-            true => Rotation::UnderWay("another key is to sign its tokens".to_owned()),
+            true => Rotation::UnderWay("a key rotation for the database is pending".to_owned()),
             false => Rotation::Done,
         }
     }

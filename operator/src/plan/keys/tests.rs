@@ -144,13 +144,11 @@ fn it_says_whom_it_waits_for() {
     nodes.add(true, "a-3");
     assert_eq!(
         waiting(with_next(0, nodes)).as_deref(),
-        Some(
-            "another key is to sign the tokens; nodes that do not say yet that they believe it: 3, such as a-2"
-        )
+        Some("a new signing key is being distributed; nodes that do not trust it yet: 3, such as a-2")
     );
     assert_eq!(
         waiting(with_old(None, 0, behind(0, 1))).as_deref(),
-        Some("another key signs the tokens; Databases with tokens of the old one: 1, such as a-0")
+        Some("the new key signs the tokens; Databases with tokens of the old key: 1, such as a-0")
     );
     assert_eq!(waiting(with_old(Some(1), 0, behind(0, 0))), None, "only for time");
 }
@@ -167,12 +165,12 @@ fn a_rotation_is_complete_when_the_old_tokens_are_refused() {
         is_asked: true,
         ..KeysSeen::default()
     };
-    assert_eq!(under_way(asked), "another key is to sign its tokens");
-    assert!(under_way(with_next(0, behind(1, 0))).contains("nodes that do not say yet"));
-    assert!(under_way(with_old(None, 0, behind(1, 0))).contains("tokens of the old one"));
+    assert_eq!(under_way(asked), "a key rotation for the database is pending");
+    assert!(under_way(with_next(0, behind(1, 0))).contains("nodes that do not trust it yet"));
+    assert!(under_way(with_old(None, 0, behind(1, 0))).contains("tokens of the old key"));
     assert_eq!(
         under_way(with_old(Some(3550), 0, behind(0, 0))),
-        "another key signs its tokens; those of before are good until 1970-01-01T01:00:00Z"
+        "the new key signs the database's tokens; older tokens are valid until 1970-01-01T01:00:00Z"
     );
 }
 
