@@ -1,4 +1,4 @@
-//! Conditions, as every Kubernetes object has them, with bounds.
+//! The standard Kubernetes status [`Condition`], with length limits on its fields.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

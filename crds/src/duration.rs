@@ -1,4 +1,4 @@
-//! Spans of time as people write them: `500ms`, `30s`, `1h30m`.
+//! Durations in a spec, such as `500ms`, `30s` or `1h30m`.
 
 use crate::schema::{Rule, rule, text_schema};
 use schemars::{JsonSchema, Schema, SchemaGenerator};

@@ -1,12 +1,15 @@
-//! Orion's kinds of Kubernetes, group `orion-db.dev`: what people write (`spec`) and what the operator answers
-//! (`status`). The schema that the API server checks is made from these types: bounds and defaults stand at the
-//! fields, rules over several fields (CEL) at their types. No behaviour: who acts on them is the operator.
+//! Orion's Kubernetes custom resources, in the API group `orion-db.dev`.
 //!
-//! A field is never removed and never changes its type within `v1alpha1`. `config/crd` and `charts/orion/crds` hold
-//! the generated YAML (`cargo run -p orion-crds`); a test compares them.
+//! Users write the `spec` and the operator writes the `status`. The CRD schemas are generated from these
+//! types: bounds and defaults are attributes of the fields, and CEL rules that span several fields are
+//! attached to the structs. This crate has no reconciliation logic.
 //!
-//! There is no scale subresource: it wants one number of replicas, and a group has one for each member set, of which
-//! those of the voters must be odd together.
+//! Within `v1alpha1` a field is never removed and never changes its type. `config/crd` and
+//! `charts/orion/crds` hold the generated YAML (`cargo run -p orion-crds`), and a test checks that it is
+//! current.
+//!
+//! There is no scale subresource. That would need a single replica count, but a group has one per member set,
+//! and the voter counts must add up to an odd number.
 
 pub mod admission;
 pub mod condition;

@@ -1,4 +1,4 @@
-//! Writes the definitions into the folders that are given: `orion-crds config/crd charts/orion/crds`.
+//! Writes the CRDs into the given directories: `orion-crds config/crd charts/orion/crds`.
 
 use anyhow::{Context, Result};
 use std::path::PathBuf;

@@ -1,4 +1,4 @@
-//! Amounts of bytes and of processors as Kubernetes writes them: `10Gi`, `500m`, `1024`.
+//! Kubernetes resource quantities for bytes and CPUs, such as `10Gi`, `500m` or `1024`.
 
 use crate::schema::{Rule, rule};
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};

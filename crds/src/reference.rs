@@ -1,4 +1,4 @@
-//! Names of other objects.
+//! References from a spec to other objects.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

@@ -1,4 +1,4 @@
-//! The YAML that is checked in is what the types say, and the API server can take it.
+//! Checks that the committed CRD YAML matches the Rust types and is acceptable to the API server.
 
 use orion_crds::schema::{crds, files};
 use serde_json::Value;

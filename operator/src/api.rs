@@ -1,6 +1,11 @@
-//! The way to the API server: every request is counted, and writes wait for their turn and for the [`Gate`].
+//! The client for the Kubernetes API server.
 //!
-//! INVARIANT: nothing but reads is sent while the Gate is closed. Tested by `a_closed_gate_lets_only_reads_through`.
+//! The operator must not overload the API server, and must stop writing when it loses the Lease. Every
+//! request is counted in the metrics. Every write also waits for the token [`Bucket`] and must pass the
+//! [`Gate`].
+//!
+//! INVARIANT: only reads are sent while the Gate is closed. Tested by
+//! `a_closed_gate_lets_only_reads_through`.
 
 use crate::lease::Gate;
 use crate::metrics::{Metrics, Requests};

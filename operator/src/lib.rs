@@ -1,10 +1,12 @@
-//! The operator: makes of ReplicationGroups and Databases the StatefulSets, Services and Secrets that they stand for, and
-//! keeps Raft's membership as the specs say. It also starts the moves that PlacementMoves, Databases and
-//! drains ask for.
+//! The Orion operator.
 //!
-//! For each object, again and again, from nothing but what is there: *observe* (`effects`), *plan* (`plan`, pure), *apply*
-//! and *write status* (`effects`). `render` has the objects as they are to be, `names` what they are called. DESIGN.md
-//! follows a group through it.
+//! It creates the StatefulSets, Services and Secrets for ReplicationGroups and Databases, and keeps the Raft
+//! membership in line with the spec. It also starts the moves that PlacementMoves, Databases and drains
+//! request.
+//!
+//! Each reconcile starts from the current state alone: it observes (`effects`), plans (`plan`, pure), and
+//! then applies the actions and writes the status (`effects`). `render` builds the desired objects, and
+//! `names` defines their names. DESIGN.md describes the design.
 
 pub mod api;
 pub mod cache;

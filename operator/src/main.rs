@@ -1,4 +1,4 @@
-//! The operator's program: `orion-operator run`, with the cluster from its ServiceAccount or from KUBECONFIG.
+//! The `orion-operator` command. It connects to the cluster through its ServiceAccount or KUBECONFIG.
 
 use anyhow::{Context, Result};
 use clap::{Args, Parser, Subcommand, ValueEnum};

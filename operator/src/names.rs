@@ -1,5 +1,5 @@
-//! Names of the objects that belong to a group or a database, their labels, and the annotations that people use. Names
-//! are made here only: one that is spelled twice is one that differs one day.
+//! The names, labels and annotations of the objects that belong to a group or a database. They are defined
+//! only here, so that two spellings cannot drift apart.
 
 use orion_crds::group::Role;
 pub use orion_plan::{ABANDON, FINALIZER, ROTATE_TOKEN};

@@ -1,4 +1,4 @@
-//! `/livez`, `/readyz` and `/metrics`.
+//! The operator's HTTP endpoints: `/livez`, `/readyz` and `/metrics`.
 
 use axum::Router;
 use axum::http::{StatusCode, header};

@@ -1,5 +1,7 @@
-//! The program from its start to its end: kinds are there, caches are filled, the Lease is held, objects are looked at. A
-//! stop ends what is under way between two actions, and gives the Lease up.
+//! Startup and shutdown of the operator.
+//!
+//! [`operate`] waits for the CRDs, fills the caches, acquires the Lease and then reconciles. On shutdown it
+//! ends the running reconciles between two actions, and releases the Lease.
 
 use crate::api::{Bucket, counted, measured};
 use crate::cache::Scope;

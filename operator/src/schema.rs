@@ -1,5 +1,7 @@
-//! Whether the kinds that are installed are those that this operator was built with. Fields that a newer release added are
-//! no harm; one that is missing would be dropped by the API server, silently, from all that is written.
+//! Checks and installs the CRDs that this operator was built with.
+//!
+//! The API server silently drops a field that the installed CRD does not define, so the operator waits until
+//! none is missing. Additional fields from a newer release are harmless.
 
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::api::{Patch, PatchParams};

@@ -1,8 +1,10 @@
-//! What the API server says of an object before it takes it, said where there is no API server: types, bounds and
-//! defaults of the schema ([`structural`]), then its rules in CEL, in that order and with the same sentences. The cases of
-//! `tests/admission` run against both.
+//! Validates objects where there is no Kubernetes API server.
 //!
-//! Unlike the server, which only warns, unknown fields are refused, as `kubectl apply` has it refuse them.
+//! A standalone server must accept and reject the same manifests as a cluster. [`Admission`] holds one
+//! [`Kind`] per CRD. It checks the types, bounds and defaults of the schema ([`structural`]) and then the CEL
+//! rules, in the API server's order and with its messages. The cases in `tests/admission` run against both.
+//!
+//! Unknown fields are rejected, as with `kubectl apply`. The API server alone would only warn about them.
 
 mod structural;
 

@@ -1,7 +1,8 @@
-//! A structural schema over an object: defaults are filled in, and what is not as the schema says is told, in the API
-//! server's words.
+//! Checks an object against a structural schema. [`check`] fills in defaults and reports each violation in
+//! the API server's wording.
 //!
-//! Source: Kubernetes, "Extend the Kubernetes API with CustomResourceDefinitions", structural schemas and defaulting.
+//! Source: Kubernetes, "Extend the Kubernetes API with CustomResourceDefinitions", structural schemas and
+//! defaulting.
 
 use regex::Regex;
 use serde_json::{Map, Value};

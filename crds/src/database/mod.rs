@@ -1,4 +1,4 @@
-//! Database: one SQLite database in a group, with a Secret and a Service of its own.
+//! The Database resource: one SQLite database in a group, with its own Secret and Service.
 
 mod source;
 mod status;

@@ -1,4 +1,4 @@
-//! What a database holds at first.
+//! The initial contents of a database (`spec.source`).
 
 use crate::reference::KeyRef;
 use crate::schema::{Rule, rule};

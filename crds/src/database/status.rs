@@ -1,4 +1,4 @@
-//! What the operator says of a database. Fields that nobody knows are absent, never null.
+//! The status of a Database. A field whose value is unknown is omitted, never null.
 
 use super::Limits;
 use crate::Condition;

@@ -1,4 +1,4 @@
-//! Sets of members: how many nodes, where, and with what.
+//! Member sets: the number of nodes in a group, their placement and their resources.
 
 use crate::Quantity;
 use crate::schema::{self, Rule, rule};

@@ -1,4 +1,4 @@
-//! ReplicationGroup: nodes that agree by Raft, and the databases they hold.
+//! The ReplicationGroup resource: a Raft group of nodes and the databases that it hosts.
 
 mod members;
 mod settings;

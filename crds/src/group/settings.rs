@@ -1,4 +1,4 @@
-//! The smaller sections of a group's spec. Every one of them may be left out.
+//! The smaller sections of a ReplicationGroup's spec. All of them are optional.
 
 use crate::reference::LocalRef;
 use crate::schema::{self, Rule, rule};

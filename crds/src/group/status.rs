@@ -1,4 +1,4 @@
-//! What the operator says of a group. Fields that nobody knows are absent, never null.
+//! The status of a ReplicationGroup. A field whose value is unknown is omitted, never null.
 
 use super::Role;
 use crate::Condition;

@@ -1,4 +1,4 @@
-//! The object store of a group: the lasting home of all its data.
+//! The object store of a group, which is the durable storage for all of its data.
 
 use crate::reference::LocalRef;
 use crate::schema::{Rule, rule};

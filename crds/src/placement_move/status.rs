@@ -1,4 +1,4 @@
-//! What the operator says of a move.
+//! The status of a PlacementMove.
 
 use crate::Condition;
 use crate::reference::GroupRef;

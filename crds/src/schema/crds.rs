@@ -1,4 +1,4 @@
-//! The three definitions, and the files that hold them.
+//! Builds the three CRDs and the YAML files that contain them.
 
 use super::tidy::tidy;
 use super::{Rule, yaml};

@@ -1,5 +1,7 @@
-//! From types to CustomResourceDefinitions: what schemars and kube make is not what the API server should check, so
-//! `tidy` goes over it; `yaml` writes it.
+//! Generates CustomResourceDefinitions from the Rust types.
+//!
+//! The schema that schemars and kube derive is not quite what the API server should enforce, so `tidy`
+//! corrects it. `yaml` writes the result.
 
 mod crds;
 mod tidy;

@@ -1,10 +1,10 @@
-//! The pass over a generated schema. What it mends, each measured on a real API server:
+//! Corrects a derived schema so that the API server enforces what the types mean.
 //!
-//! - `nullable`: an optional struct would admit null, which then counts as set for `has()`.
-//! - defaults that say nothing (null, empty lists and maps), and defaults of structs, which become `{}`: the API server
-//!   fills in the fields' own defaults, so that each default stands in one place.
-//! - lists without a list type: atomic. Map lists and sets say so at their fields.
-//! - formats that the API server does not know (`uint32`): bounds say what is meant.
+//! - `nullable` is removed. An optional struct would otherwise accept null, which `has()` counts as set.
+//! - Empty defaults (null, empty lists and maps) are removed, and the default of a struct becomes `{}`. The
+//!   API server then fills in the fields' own defaults, so each default is defined in one place.
+//! - A list without a list type becomes atomic. Map lists and sets declare their type on the field.
+//! - A format that the API server does not know (`uint32`) is replaced. The bounds still express the range.
 
 use serde_json::{Map, Value, json};
 

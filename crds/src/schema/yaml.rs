@@ -1,5 +1,7 @@
-//! YAML for people and for every reader: block style, keys in the order of the value, strings quoted where a reader of
-//! YAML 1.1 (kubectl, Helm) would take them for something else. Only writes.
+//! A YAML writer whose output is easy to read and means the same to every parser.
+//!
+//! It uses block style, keeps the order of keys, and quotes each string that a YAML 1.1 parser (kubectl,
+//! Helm) would read as another type. It does not parse YAML.
 
 use serde_json::{Map, Value};
 

@@ -1,4 +1,4 @@
-//! Database.
+//! Admission cases for Database.
 
 use super::{Case, Kind};
 use serde_json::{Value, json};

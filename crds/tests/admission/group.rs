@@ -1,4 +1,4 @@
-//! ReplicationGroup.
+//! Admission cases for ReplicationGroup.
 
 use super::{Case, Kind};
 use serde_json::{Value, json};

@@ -1,5 +1,5 @@
-//! What a real API server takes and what it refuses, with which sentence. Each case is an object that is right, changed
-//! in one place. Where there is no API server, `orion_crds::admission` takes and refuses the same.
+//! Checks which objects a real API server accepts, and with which message it rejects the others. Each case
+//! changes one field of a valid object. `orion_crds::admission` must reach the same verdict.
 
 mod database;
 mod group;

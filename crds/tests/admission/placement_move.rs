@@ -1,4 +1,4 @@
-//! PlacementMove.
+//! Admission cases for PlacementMove.
 
 use super::{Case, Kind};
 use serde_json::{Value, json};

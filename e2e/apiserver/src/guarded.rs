@@ -1,5 +1,5 @@
-//! A process that never outlives the test binary: a shell holds a pipe from it and kills the process when the pipe
-//! closes, which it does however the binary ends.
+//! A child process that never outlives the test binary. A shell holds a pipe from the binary, and kills the
+//! process when the pipe closes, which happens however the binary exits.
 
 use anyhow::{Context, Result};
 use std::fs::File;

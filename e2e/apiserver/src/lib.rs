@@ -1,10 +1,10 @@
-//! A real API server of Kubernetes for tests: etcd and kube-apiserver, and the controllers where they are wanted, as
-//! `tests/program` installs them. No kubelet and no scheduler: pods stay as a test sets them.
+//! A real Kubernetes API server for tests: etcd, kube-apiserver and optionally the controllers, as installed
+//! by `tests/program`. There is no kubelet and no scheduler, so a pod keeps the status that a test gives it.
 //!
-//! One server is started for each test binary ([`shared`]) and ends with it, however it ends. Tests keep apart by
-//! namespaces of their own ([`ApiServer::namespace`]).
+//! Each test binary starts one server ([`shared`]), which exits with the binary. Each test uses its own
+//! namespace ([`ApiServer::namespace`]).
 //!
-//! LIMIT: etcd does not sync its disk, and the server lets the controllers ask more often than a real one would.
+//! LIMIT: etcd does not sync to disk, and the controllers have higher rate limits than in a real cluster.
 
 mod guarded;
 #[path = "../../../dataplane/src/port.rs"]

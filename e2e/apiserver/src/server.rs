@@ -1,4 +1,4 @@
-//! The server: its processes, its configuration, and clients of it.
+//! [`ApiServer`] configures and starts the server's processes, and creates clients for it.
 
 use crate::guarded::Guarded;
 use crate::port::free_address;

@@ -1,7 +1,9 @@
-//! `orion-disks ROOT` makes a local volume for each claim in the cluster of KUBECONFIG.
+//! A volume provisioner for tests. `orion-disks ROOT` creates a local volume for each claim in the cluster
+//! that KUBECONFIG names.
 //!
-//! A volume is the folder ROOT/NODE/disks/VOLUME. It belongs to that node as a disk in a machine does, and the kubelet sets its group, so that a
-//! user other than root can write. Claims may grow; the folder has no size anyway.
+//! A volume is the directory ROOT/NODE/disks/VOLUME. It is tied to that node like a local disk. The kubelet
+//! sets its group, so that a non-root user can write. Claims can be expanded, because the directory has no
+//! size limit.
 
 use anyhow::Context;
 use futures::StreamExt;

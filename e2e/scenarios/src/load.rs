@@ -1,5 +1,5 @@
-//! Load while something happens: writers whose every request has an idempotency key and is repeated until it is
-//! acknowledged, and readers that never repeat. In the end all that was acknowledged must be there, once.
+//! Background load for scenarios. Writers retry each request with an idempotency key until it is
+//! acknowledged, and readers never retry. At the end, every acknowledged write must be present exactly once.
 
 use anyhow::{Context, Result, ensure};
 use hdrhistogram::Histogram;

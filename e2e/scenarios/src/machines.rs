@@ -1,4 +1,4 @@
-//! The machines under a cluster that `e2e/up` made on this one: their network, and the processes of their pods.
+//! Controls the network and the pod processes of the simulated machines that `e2e/up` creates.
 
 use anyhow::{Context, Result, ensure};
 use k8s_openapi::api::core::v1::Pod;

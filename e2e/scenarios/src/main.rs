@@ -1,9 +1,9 @@
-//! Scenarios on a real Kubernetes cluster, one after the other, in the order in which a cluster lives: what the first ones
-//! install the later ones use. `e2e/run` makes the cluster and the images, and runs this.
+//! Runs end-to-end scenarios on a real Kubernetes cluster. They run in order, because later scenarios use
+//! what earlier ones install. `e2e/run` creates the cluster and the images, and starts this program.
 //!
 //! `orion-e2e` runs all scenarios, and `--short` only those in [`SHORT`]. `--until NAME` stops after that
-//! scenario, and `--from NAME` starts with it in a cluster that was kept. The first failure ends the run,
-//! because later scenarios depend on earlier ones. Each line says what was measured, or why it was skipped.
+//! scenario, and `--from NAME` starts with it in a cluster that was kept. The first failure ends the run.
+//! Each line of output gives a scenario's measurements, or the reason why it was skipped.
 
 mod load;
 mod machines;

@@ -1,6 +1,7 @@
-//! How a scenario ended, and how many ended which way. `main` prints both.
+//! The [`Outcome`] of a scenario, and the totals that `main` prints.
 //!
-//! INVARIANT: what did not run is never counted as passed, and on the cluster of `e2e/up` nothing is skipped.
+//! INVARIANT: a scenario that did not run never counts as passed, and none is skipped on the cluster of
+//! `e2e/up`.
 
 use crate::stage::Stage;
 use anyhow::{Error, Result};

@@ -1,4 +1,5 @@
-//! The cluster as scenarios see it: its API, `kubectl` and `helm` as people use them, and the machines where they are ours.
+//! The scenarios' access to the cluster. [`Stage`] provides the API, `kubectl`, `helm` and, on the cluster of
+//! `e2e/up`, the machines.
 
 use crate::machines::Machines;
 use anyhow::{Context, Result, bail, ensure};

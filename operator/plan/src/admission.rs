@@ -1,4 +1,5 @@
-//! Whether a database's group lets it in.
+//! Checks that a Database's group exists, admits its namespace and is ready. Sets the condition
+//! GroupAccepted.
 
 use crate::GroupSeen;
 use crate::place::present_group;

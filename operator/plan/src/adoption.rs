@@ -1,4 +1,4 @@
-//! Which of several objects a database belongs to.
+//! Decides which Database object manages a database when several of them claim it.
 
 use crate::place::tenant_of;
 use crate::{Seen, name_in_group};

@@ -1,4 +1,5 @@
-//! What is said of an object: conditions, before and after they get their times.
+//! Status conditions. A planner produces a [`Finding`] for each condition, and [`timed`] adds the transition
+//! times.
 
 use orion_crds::Condition;
 use orion_crds::condition::Status;

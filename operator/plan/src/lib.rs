@@ -1,13 +1,16 @@
-//! A database's plan: made or adopted in its group, with a Secret and a Service; dropped when its object goes and Delete
-//! says so.
+//! Pure planners for Databases, PlacementMoves and a group's placement settings.
 //!
-//! INVARIANT: a database is dropped only if the object is being deleted, its policy is Delete, and the database is the very
-//! one that this object made or adopted (by id). Tested by `only_the_own_database_is_dropped_and_only_on_request`.
+//! The operator and a standalone server must treat these resources alike, so the decisions are made here,
+//! without I/O. Each of them observes the current state, calls a planner, applies the actions and observes
+//! again.
 //!
-//! [`plan_move`] is the plan of a PlacementMove, and [`plan_settings`] that of a group's placement settings.
+//! [`plan_database`] creates or adopts a database in its group, maintains its Secret and Service, and drops
+//! it when the object is deleted with the policy Delete. [`plan_move`] plans a PlacementMove, and
+//! [`plan_settings`] plans a group's placement settings.
 //!
-//! Pure, and without Kubernetes' objects around it: the operator carries these plans out on a cluster, a node without one
-//! in its own process. Both look, plan, act and look again.
+//! INVARIANT: a database is dropped only if the object is being deleted, its policy is Delete, and the
+//! database has the id that this object created or adopted. Tested by
+//! `only_the_own_database_is_dropped_and_only_on_request`.
 
 mod admission;
 mod adoption;

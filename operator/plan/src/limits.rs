@@ -1,4 +1,4 @@
-//! Sizes and limits: what a spec wishes, what differs from it, and how a size is shown.
+//! Compares the limits in a Database's spec with those in force, and formats sizes for the status.
 
 use orion_api::admin::{ChangeDatabase, Limits as ApiLimits, LimitsChange};
 use orion_crds::database::Limits;

@@ -1,8 +1,9 @@
-//! How the script that a database begins with is run: whoever carries the plan out has its bytes from where it lies, sends the request, and
-//! reads here what the answer means.
+//! Runs the script that initializes a database. The caller fetches the script's bytes and sends the request.
+//! [`Load`] builds that request and interprets the response.
 //!
-//! It runs whole or not at all, and once: as one transaction that only an empty database takes ([`as_one_transaction`]), under an
-//! idempotency key, by which a node answers a repetition as the first time, for a day.
+//! The script runs atomically and at most once. It is one transaction that only an empty database accepts
+//! ([`as_one_transaction`]). It also carries an idempotency key, so for one day a node answers a retry with
+//! the original result.
 
 use crate::SourceSeen;
 use crate::script::{NOT_EMPTY, as_one_transaction, decode};

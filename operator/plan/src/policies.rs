@@ -1,4 +1,4 @@
-//! How fresh a database's reads are, and how long its objects stay once it is dropped: what a spec wishes that differs.
+//! Compares the read policy and the tombstone retention in a Database's spec with those in force.
 
 use orion_api::admin::{ChangeDatabase, Database as DatabaseInfo};
 use orion_api::hrana::ReadPolicy as Reads;

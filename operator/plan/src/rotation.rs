@@ -1,4 +1,5 @@
-//! What is said of the wish that a database's tokens be revoked: how far the key is that takes the place of the present one.
+//! Reports the progress of a requested key rotation, which revokes a database's tokens, in the condition
+//! TokensRotated.
 
 use crate::ROTATE_TOKEN;
 use crate::steps::Planner;

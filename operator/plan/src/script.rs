@@ -1,9 +1,10 @@
-//! A script as one transaction, so that all of it is in the database or nothing.
+//! Turns a SQL script into one transaction, so that it is applied completely or not at all.
 //!
-//! INVARIANT: nothing in the script ends the transaction but its own last word: what was committed before an error would stay.
-//! Tested by `only_a_script_that_is_one_transaction_is_taken`.
+//! INVARIANT: only the script's last statement ends the transaction. Anything that was committed before an
+//! error would remain. Tested by `only_a_script_that_is_one_transaction_is_taken`.
 //!
-//! INVARIANT: it runs in an empty database only, whenever and however often it is sent. Tested by `a_script_runs_in_an_empty_database_only`.
+//! INVARIANT: the script runs only in an empty database, whenever and however often it is sent. Tested by
+//! `a_script_runs_in_an_empty_database_only`.
 
 use crate::{DumpOpening, DumpShape, DumpTranslator, escape_bytes, is_dump_of_sqlite3};
 use orion_api::text;

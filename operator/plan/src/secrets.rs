@@ -1,4 +1,4 @@
-//! The Secrets that a database's spec names: each holds one thing.
+//! The names of a Database's Secrets. Each Secret has exactly one purpose.
 
 use orion_crds::Database;
 use std::collections::BTreeSet;

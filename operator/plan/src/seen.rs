@@ -1,4 +1,4 @@
-//! Knowledge of a moment ago, or none.
+//! [`Seen`] distinguishes an observed value from one that could not be observed.
 
 /// What was seen of something, or that nobody could see it.
 #[derive(Clone, Debug, PartialEq)]

@@ -1,4 +1,4 @@
-//! What a database holds at first: the result of a script, which runs once, and before there is a Secret with which others
+//! Plans the loading of `spec.source`. The script runs once, before the Secret exists that lets applications
 //! write.
 
 use crate::steps::Planner;

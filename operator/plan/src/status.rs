@@ -1,4 +1,4 @@
-//! What is said of a database.
+//! Builds the status of a Database from the findings of its [`Planner`].
 
 use crate::finding::{Finding, shortened, timed};
 use crate::limits::{limits_named, shown_size};

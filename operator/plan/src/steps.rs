@@ -1,4 +1,5 @@
-//! What is to be done for a database: one step, from what was seen.
+//! The main logic of a Database's plan. [`Planner`] derives the next actions from the observed state: it
+//! creates, adopts, updates or drops the database.
 
 use crate::adoption::{asks_for, claims, creation_key, is_made_for, may_adopt, recorded_id};
 use crate::finding::Finding;

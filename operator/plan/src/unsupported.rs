@@ -1,4 +1,5 @@
-//! What a spec asks for and is not carried out, and the database can do without: it is served, and that is said.
+//! Reports optional settings that this version does not support, in the condition SpecSupported. The database
+//! serves without them.
 
 use crate::Seen;
 use crate::steps::Planner;

@@ -1,9 +1,12 @@
-//! Objects that the API server takes and that cannot be read here, such as one that is nested deeper than serde_json goes.
+//! Tolerates objects that the API server accepts but the operator cannot parse, such as one that is nested
+//! deeper than serde_json allows.
 //!
-//! INVARIANT: one such object is left out, and all others are seen. Read as a part of its list it would fail that for ever, and so stop the
-//! operator for all namespaces. Tested by `an_object_that_cannot_be_read_holds_up_no_other`.
+//! [`Lenient`] wraps each watched object, and keeps only the metadata if parsing fails. kube's
+//! `DeserializeGuard` does not help, because it first builds a value tree and fails at that step.
 //!
-//! Not kube's `DeserializeGuard`, which makes a tree of the object first, and fails there.
+//! INVARIANT: an unparsable object is skipped, and all others are seen. Otherwise it would fail its list on
+//! every attempt, which would stop the operator for all namespaces. Tested by
+//! `an_object_that_cannot_be_read_holds_up_no_other`.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::Resource;

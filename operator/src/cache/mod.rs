@@ -1,10 +1,11 @@
-//! What the watches have: the objects of our kinds, and what belongs to them. A look reads here and asks the API server for
-//! nothing that is known. Of most kinds only who owns an object and its version are kept: whether it is as it is to be is
-//! found out once for each version (`effects/objects.rs`).
+//! Watch caches for Orion's resources and the objects that they own.
 //!
-//! LIMIT: a look sees the world as it was some milliseconds ago. What this process wrote is always seen (`store`); what
-//! others did comes as another look; deletions and evictions name the identity that was seen, and Raft's membership is asked
-//! for anew each time.
+//! A reconcile reads from [`Caches`] instead of querying the API server. For most kinds the cache holds only
+//! the owner and the resource version. `effects/objects.rs` compares the content once per version.
+//!
+//! LIMIT: the caches lag by some milliseconds. This is safe because the process always sees its own writes
+//! (`store`), a change by another writer triggers another reconcile, deletions and evictions name the uid
+//! that was observed, and the Raft membership is queried every time.
 
 mod lenient;
 mod store;

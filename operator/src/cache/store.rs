@@ -1,10 +1,12 @@
-//! Objects of one kind as the watch has them, and as this process wrote them itself.
+//! The cache for one kind. A [`Store`] merges watch events with the responses to this process's own writes.
 //!
-//! INVARIANT: what this process wrote is seen by its next look: the server's answer to a write goes into the store, and an
-//! older version that the watch brings later does not replace it. So a number that was written into a status is never
-//! read back as free. Tested by `an_own_write_is_not_undone_by_an_older_event`.
-//! LIMIT: what it makes while a list is under way can be missing from the end of the list to the watch's first events. The answer to a write
-//! that takes longer than the object's deletion and a whole list after it brings the object back, until the next list.
+//! INVARIANT: a reconcile sees all earlier writes of this process. The response to a write goes into the
+//! store, and an older version from the watch does not replace it. A member number that was recorded in a
+//! status is therefore never read back as free. Tested by `an_own_write_is_not_undone_by_an_older_event`.
+//!
+//! LIMIT: an object that is created during a list can be missing between the end of the list and the first
+//! watch events. If the response to a write arrives after the object's deletion and a complete later list,
+//! the object reappears until the next list.
 
 use crate::names::{DATABASE, GROUP};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;

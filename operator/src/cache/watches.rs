@@ -1,5 +1,5 @@
-//! The watches that fill the caches, one for each kind and namespace. What comes of them wakes the object that it belongs to,
-//! by its labels.
+//! The watches that fill the caches, one per kind and namespace. Each event queues a reconcile of the
+//! resource that the changed object belongs to, according to its labels.
 
 use super::lenient::{self, Lenient};
 use super::store::{Entry, Listing, ObjectKey, Store};

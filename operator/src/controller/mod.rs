@@ -1,5 +1,7 @@
-//! The loops: what changes is queued, and looked at anew. The watches run from the start, so that a replica that takes over
-//! has everything; looks are made only by the one that acts.
+//! The control loops. [`Controller`] queues each changed resource, and one [`Worker`] per kind reconciles it.
+//!
+//! Every replica runs the watches from its start, so a replica that takes over has full caches. Only the
+//! leader reconciles.
 
 mod queue;
 

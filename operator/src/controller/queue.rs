@@ -1,8 +1,12 @@
-//! Which object is looked at when. Each object is in it once, at the earliest time that anybody asked for, and is never
-//! looked at twice at the same time: what comes while it is looked at makes it come again.
+//! The work queue that decides which object is reconciled when.
 //!
-//! INVARIANT: of those whose time has come, the lane with the fewest looks under way is first. A group whose object store is away takes ten seconds
-//! for each of its Databases, and all others' tokens would expire behind them. Tested by `a_lane_whose_reconciles_hang_blocks_no_other`.
+//! A [`Queue`] holds each object once, at the earliest requested time. An object is never reconciled twice
+//! concurrently: a change during a reconcile queues it again. Objects are partitioned into lanes, such as one
+//! per group.
+//!
+//! INVARIANT: among the objects that are due, the lane with the fewest running reconciles goes first. A group
+//! whose object store is down needs ten seconds per Database, and the tokens of other groups would expire
+//! behind it. Tested by `a_lane_whose_reconciles_hang_blocks_no_other`.
 
 use std::collections::{BTreeMap, HashMap};
 use std::hash::Hash;

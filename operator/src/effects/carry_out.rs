@@ -1,4 +1,5 @@
-//! A group's actions, one by one: each as the plan says, of the very object that was seen.
+//! Applies the [`Action`]s of a group's plan in order. A deletion or eviction names the uid that was
+//! observed, so it cannot hit a newer object with the same name.
 
 use super::Error;
 use super::group::Reconciler;

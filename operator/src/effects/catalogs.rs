@@ -1,4 +1,7 @@
-//! What groups answered to `list databases`: one list for each look at a group, and none for each of its databases.
+//! Caches each group's list of databases.
+//!
+//! One request per Database would be too expensive for a large group. The group's reconcile fetches the list
+//! once, and the reconciles of its Databases read that [`Catalog`].
 
 use super::nodes::LIST_BYTES_MAX;
 use crate::cache::ObjectKey;

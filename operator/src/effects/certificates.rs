@@ -1,7 +1,8 @@
-//! The peers' authority and certificate: made, and read from their Secrets. All nodes of a group show one certificate, for the
-//! name that the data plane asks for; which node it is stands in each call.
+//! Creates a group's peer CA and certificate, and parses them from their Secrets ([`Peers`]).
 //!
-//! The authority's key lies in a Secret of its own, which no pod mounts. When they are made anew `plan::plan_certificates` says.
+//! All nodes of a group present the same certificate, for the name that the data plane verifies. Each call
+//! identifies the individual node. The CA's key is in a separate Secret that no pod mounts.
+//! `plan::plan_certificates` decides when to renew.
 
 use super::Error;
 use super::validity;

@@ -1,4 +1,4 @@
-//! Clients of nodes, kept with their connections as long as their pods live.
+//! Caches one admin API client per pod in [`Clients`], so that reconciles reuse its connections.
 
 use super::keys::Key;
 use super::nodes::{REPLY, REPLY_BYTES_MAX};

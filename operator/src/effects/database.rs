@@ -1,4 +1,5 @@
-//! One look at a database, and what comes of it.
+//! Reconciles one Database. [`Reconciler`] observes the database, applies the actions of `plan_database` and
+//! writes the status.
 
 use super::catalogs::Catalog;
 use super::clients::Transport;

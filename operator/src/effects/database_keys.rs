@@ -1,11 +1,14 @@
-//! Keys of a Database's own, which it gets when its tokens are to be revoked: a Secret beside that of its tokens, changed step by step as
-//! `plan::plan_keys` says. Their public halves are in the group's catalog, from where all nodes have them; no pod is touched.
+//! Per-database signing keys, which allow the tokens of one Database to be revoked.
 //!
-//! The Secret goes with its Database. Where the data stays, so do the public halves: revoked tokens stay worthless, and for an object that
-//! adopts the database another key is made ([`KeyStep::Replace`](crate::plan::KeyStep)).
+//! The private keys are in a Secret next to the token Secret, and `plan::plan_keys` changes them step by
+//! step. The public keys are in the group's catalog, from which all nodes read them, so no pod restarts.
 //!
-//! A Database that has moved gets a key of its own in the same way, because the private key of its former
-//! group does not move with it.
+//! The Secret is deleted with its Database. If the data is retained, so are the public keys, and revoked
+//! tokens stay invalid. An object that adopts the database gets a new key
+//! ([`KeyStep::Replace`](crate::plan::KeyStep)).
+//!
+//! A Database that has moved gets its own key in the same way, because the private key of its former group
+//! does not move with it.
 
 use super::database::Reconciler;
 use super::key_ring::KeyRing;

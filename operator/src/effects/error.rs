@@ -1,4 +1,4 @@
-//! Why a reconciliation did not get to its end. All are tried again.
+//! The errors that end a reconcile early. The controller retries all of them.
 
 /// What went wrong.
 #[derive(Debug, thiserror::Error)]

@@ -1,4 +1,5 @@
-//! One look at a group, and what comes of it.
+//! Reconciles one ReplicationGroup. [`Reconciler`] observes the group and its nodes, plans, writes the status
+//! and applies the actions.
 
 use super::catalogs::Catalog;
 use super::clients::Transport;

@@ -1,7 +1,9 @@
-//! What only nodes know, and no watch tells: who leads, who is missed, what troubles them.
+//! Polls a group's nodes for changes that no watch reports: the leader, unreachable members and node
+//! problems.
 //!
-//! A look renders and compares all objects of a group and lists its databases, so it is rare. Between two looks at a group its
-//! nodes are asked for this alone, and any change brings the next look forward.
+//! A reconcile renders and compares all objects of a group and lists its databases, so it runs rarely.
+//! Between two reconciles [`HealthPollers`] fetches only a [`HealthSnapshot`], and triggers a reconcile when
+//! that changes.
 
 use super::nodes::Nodes;
 use crate::cache::{ObjectKey, Target, Wake};

@@ -1,4 +1,5 @@
-//! Where a database lives: its group and whether that lets it in, its namespace, and a node to ask.
+//! Looks up what a Database's reconcile needs to reach its group: whether the group admits the namespace, the
+//! state of that namespace, and a node to query.
 
 use super::clients::Transport;
 use super::keys::Key;

@@ -1,5 +1,7 @@
-//! The keys of a group's tokens, or of one Database's, as their Secret holds them: one that signs, at times one that is to, and at
-//! times one that did. `plan::plan_keys` says when it changes, `rotation` and `database_keys` write it.
+//! The token signing keys of a group or a Database, as stored in their Secret.
+//!
+//! A [`KeyRing`] holds the current key and, during a rotation, the next or the previous one.
+//! `plan::plan_keys` decides when it changes. `rotation` and `database_keys` write it.
 
 use super::Error;
 use super::keys::Key;

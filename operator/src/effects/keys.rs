@@ -1,4 +1,5 @@
-//! A key that signs the tokens of a group or of one database, and the tokens: JWTs with Ed25519 (RFC 8037), as nodes verify them.
+//! A signing [`Key`] of a group or a database, and the tokens that it issues: JWTs signed with Ed25519 (RFC
+//! 8037).
 
 use super::Error;
 use aws_lc_rs::signature::{Ed25519KeyPair, KeyPair};

@@ -1,5 +1,7 @@
-//! Machines that are gone for good, with the disks in them. A Node that is not ready is none: it may come back. Nor is a member lost
-//! whose volume can be used elsewhere: its pod gets another machine.
+//! Detects members whose Kubernetes Node is permanently gone, together with its local disk.
+//!
+//! A Node that is merely not ready does not count, because it may return. A member whose volume can be
+//! attached elsewhere is not lost either, because its pod is rescheduled.
 
 use super::Shared;
 use crate::cache::{MachineSeen, ObjectKey, Scope};

@@ -1,5 +1,7 @@
-//! What reaches outside: the API server and the nodes. It looks, lets `plan` decide, and carries out; nothing is decided
-//! here. Every call can be made again after a crash in any place.
+//! All I/O with the API server and the nodes.
+//!
+//! This layer observes the current state, passes it to `plan` and applies the result. It makes no decisions.
+//! Every call can be repeated after a crash at any point. [`Shared`] holds the state that all reconciles use.
 
 mod carry_out;
 mod catalogs;

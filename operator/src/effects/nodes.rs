@@ -1,4 +1,5 @@
-//! What nodes say. Each node that runs is asked for itself; the answer of the newest leader counts.
+//! Queries the admin API of a group's nodes. [`Nodes`] asks every running node and collects the responses in
+//! [`NodeReports`]. The membership comes from the newest leader.
 
 use super::carry_out::Outcome;
 use super::clients::Transport;

@@ -1,11 +1,10 @@
-//! Objects of the operator's: made once, put right when they differ, and never taken from somebody else. StatefulSets are put
-//! right in `sets`.
+//! Creates, updates and deletes the objects that the operator owns. `sets` updates StatefulSets.
 //!
-//! Whether an object is as it is to be is found out once for each version of it: then it is read whole and compared. After
-//! that the watch's version is enough, and nobody is asked.
+//! Reading every object in every reconcile would overload the API server. [`Objects`] therefore reads and
+//! compares an object once per resource version. After that, the version in the watch cache is enough.
 //!
-//! INVARIANT: an object that exists is written only if its controller is the one that the new content names. Tested by
-//! `a_foreign_object_is_reported_and_not_written`.
+//! INVARIANT: an existing object is written only if its controller is the one that the new content names.
+//! Tested by `a_foreign_object_is_reported_and_not_written`.
 
 use super::{Error, Shared, Writes};
 use crate::cache::{Caches, Content, Identity, ObjectKey, Owned};

@@ -1,4 +1,4 @@
-//! What there is of a group in the cluster: its StatefulSets, pods and disks.
+//! Collects a group's StatefulSets, pods and PersistentVolumeClaims from the caches, by member.
 
 use super::{Shared, problem};
 use crate::cache::ObjectKey;

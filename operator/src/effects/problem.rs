@@ -1,5 +1,7 @@
-//! Why a pod does not run: from its status, which the scheduler and the kubelet write, and from the way in which its node
-//! ended. Words are for people; what follows from them follows from reasons and exit codes.
+//! Determines why a pod is not running, from the pod's status and its container's exit code.
+//!
+//! A [`PodProblem`] is classified by reasons and exit codes only. Message texts are passed on to users and
+//! never interpreted.
 
 use crate::names;
 use crate::plan::{PodProblem, PodProblemKind};

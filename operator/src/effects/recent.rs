@@ -1,4 +1,4 @@
-//! Objects to which something happened a short while ago.
+//! [`Recent`] is a set of names whose entries expire after a fixed time.
 
 use std::collections::HashMap;
 use std::sync::{Mutex, PoisonError};

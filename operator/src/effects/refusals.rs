@@ -1,4 +1,5 @@
-//! Actions that the API server refused at the last look at each group: the next one says so, and lets nothing wait for them.
+//! Remembers the actions that the API server refused in each group's last reconcile. The next plan reports
+//! these [`Refusals`] and does not let other actions wait for them.
 
 use crate::cache::ObjectKey;
 use crate::plan::{Action, Refusal};

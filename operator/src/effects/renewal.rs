@@ -1,5 +1,6 @@
-//! The Secrets of the peers' authority and certificate: made at the first look at a group, and renewed in time, one step of
-//! `plan::plan_certificates` after the other. Nodes read them again while they run; no pod is touched.
+//! Writes the Secrets of a group's peer CA and certificate. They are created in the first reconcile, and
+//! renewed in the steps of `plan::plan_certificates`. Nodes reload the files while they run, so no pod
+//! restarts.
 
 use super::certificates::{self, Maker, Peers};
 use super::objects::Objects;

@@ -1,5 +1,5 @@
-//! The Secret of a group's token keys, changed step by step as `plan::plan_keys` says. Nodes read the public keys in their
-//! configuration again while they run; no pod is touched.
+//! Rotates a group's token signing keys by writing the steps of `plan::plan_keys` to the key Secret. Nodes
+//! reload the public keys from their configuration while they run, so no pod restarts.
 
 use super::group::Reconciler;
 use super::key_ring::KeyRing;

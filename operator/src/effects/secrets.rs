@@ -1,4 +1,5 @@
-//! Data of Secrets: read by name, once for each version that the watch of their metadata shows; never listed.
+//! Reads the data of Secrets. Only their metadata is listed and watched. [`Secrets`] fetches the data by
+//! name, once per resource version.
 
 use super::clients::Transport;
 use super::key_ring::{KeyRing, PUBLIC};

@@ -1,9 +1,13 @@
-//! A member's StatefulSet: made by POST, and later changed as a whole. What the spec does not name any more goes from its template and
-//! from our annotations, and what somebody else changed is put right.
+//! Creates a member's StatefulSet by POST, and later updates it as a whole.
 //!
-//! Server-side apply takes away only what it wrote itself, not what came by POST. Contents are not compared: the server fills in defaults,
-//! each release others. The template's hash says whether it is the wanted one, and `metadata.generation`, which the server raises with
-//! each change of the spec, whether anybody else wrote since ([`names::GENERATION`]). So an upgrade, of whomever, writes nothing.
+//! An update must remove what the spec no longer names from the template and from our annotations, and must
+//! undo changes by other writers. Server-side apply cannot do that, because it does not remove fields that a
+//! POST wrote. A merge patch is used instead.
+//!
+//! Contents are not compared, because each Kubernetes release fills in different defaults. The template hash
+//! shows whether the template is the desired one. `metadata.generation`, which the API server increments on
+//! each change of the spec, shows whether another writer changed it ([`names::GENERATION`]). An upgrade of
+//! Kubernetes or of the operator therefore causes no writes.
 
 use super::Error;
 use super::carry_out::Outcome;

@@ -1,5 +1,7 @@
-//! Turns of Databases that get tokens of another key: so many a second and no more, however many wait. Each Secret that is
-//! written wakes kubelets and applications; a group has thousands.
+//! Limits the rate at which Databases get tokens of a new key.
+//!
+//! Each write of a Secret wakes kubelets and applications, and a group can have thousands of Databases.
+//! [`SigningLimiter`] hands out a fixed number of slots per second.
 
 use std::collections::HashMap;
 use std::sync::{Mutex, PoisonError};

@@ -1,4 +1,5 @@
-//! The script that a database begins with: read from its ConfigMap, Secret or URL, and run as `orion_plan::Load` says.
+//! Fetches a database's initial script from its ConfigMap, Secret or URL, and runs it through
+//! `orion_plan::Load`.
 
 use super::{Error, Shared};
 use crate::plan::SourceSeen;

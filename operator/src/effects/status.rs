@@ -1,4 +1,5 @@
-//! All writes of status: as a whole, so that what is left out goes; only where something differs.
+//! Writes statuses and finalizers. A status is written only if it has changed, and as a whole, so that
+//! omitted fields are removed.
 
 use super::{Error, Writes};
 use crate::names::STATUS_MANAGER;

@@ -1,4 +1,5 @@
-//! Preconditions against a real API server, which ignores some: an object is deleted, and another one takes its name.
+//! Tests that a write never hits a new object that has taken the name of a deleted one. They use a real API
+//! server, because it ignores some preconditions.
 
 use super::objects::Objects;
 use super::{Shared, carry_out, status};

@@ -1,5 +1,7 @@
-//! Secrets and Services that a Database's spec named once and names no more. A token that was taken out of the spec is to be had from no
-//! Secret; who has copied it has it until its key is replaced (`orion-db.dev/rotate-token`).
+//! Deletes the Secrets and Services that a Database's spec no longer names.
+//!
+//! Removing a token from the spec deletes its Secret. A copy of the token stays valid until the key is
+//! rotated (`orion-db.dev/rotate-token`).
 
 use super::Error;
 use super::database::Reconciler;

@@ -1,5 +1,7 @@
-//! Whether this process may act now. Every write passes it, so that a process that was stopped for a minute and goes on
-//! writes nothing, however far it was.
+//! The [`Gate`] says whether this process may write now.
+//!
+//! Every write checks it. A process that resumes after a long pause therefore writes nothing, even in the
+//! middle of a reconcile.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -1,12 +1,13 @@
-//! Leader election by a Lease of `coordination.k8s.io`: of several replicas of the operator one acts.
+//! Leader election through a `coordination.k8s.io` Lease, so that only one replica of the operator acts.
 //!
-//! The holder renews the Lease every [`Times::retry`]. It acts until [`Times::renewal`] after it *began to send* the last
-//! renewal that was answered: then the [`Gate`] closes, which every write passes, and the process ends. Others take the Lease
-//! when they themselves saw it unchanged for [`Times::duration`], which is longer. So the one has stopped before the other
-//! begins, whatever their clocks say, as long as they run at about the same speed.
+//! The holder renews the Lease every [`Times::retry`]. It may act until [`Times::renewal`] after it *started
+//! to send* its last successful renewal. Then the [`Gate`], which every write checks, closes and the process
+//! exits. Another replica takes the Lease only after it has itself seen the Lease unchanged for
+//! [`Times::duration`], which is longer. The old leader therefore stops before the new one starts. The clocks
+//! need not agree, but must run at about the same speed.
 //!
-//! LIMIT: a write that was sent before the Gate closed may arrive later. Objects are written under preconditions or as a whole,
-//! so that it is a write of the old plan, not a mixture.
+//! LIMIT: a write that was sent before the Gate closed may arrive later. Objects are written with
+//! preconditions or as a whole, so the result is the old plan's version and not a mixture.
 
 mod gate;
 mod record;

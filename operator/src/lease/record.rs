@@ -1,5 +1,5 @@
-//! What a Lease says, and what follows from it: pure. Times are of the own clock only: what another machine wrote as a
-//! time is for people.
+//! The pure part of leader election: [`Watched`] decides whether to renew, take or wait for a Lease. It uses
+//! only the local clock. The timestamps in a Lease are informational.
 
 use k8s_openapi::api::coordination::v1::{Lease, LeaseSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;

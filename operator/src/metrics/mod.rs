@@ -1,5 +1,7 @@
-//! `/metrics` for Prometheus. Names: `orion_operator_<noun>_<unit>[_total]`. Labels are bounded: kind, action, verb, code,
-//! phase; never an object's name.
+//! Prometheus metrics, served at `/metrics`.
+//!
+//! Names follow `orion_operator_<noun>_<unit>[_total]`. Labels have bounded values (kind, action, verb, code,
+//! phase), and never contain an object's name.
 
 mod state;
 

@@ -1,4 +1,4 @@
-//! Numbers that are somebody's state: read from the caches and the queues when somebody asks.
+//! Gauges that [`State`] computes from the caches and the queues on each scrape.
 
 use super::Kind;
 use crate::cache::Caches;

@@ -1,4 +1,4 @@
-//! What a plan can want.
+//! The [`Action`]s that a group's plan can contain.
 
 use crate::names::MemberName;
 use orion_api::NodeId;

@@ -1,4 +1,4 @@
-//! Members' disks: which grow, and which go.
+//! Plans which members' disks are expanded and which are deleted.
 
 use super::action::Action;
 use super::group::Planner;

@@ -1,5 +1,7 @@
-//! A group's plan: members that come and go, disks, restarts, labels. The objects that are there however many members there
-//! are (Services and the like) are rendered, not planned.
+//! Plans one step of a ReplicationGroup. [`plan_group`] adds and removes members, manages disks, restarts
+//! pods and sets their labels.
+//!
+//! Objects that do not depend on the members, such as Services, are rendered and applied outside the plan.
 
 use super::action::Action;
 use super::disks;

@@ -1,5 +1,7 @@
-//! What is wrong around a group, as pods and nodes say it: the object store, certificates, disks, places. A condition is
-//! Unknown where nobody could say anything, and one thing that is wrong is enough for it to be bad.
+//! Derives the conditions for a group's object store, credentials, certificates, disks and scheduling from
+//! what its pods and nodes report.
+//!
+//! A single problem makes a condition unhealthy. A condition is Unknown if there is no report.
 
 use super::observed::{Certificates, Credentials, PodProblemKind};
 use super::status::Report;

@@ -1,6 +1,8 @@
-//! A plan looked at by somebody who did not make it: what no plan may hold, whatever the reason. Written without the
-//! planner's own views, so that an error there is found here. Tests run it over every plan; the operator runs it before
-//! it carries one out, and carries out nothing of a plan that it objects to.
+//! An independent safety check of a group's plan.
+//!
+//! [`lint`] rejects actions that no plan may contain. It does not use the planner's views, so that it can
+//! catch a bug in them. The tests run it on every plan. The operator runs it before it applies a plan, and
+//! applies nothing of a plan that fails.
 
 use super::action::{Action, Restart};
 use super::observed::{Membership, Observed, PodSeen};

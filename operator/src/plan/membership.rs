@@ -1,4 +1,5 @@
-//! Who is in Raft, and what as. One step at a time; each is one joint change, one removal or one hand-over.
+//! Plans changes of the Raft membership, one at a time. Each step is one joint-consensus change, one removal
+//! or one leadership transfer.
 
 use super::action::Action;
 use super::observed::{Membership, RaftMember};

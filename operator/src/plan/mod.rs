@@ -1,16 +1,19 @@
-//! Decisions, without I/O: what was seen goes in, what is to be done now comes out. `effects` carries it out and decides
-//! nothing; after that everything is looked at anew. What could not be seen is a value too ([`Seen::Unknown`]), and a
-//! plan for it does nothing that could hurt if the truth were the worst.
+//! The operator's decisions, as pure functions from the observed state to actions.
 //!
-//! A plan holds only actions that may be carried out now, in this order, and any prefix of it may be all that happens:
-//! the operator can be killed between two of them. So what must come after something else waits for a later look.
+//! `effects` applies the actions and then observes again. State that could not be observed is
+//! [`Seen::Unknown`], and a plan must then be safe in the worst case.
+//!
+//! A plan contains only actions that are safe now, in order. The operator can be killed between any two of
+//! them, so every prefix of a plan must be safe. An action that depends on the result of another waits for a
+//! later reconcile.
 //!
 //! INVARIANTS, checked for every plan by `lint` and over random histories by `tests/planner/convergence.rs`:
-//! 1. Whoever votes is not removed: first it stops voting, by a joint change that gives the wanted voters at once.
+//! 1. A voter is never removed. It is first demoted, by a joint change that yields the desired voters at
+//!    once.
 //! 2. No action leaves fewer running voters than a majority, if there was one.
-//! 3. One pod is restarted at a time; the leader last, after it handed over.
+//! 3. One pod is restarted at a time. The leader is last, after it has transferred leadership.
 //! 4. A disk is deleted only when its member is out of Raft, and was removed while the spec said Delete.
-//! 5. A number of a member is never used again.
+//! 5. A member number is never reused.
 
 mod action;
 mod certificates;

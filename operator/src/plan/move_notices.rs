@@ -1,4 +1,5 @@
-//! The Events that tell the story of a move: on its PlacementMove, on the Database, and on a drained group.
+//! The Events that report the progress of a move: on its PlacementMove, on the Database, and on a drained
+//! group.
 
 use super::notices::{Notice, normal, warning};
 use orion_api::admin::Operation;

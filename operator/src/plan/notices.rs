@@ -1,5 +1,7 @@
-//! What people are told as Events: what begins, ends or goes wrong, once each. Made from the difference of two statuses and
-//! from what was done in between, so that a look that changes nothing says nothing.
+//! Decides which Events to publish.
+//!
+//! Each [`Notice`] comes from a difference between the old and the new status, or from an applied action. A
+//! change is therefore reported once, and a reconcile that changes nothing publishes nothing.
 
 use super::action::{Action, Restart};
 use super::keys::KeyStep;

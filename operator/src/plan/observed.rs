@@ -1,4 +1,5 @@
-//! What was seen of a group: its objects, and what its nodes say of Raft.
+//! [`Observed`] is the input of a group's plan: its Kubernetes objects, and the Raft state that its nodes
+//! report.
 
 use super::action::Action;
 use super::drain::DrainSeen;

@@ -1,7 +1,7 @@
-//! A group that is begun again from what its object store has: a pod recovers that before the first member runs.
+//! Plans the recovery of a group from its object store. A recovery pod runs before the first member starts.
 //!
-//! The recovery is told to be one and the same by the group's uid, so it may be run again whenever nobody knows whether it was:
-//! what lives since then is not ended (`orion recover --operation`).
+//! The group's uid is the operation id (`orion recover --operation`). If the outcome is unknown, the recovery
+//! can be repeated without ending the group that it has already recovered.
 
 use super::action::Action;
 use super::group::Planner;

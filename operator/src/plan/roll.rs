@@ -1,4 +1,5 @@
-//! Restarts of pods that run another template than their StatefulSet has: one at a time, the leader last.
+//! Plans rolling restarts. Pods whose template differs from their StatefulSet's are restarted one at a time,
+//! the leader last.
 
 use super::action::{Action, Restart};
 use super::observed::Membership;

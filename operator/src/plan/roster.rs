@@ -1,4 +1,5 @@
-//! What a group's status says of its members: who leads, the state of each, and whether they are a quorum.
+//! Builds the parts of a group's status that describe its members: the leader, each member's state and the
+//! quorum.
 
 use super::status::Report;
 use super::view::{Entry, Fate};

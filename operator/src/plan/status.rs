@@ -1,5 +1,5 @@
-//! What is said of a group: phase, conditions, members. Made from the same view as the plan, so that it never says what
-//! the plan does not know.
+//! Builds a group's status: phase, conditions and members. The [`Report`] uses the same view as the plan, so
+//! the two always agree.
 
 use super::action::Action;
 use super::drain::DrainPlan;

@@ -1,8 +1,8 @@
-//! Object stores that a group in a cluster cannot use.
+//! Rejects object stores that a group on Kubernetes cannot use.
 //!
-//! Pods share no volume, so a `file://` URL names a folder that is read-only, ends with its pod (`/tmp`), or is private to one
-//! member. Even a group of one could never grow, replace its member or be recovered, as the URL cannot change. The schema admits
-//! such URLs for servers without a cluster.
+//! Pods share no volume, so a `file://` URL names a directory that is read-only, is lost with its pod
+//! (`/tmp`), or is private to one member. The URL cannot change, so even a group of one could never grow,
+//! replace its member or be recovered. The schema allows such URLs for standalone servers.
 
 use orion_crds::ReplicationGroup;
 use orion_crds::condition::Status;

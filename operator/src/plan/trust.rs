@@ -1,7 +1,8 @@
-//! Whose word counts where the nodes of a group disagree.
+//! Chooses the response to trust when the nodes of a group disagree.
 //!
-//! Two kinds of nodes say that they lead and do not: one that is cut off and was replaced, and one that began a group of its own, with an
-//! empty disk on a wrong object store. Members and disks are deleted on a leader's word.
+//! Members and disks are deleted based on the leader's response, but two kinds of node wrongly claim to be
+//! the leader: a partitioned leader that has been replaced, and a node that bootstrapped its own group with
+//! an empty disk and the wrong object store. [`authoritative_answer`] rules out both.
 
 use orion_api::admin::{Group, RaftState};
 

@@ -1,4 +1,5 @@
-//! A group as a plan looks at it: each member with its set, its pod and its node together, and which members stay.
+//! The planner's view of a group. An [`Entry`] joins a member's set, pod and Raft node, and its [`Fate`] says
+//! whether the member stays, leaves or is lost.
 
 use super::observed::{MemberSeen, Membership, Observed, PodSeen, RaftMember};
 use crate::names::{self, MemberName};

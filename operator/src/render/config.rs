@@ -1,4 +1,5 @@
-//! The configuration file of one node. All nodes' files are in the group's ConfigMap, under their members' names.
+//! Renders the configuration file of one node. The group's ConfigMap holds one file per member, under the
+//! member's name.
 
 use super::Context;
 use crate::names::{HTTP_PORT, MemberName, PEER_PORT};

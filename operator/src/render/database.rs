@@ -1,4 +1,4 @@
-//! The Secret and the Service of a database.
+//! Renders the Secrets and the Service of a Database.
 
 use super::{encoded, owner};
 use crate::names::{self, HTTP_PORT};

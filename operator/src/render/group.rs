@@ -1,4 +1,4 @@
-//! Everything of a group but its members: what is there however many members there are.
+//! Renders the objects of a group that do not belong to a single member.
 
 use super::recovery::config_file;
 use super::services::{disruption_budget, network_policy, peers_certificate, service_monitor, services};

@@ -1,9 +1,12 @@
-//! The objects that belong to a group or a database, from their specs: pure, and the same for the same input. What is
-//! rendered is what is applied; golden files in `tests/golden` show it.
+//! Renders the desired Kubernetes objects of a group or a Database from its spec.
 //!
-//! Renderers of pods are versioned, so that a new operator restarts nothing: `status.templateRevision` says which one a group's pods
-//! were made with. A change of what a pod is comes as a new revision, which waits for something that restarts the group's pods anyway; revisions are
-//! never changed once they are released. There is one yet, and nothing to choose.
+//! The functions are pure and deterministic, and their output is applied unchanged. The golden files in
+//! `tests/golden` show it.
+//!
+//! Pod templates are versioned so that an operator upgrade restarts nothing. `status.templateRevision`
+//! records the revision of a group's pods. A change of the pod template needs a new revision, which takes
+//! effect when the pods restart for another reason. A released revision never changes. Only one revision
+//! exists.
 
 mod config;
 mod database;

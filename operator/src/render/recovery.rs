@@ -1,4 +1,4 @@
-//! The pod that recovers a group from its object store before the first member runs.
+//! Renders the pod that recovers a group from its object store before the first member starts.
 
 use super::statefulset::{DATA_VOLUME, hash_of, pod_template};
 use super::{Context, MemberTemplate, NodeConfig, config_text, merge};

@@ -1,4 +1,5 @@
-//! The Services of a group, and what keeps strangers away from its peers' port.
+//! Renders a group's Services and related objects, including the NetworkPolicy that restricts the peer port
+//! to the group's nodes.
 
 use super::{Context, merge};
 use crate::names::{self, HTTP_PORT, PEER_PORT};

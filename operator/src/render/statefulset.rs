@@ -1,7 +1,9 @@
-//! One StatefulSet for each member, with one pod. A StatefulSet of several pods could only drop its highest one; one for
-//! each member lets any member go, and keeps the name of each to one disk for ever.
+//! Renders one single-pod StatefulSet per member.
 //!
-//! INVARIANT: nothing but the operator restarts a pod on purpose (`OnDelete`), and nothing but the operator deletes a disk
+//! A StatefulSet with several pods can remove only its highest ordinal. One per member lets the operator
+//! remove any member, and ties each name to one disk permanently.
+//!
+//! INVARIANT: only the operator restarts a pod on purpose (`OnDelete`), and only the operator deletes a disk
 //! (both retention policies are `Retain`). Tested by `statefulsets_never_restart_or_delete_by_themselves`.
 
 use super::config::{CONFIG, CREDENTIALS, DATA, PEERS, STORE_CA};

@@ -1,4 +1,5 @@
-//! Certificates of peers that cert-manager makes. It is not there: the test defines its kind, and puts the Secret as it would.
+//! Tests peer certificates from cert-manager. cert-manager is not installed: the test defines its CRD and
+//! writes the Secret in its place.
 
 use crate::certificates::{authority, certificate};
 use crate::stage::{Stage, define, until};

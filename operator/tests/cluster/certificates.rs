@@ -1,4 +1,4 @@
-//! Certificates of peers that the operator renews, while no pod is restarted.
+//! Tests that the operator renews peer certificates without restarting a pod.
 
 use crate::stage::Stage;
 use k8s_openapi::api::core::v1::{Pod, Secret};

@@ -1,7 +1,8 @@
-//! Operators that die at every step.
+//! Runs a sequence of operators that each crash after one write.
 //!
-//! Each has one write. Some steps are repeated by the next one unless they were finished: a member's number is used only by who reserved
-//! it, and a database is asked for until its id is in the status. So after a life in vain the next has one write more.
+//! The next operator repeats some unfinished steps: a member number is used only by the operator that
+//! reserved it, and a database is requested until its id is in the status. So after an operator has made no
+//! progress, the next one is allowed one more write.
 
 use crate::stage::{Stage, until};
 use futures::future::join_all;

@@ -1,5 +1,5 @@
-//! A Database's status tells the truth soon, also where what is wrong lies elsewhere. Nothing here waits for the look that comes
-//! every ten minutes.
+//! Tests that a Database's status is updated promptly, even if the cause lies in another object. No test
+//! relies on the periodic ten-minute reconcile.
 
 use crate::stage::Stage;
 use k8s_openapi::api::core::v1::{Namespace, Service};

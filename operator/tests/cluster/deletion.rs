@@ -1,4 +1,4 @@
-//! What holds up the deletion of a group, because it would cost data.
+//! Tests that the deletion of a group is blocked when it would lose data.
 
 use crate::stage::{Stage, until};
 use k8s_openapi::api::core::v1::Pod;

@@ -1,4 +1,4 @@
-//! Events as `kubectl describe` shows them.
+//! Tests the Events that `kubectl describe` shows.
 
 use crate::stage::{Stage, until};
 use k8s_openapi::api::events::v1::Event;

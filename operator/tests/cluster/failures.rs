@@ -1,4 +1,5 @@
-//! Bad days: a condition with its reason within ten seconds, and recovery by itself when it is mended.
+//! Tests that each failure is reported within ten seconds as a condition with a reason, and that the group
+//! recovers once the cause is fixed.
 
 use crate::nodes::Mishap;
 use crate::stage::{Stage, until};

@@ -1,4 +1,5 @@
-//! Keys of tokens that the operator replaces, while nodes read their configuration when they like and no pod is restarted.
+//! Tests the rotation of token signing keys. Nodes reload their configuration at arbitrary times, and no pod
+//! restarts.
 
 use crate::events::are_published;
 use crate::nodes::Cluster;

@@ -1,4 +1,4 @@
-//! What kubelets would do: each pod runs at once, and its node with it; one that is gone is stopped.
+//! A fake kubelet. It starts each pod and its fake node at once, and stops the node when the pod is deleted.
 
 use crate::nodes::{Cluster, Mishap, serve};
 use k8s_openapi::api::core::v1::Pod;

@@ -1,4 +1,5 @@
-//! Several replicas as processes: one acts, and another one only after it.
+//! Tests leader election with operator processes: one replica acts, and another starts only after it has
+//! stopped.
 
 use crate::program::{Ground, Proxy};
 use crate::stage::until;

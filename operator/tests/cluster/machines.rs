@@ -1,4 +1,5 @@
-//! Machines that are gone for good take their members with them, whose disks are in them; machines that are only away do not.
+//! Tests that a member is replaced if the machine with its disk is permanently gone, and kept if the machine
+//! is only unavailable.
 
 use crate::stage::{Operator, Stage, until};
 use k8s_openapi::api::core::v1::{Node, PersistentVolume, PersistentVolumeClaim, Pod};

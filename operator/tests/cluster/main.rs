@@ -1,5 +1,7 @@
-//! The operator against a real API server with its controllers. There are no kubelets: `kubelet` lets pods run as soon as
-//! they are there, and `nodes` answers for each as a node of the data plane would, keeping membership and databases.
+//! Tests the operator against a real API server and its controllers.
+//!
+//! There are no real kubelets or Orion nodes. `kubelet` marks pods as running, and `nodes` serves the admin
+//! API for each pod, with a membership and databases.
 
 mod cert_manager;
 mod certificates;

@@ -1,4 +1,4 @@
-//! A group's ServiceMonitor. The Prometheus operator is not there: the test defines its kind.
+//! Tests a group's ServiceMonitor. The Prometheus operator is not installed: the test defines its CRD.
 
 use crate::stage::{Stage, define, until};
 use kube::Api;

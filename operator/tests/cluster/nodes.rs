@@ -1,4 +1,4 @@
-//! Nodes that speak the admin API and share one idea of Raft's membership and of the databases.
+//! Fake nodes that serve the admin API from one shared Raft membership and database catalog.
 
 use axum::extract::{Path, Query, State};
 use axum::http::{HeaderMap, StatusCode};

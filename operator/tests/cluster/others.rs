@@ -1,4 +1,4 @@
-//! Others write the operator's objects too: before it does, and after.
+//! Tests conflicts with other writers, who write the operator's objects before or after it does.
 
 use crate::reconcile::assert_no_violations;
 use crate::stage::{Stage, until};

@@ -1,4 +1,4 @@
-//! The operator's program as a process, and a way to the API server that can be cut.
+//! Runs the operator as a process, behind a [`Proxy`] that can cut its connection to the API server.
 
 use crate::stage::{install, until};
 use k8s_openapi::api::coordination::v1::Lease;

@@ -1,4 +1,4 @@
-//! From specs to objects and members, and back.
+//! Tests that specs result in the right objects and members, and that these are removed again.
 
 use crate::nodes::VERSION;
 use crate::stage::{Stage, until};

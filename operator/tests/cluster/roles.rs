@@ -1,4 +1,5 @@
-//! The chart's roles are enough for the operator, and no more than that: it acts as the ServiceAccount that it would be.
+//! Tests that the chart's RBAC roles are sufficient and minimal, by running the operator as its
+//! ServiceAccount.
 
 use crate::kubelet::{self, Machine, Network};
 use crate::nodes::Cluster;

@@ -1,5 +1,5 @@
-//! Many groups and databases: all become ready, and then the operator asks nobody for anything. The program runs as a
-//! process of its own, so that what it needs is measured apart from the nodes that are faked here.
+//! Tests many groups and databases: all become ready, and the idle operator then sends no requests. The
+//! operator runs as a separate process, so that its resource use is measured without the fake nodes.
 
 use crate::kubelet::{self, Machine, Network};
 use crate::nodes::Cluster;

@@ -1,4 +1,4 @@
-//! A namespace with an operator and nodes of its own, and what tests do with them.
+//! The test fixture. A [`Stage`] is a namespace with its own operator and fake nodes.
 
 use crate::kubelet::{self, Machine, Urls};
 use crate::nodes::Cluster;

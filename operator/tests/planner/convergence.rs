@@ -1,5 +1,5 @@
-//! Anything happens in any order, the operator is killed in between, and nobody can be asked at times: no invariant is
-//! broken on the way, and once it is quiet the wish is fulfilled.
+//! Property tests with random events, operator crashes and unreachable nodes. No invariant may break, and the
+//! group must converge to its spec once the events stop.
 
 use crate::world::{BROKEN, World, voters};
 use orion_operator::names;

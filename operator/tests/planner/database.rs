@@ -1,4 +1,4 @@
-//! Plans of databases.
+//! Tests the plans of Databases.
 
 use orion_api::admin::{
     ChangeDatabase, Database as DatabaseInfo, DatabaseState, Limits, LimitsChange, TokenKeys,

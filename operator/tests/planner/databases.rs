@@ -1,5 +1,5 @@
-//! A small world of one Database: its object, what its group has under the name, other people, and an operator that may die
-//! between any two actions. Random things happen to it, in any order.
+//! A model of one Database: its object, the group's database of that name, other users, and an operator that
+//! may crash between any two actions. Random events are applied in any order.
 
 use crate::database::{actual, observed};
 use orion_api::DatabaseId;

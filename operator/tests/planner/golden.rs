@@ -1,5 +1,7 @@
-//! What is rendered, as YAML that people can read, and the laws that it keeps. A change of a file here is a change of
-//! what runs in clusters: of a released revision's StatefulSet, never. `ORION_BLESS=1` writes the files.
+//! Compares the rendered objects with golden YAML files, and checks their invariants.
+//!
+//! A change of a golden file changes what runs in clusters. The StatefulSet of a released revision must never
+//! change. `ORION_BLESS=1` rewrites the files.
 
 use crate::world::member;
 use base64::Engine;

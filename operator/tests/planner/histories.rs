@@ -1,5 +1,5 @@
-//! Golden plans: what is done, look by look, from a wish to its end. A planner that does more, less, or the same in another order
-//! shows here.
+//! Golden plans: the actions of each reconcile, from a change of the spec until convergence. They reveal any
+//! added, missing or reordered action.
 
 use crate::databases::World as Databases;
 use crate::golden::compare_text;

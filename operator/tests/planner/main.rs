@@ -1,5 +1,6 @@
-//! Plans, tried on a world of our own: Kubernetes' controllers, kubelets, Raft and people, reduced to what a plan can
-//! notice. Scenarios say what must come of one thing; `convergence` lets random things happen in any order.
+//! Tests the planners against a model of the Kubernetes controllers, kubelets, Raft and users, reduced to
+//! what a plan can observe. `scenarios` checks the outcome of single events, and `convergence` applies random
+//! events in any order.
 
 mod convergence;
 mod database;

@@ -1,4 +1,4 @@
-//! What people are told: each thing once, and nothing when nothing happens.
+//! Tests that each change produces one Event, and that an idle reconcile produces none.
 
 use crate::world::{BROKEN, World, voters};
 use orion_crds::Condition;

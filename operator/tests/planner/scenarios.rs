@@ -1,4 +1,4 @@
-//! One thing happens, and what must come of it.
+//! Tests the plans of groups. Each test causes one event and checks the outcome.
 
 use crate::world::{BROKEN, Disk, Node, STRANGE, World, member, voters};
 use orion_api::NodeId;

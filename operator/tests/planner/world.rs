@@ -1,6 +1,7 @@
-//! A small world: StatefulSets make pods and disks, pods become ready, nodes join Raft and catch up, and leaders are
-//! elected where a majority runs. Time is steps. Every plan is linted before it is carried out, and what it does to the
-//! majority is checked where it happens.
+//! A model of a cluster that advances in steps. StatefulSets create pods and disks, pods become ready, nodes
+//! join Raft and catch up, and a running majority elects a leader.
+//!
+//! Every plan is linted before it is applied, and each action's effect on the majority is checked.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use orion_api::NodeId;

@@ -1,4 +1,4 @@
-//! Installations into a cluster that has nothing of Orion, not even its kinds.
+//! Scenarios that install Orion into a cluster without any of its objects or CRDs.
 
 use crate::stage::{OPERATOR, Stage};
 use anyhow::{Result, ensure};

@@ -1,4 +1,4 @@
-//! What goes when something is deleted, and what stays.
+//! Scenarios that check what a deletion removes and what it retains.
 
 use crate::load::Load;
 use crate::stage::{DATA, Stage, until};

@@ -1,4 +1,5 @@
-//! Bad days: processes are killed, machines are cut off or emptied, and what the group needs is away for a while.
+//! Failure scenarios: processes are killed, machines are partitioned or drained, and dependencies are
+//! temporarily unavailable.
 
 use crate::load::Load;
 use crate::outcome::MissingCapability;

@@ -1,4 +1,4 @@
-//! A group, a database, and an application that uses it.
+//! Scenarios with a group, a database and an application that uses it.
 
 use crate::stage::{DATA, Stage, until};
 use anyhow::{Context, Result, bail, ensure};

@@ -1,4 +1,4 @@
-//! The operator comes, is exchanged, and comes from elsewhere: by the chart, and by kustomize.
+//! Scenarios that install and replace the operator, with Helm and with kustomize.
 
 use crate::outcome::MissingCapability;
 use crate::stage::{OPERATOR, Stage, until};

@@ -1,4 +1,4 @@
-//! Members come and go, and are restarted, while they are used.
+//! Scenarios that add, remove and restart members under load.
 
 use crate::load::Load;
 use crate::outcome::MissingCapability;

@@ -1,4 +1,4 @@
-//! The scenarios, by what they are about. Each returns what it measured, in a sentence.
+//! The scenarios, grouped by topic. Each returns a sentence with its measurements.
 
 pub mod clean_install;
 pub mod deletion;

@@ -1,4 +1,5 @@
-//! Keys and certificates are exchanged while they are used: kubelets bring changed files to pods that run.
+//! Scenarios that rotate keys and certificates under load. Real kubelets deliver the changed files to running
+//! pods.
 
 use crate::load::Load;
 use crate::stage::{DATA, Stage, until};

@@ -1,4 +1,5 @@
-//! What people get wrong is said within seconds, with a reason and a sentence, and heals by itself when it is mended.
+//! Scenarios with user mistakes. Each must be reported within seconds with a reason and a message, and must
+//! clear once it is corrected.
 
 use crate::stage::{Stage, until};
 use anyhow::{Context, Result, ensure};

@@ -1,23 +1,24 @@
-//! When the peers' certificates are made anew, without any node being restarted: nodes read their files again while they run.
+//! Plans the renewal of peer certificates. Nodes reload their files while they run, so no node restarts.
 //!
-//! All nodes of a group show one certificate, and believe the roots that lie beside it. A change reaches each of them at a time
-//! of its own, within minutes, so two versions that follow each other must believe each other. Hence a new authority
-//! takes three steps, and between two of them the time that a change needs to be everywhere:
+//! All nodes of a group present the same certificate and trust the roots that are stored with it. An update
+//! reaches each node at a different time, within minutes, so consecutive versions must trust each other.
+//! Replacing the CA therefore takes three steps, with enough time between them for an update to reach every
+//! node:
 //!
-//! 1. It is made, and believed beside the old one ([`Step::Trust`]).
-//! 2. When all nodes believe it, the certificate is made by it ([`Step::Sign`]).
-//! 3. When all nodes show that one, the old authority is believed no more ([`Step::Forget`]).
+//! 1. The new CA is created, and trusted alongside the old one ([`Step::Trust`]).
+//! 2. When all nodes trust it, it signs a new certificate ([`Step::Sign`]).
+//! 3. When all nodes present that certificate, the old CA is removed ([`Step::Forget`]).
 //!
-//! How far it is follows from the certificates alone, by when each begins to be good; nothing else is remembered, so an operator
-//! that is ended between two writes goes on where it was; an authority that waited too long to be believed is made anew. The old
-//! authority's key is gone with step 1: a certificate of it lasts far longer than the change.
+//! The progress follows from the certificates' start times alone, so an operator that is killed between two
+//! writes resumes correctly. A new CA that was not added to the roots in time is created again. The old CA's
+//! key is discarded in step 1, because its certificate outlasts the procedure by far.
 //!
 //! INVARIANTS, tested by `consecutive_versions_trust_each_other`:
-//! 1. A certificate is of an authority that the version before it believed.
-//! 2. No authority is believed no more while the version before showed a certificate of it.
+//! 1. A certificate is signed by a CA that the previous version trusted.
+//! 2. A CA is not removed if the previous version presented a certificate that it signed.
 //!
-//! LIMIT: no node is asked whether it has read its files: it is given [`Lifetimes::overlap`]. A running node that is not ready halts the
-//! change, because it may be the change that hurts it.
+//! LIMIT: nodes are not asked whether they have reloaded their files. They are given [`Lifetimes::overlap`]
+//! to do so. A running node that is not ready halts the procedure, because the procedure may be the cause.
 
 #[cfg(test)]
 mod tests;

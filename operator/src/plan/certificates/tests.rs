@@ -1,4 +1,5 @@
-//! When each step is due, and years of changes in which operators go away and nodes suffer.
+//! Tests when each renewal step is due, and simulates years of renewals with operator outages and unready
+//! nodes.
 
 use super::*;
 

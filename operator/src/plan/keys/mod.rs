@@ -1,27 +1,31 @@
-//! When the key that signs a group's tokens is replaced, so that no request fails and no pod is restarted.
+//! Plans the rotation of a token signing key, so that no request fails and no pod restarts.
 //!
-//! Nodes believe the keys that their configuration lists, and read it again while they run; applications have tokens in
-//! Secrets, and read those when they like. Hence a new key takes four steps:
+//! Nodes trust the keys in their configuration, which they reload while they run. Applications read their
+//! tokens from Secrets at times of their own choosing. A rotation therefore takes four steps:
 //!
-//! 1. It is made, and listed in the nodes' configuration ([`KeyStep::Announce`]).
-//! 2. When all nodes that run say that they believe it, it signs; the old one is believed beside it ([`KeyStep::Sign`]).
-//! 3. Databases get tokens of it in their Secrets, some at a time. When all have, the overlap begins ([`KeyStep::Count`]).
-//! 4. When the overlap is over the old key leaves the configuration, and its tokens are worth nothing ([`KeyStep::Forget`]).
+//! 1. The new key is created and added to the nodes' configuration ([`KeyStep::Announce`]).
+//! 2. When all running nodes report that they trust it, it becomes the signing key. The old key stays trusted
+//!    ([`KeyStep::Sign`]).
+//! 3. The Databases' Secrets get new tokens, a few at a time. When all have them, the overlap starts
+//!    ([`KeyStep::Count`]).
+//! 4. After the overlap the old key is removed from the configuration, which invalidates its tokens
+//!    ([`KeyStep::Forget`]).
 //!
-//! How far it is stands in the Secret of the keys, which is written whole at each step: an operator that is ended anywhere goes
-//! on where it was. The old key's private part is gone with step 2.
+//! The progress is stored in the key Secret, which each step writes as a whole, so an operator that is killed
+//! resumes correctly. The old private key is discarded in step 2.
 //!
-//! Who does not serve is waited for [`WAIT_MAX`], because a pod or a Database that is broken for good must not keep a key alive
-//! that somebody stole: kubelets bring a pod its files within two minutes, and a Database that serves again gets its token at once.
-//! A Database that does not serve because its whole group does not, or cannot be asked, is waited for without end. One whose status
-//! cannot be written is taken for broken.
+//! The rotation waits at most [`WAIT_MAX`] for a pod or a Database that is not serving, because a permanently
+//! broken one must not keep a stolen key valid. Kubelets deliver files within two minutes, and a Database
+//! that recovers gets its token at once. If a Database is not serving because its whole group is down or
+//! unreachable, the rotation waits without limit. A Database whose status cannot be written counts as broken.
 //!
-//! A Database that asks for other tokens gets a key of its own by the same steps. Its group's key signs until the first one does, nodes have the
-//! public halves from the group's catalog instead of their configuration, and of Databases it is the only one that is waited for.
+//! A Database that requests new tokens gets its own key through the same steps. The group's key signs until
+//! the first own key takes over, nodes read the public keys from the group's catalog instead of their
+//! configuration, and the rotation waits only for that Database.
 //!
 //! INVARIANTS, tested by `no_token_is_refused_before_its_time`:
-//! 1. The key that signs is believed by every node that runs.
-//! 2. A key is believed for the whole overlap after the last Database that serves got a token of its successor.
+//! 1. Every running node trusts the signing key.
+//! 2. A key stays trusted for the whole overlap after the last serving Database got a token of its successor.
 
 use k8s_openapi::jiff::Timestamp;
 use orion_plan::Rotation;

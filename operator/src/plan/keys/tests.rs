@@ -1,4 +1,5 @@
-//! When each step is due, and random histories of nodes that read late, Databases that come and go, and people who ask.
+//! Tests when each rotation step is due, and runs random histories with slow nodes, changing Databases and
+//! rotation requests.
 
 use super::*;
 use proptest::prelude::*;
