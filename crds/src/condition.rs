@@ -3,31 +3,31 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// One thing that is so, or is not, or is not known.
+/// One aspect of an object's state.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Condition {
-    /// What it is about, in CamelCase.
+    /// The type of the condition, in CamelCase.
     #[serde(rename = "type")]
     #[schemars(length(max = 64))]
     pub type_: String,
-    /// Whether it is so.
+    /// Whether the condition holds: True, False or Unknown.
     pub status: Status,
-    /// Why, in CamelCase, for programs.
+    /// A machine-readable reason, in CamelCase.
     #[schemars(length(min = 1, max = 64))]
     pub reason: String,
-    /// Why, for people.
+    /// A human-readable explanation.
     #[schemars(length(max = 1024))]
     pub message: String,
-    /// When `status` changed last.
+    /// When `status` last changed.
     #[schemars(extend("format" = "date-time"))]
     pub last_transition_time: String,
-    /// The `metadata.generation` that this is about.
+    /// The `metadata.generation` that the condition is based on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
 }
 
-/// The condition of a type, where it is said.
+/// The condition with this type, if present.
 pub fn find<'a>(conditions: &'a [Condition], type_: &str) -> Option<&'a Condition> {
     conditions.iter().find(|condition| condition.type_ == type_)
 }
@@ -35,10 +35,10 @@ pub fn find<'a>(conditions: &'a [Condition], type_: &str) -> Option<&'a Conditio
 /// Whether a condition holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum Status {
-    /// It is so.
+    /// The condition holds.
     True,
-    /// It is not.
+    /// The condition does not hold.
     False,
-    /// Nobody could find out.
+    /// The state could not be determined.
     Unknown,
 }

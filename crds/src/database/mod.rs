@@ -14,7 +14,8 @@ use kube::CustomResource;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// Two that write into one Secret would take turns for ever.
+/// The CEL expression that all Secret names differ. Two tokens in one Secret would overwrite each other
+/// forever.
 macro_rules! secrets_are_apart {
     () => {
         "!has(self.spec.tokens) || (self.spec.tokens.all(t, self.spec.tokens.exists_one(o, o.secretName == t.secretName)) && ![self.metadata.name + '-db', self.metadata.name + '-db-keys'].exists(n, self.spec.tokens.exists(t, t.secretName == n)) && !(has(self.spec.connection.secretName) && self.spec.tokens.exists(t, t.secretName == self.spec.connection.secretName)))"
@@ -23,8 +24,8 @@ macro_rules! secrets_are_apart {
 
 const SECRETS: &str = "tokens: each token needs its own secretName, different from <name>-db, <name>-db-keys and connection.secretName";
 
-/// Rules over the whole object. That of the Secrets is two: one for new objects, and one for changes of the spec. Else an object that is
-/// older than the rule could be given no status, and not be let go.
+/// Rules over the whole object. The Secret rule exists twice: for new objects, and for changes of the spec.
+/// Otherwise an object that predates the rule could neither get a status nor lose its finalizer.
 pub(crate) const ROOT_RULES: [Rule; 3] = [
     rule(
         "self.metadata.name.size() <= 63 && self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')",
@@ -42,7 +43,7 @@ const NAME_RULES: [Rule; 1] = [rule(
     "must contain only a to z, 0 to 9, '-', '_' and '.', and must begin and end with a letter or digit",
 )];
 
-/// Value of [`adopt`](DatabaseSpec::adopt) for whatever has the name.
+/// The value of [`adopt`](DatabaseSpec::adopt) that adopts whichever database has the name.
 pub const EXISTING: &str = "Existing";
 
 const ADOPT_RULES: [Rule; 1] = [rule(
@@ -71,7 +72,7 @@ const RULES: [Rule; 2] = [
     ),
 ];
 
-/// What a database is to be.
+/// The desired state of a database.
 #[derive(CustomResource, Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[kube(
     group = "orion-db.dev",
@@ -93,46 +94,48 @@ const RULES: [Rule; 2] = [
 #[serde(rename_all = "camelCase")]
 #[schemars(extend("x-kubernetes-validations" = RULES))]
 pub struct DatabaseSpec {
-    /// The group to hold it. A change moves the database to the new group, which must share the object store.
+    /// The group that hosts the database. A change moves the database to the new group, which must share the
+    /// object store.
     pub group_ref: GroupRef,
     /// Whether the database moves back to `groupRef` after a PlacementMove or a drain has moved it away.
     #[serde(default)]
     pub placement: Placement,
-    /// Its name in the group; absent for this object's own.
+    /// The name of the database in its group. Defaults to this object's name.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 128), extend("x-kubernetes-validations" = NAME_RULES))]
     pub name: Option<String>,
-    /// A database that is there already, to be managed by this object from now on: its id, or `Existing` for whichever has the
-    /// name and no other object, and else a new one.
+    /// Adopts an existing database. Either its id, or `Existing`, which adopts the database with this name if
+    /// no other object manages it, and creates one if none exists.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 36), extend("x-kubernetes-validations" = ADOPT_RULES))]
     pub adopt: Option<String>,
-    /// What happens to the data with this object.
+    /// Whether the data is retained or dropped when this object is deleted.
     #[serde(default)]
     pub deletion_policy: DeletionPolicy,
-    /// How long the objects of a dropped database stay in the object store. Nothing here brings it back.
+    /// How long a dropped database's objects stay in the object store. This resource cannot restore them.
     #[serde(default = "week")]
     pub tombstone_retention: Duration,
-    /// How fresh reads are that do not say it themselves: Session without a token as Local, BoundedStaleness at most 10 s old.
+    /// The consistency of reads that do not specify their own. Session without a session token behaves as
+    /// Local. BoundedStaleness returns data at most 10 s old.
     #[serde(default)]
     pub read_policy: ReadPolicy,
-    /// Limits that differ from the group's.
+    /// Limits that override the group's defaults.
     #[serde(default)]
     pub limits: Limits,
-    /// Warm copies in other groups.
+    /// Warm standby copies in other groups. Not supported in this version.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 4))]
     pub standbys: Vec<Standby>,
-    /// What differs from the group's failover.
+    /// Overrides of the group's failover settings. Not supported in this version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failover: Option<Failover>,
-    /// What it holds at first; absent for nothing.
+    /// The initial contents. Omit it for an empty database.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source: Option<Source>,
-    /// Names of the Secret and the Service.
+    /// The names of the Secret and the Service that applications use.
     #[serde(default)]
     pub connection: Connection,
-    /// Further tokens, each in a Secret of its own.
+    /// Additional tokens, each in its own Secret.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 8), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["name"]))]
     pub tokens: Vec<Token>,
@@ -145,26 +148,26 @@ fn week() -> Duration {
 /// Whether a database that was moved away is moved back.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum Placement {
-    /// It stays.
+    /// The database stays in the group that it was moved to.
     #[default]
     Sticky,
-    /// It goes back.
+    /// The database moves back to `groupRef`.
     Enforce,
 }
 
-/// How fresh reads are.
+/// The consistency level of reads.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum ReadPolicy {
-    /// Everything that was acknowledged before.
+    /// A read sees every write that was acknowledged before it.
     #[default]
     Strong,
-    /// Strong, never by a lease.
+    /// Like Strong, but never relies on a leader lease.
     RevocationSafe,
-    /// At least what the session saw.
+    /// A read sees at least what its session has seen.
     Session,
-    /// At most so old.
+    /// A read may be stale by a bounded time.
     BoundedStaleness,
-    /// Whatever is there.
+    /// A read sees whatever the local node has.
     Local,
 }
 
@@ -184,37 +187,37 @@ const LIMITS_RULES: [Rule; 2] = [
 #[serde(rename_all = "camelCase")]
 #[schemars(extend("x-kubernetes-validations" = LIMITS_RULES))]
 pub struct Limits {
-    /// Bytes as SQLite sees them; writes beyond are refused.
+    /// The maximum size as SQLite sees it. Writes beyond it are rejected.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub size: Option<Quantity>,
-    /// Open streams.
+    /// The maximum number of open streams.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 10000))]
     pub connections: Option<u32>,
-    /// Longest time of all statements of one request.
+    /// The maximum total time for the statements of one request.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub statement_timeout: Option<Duration>,
 }
 
-/// A warm copy in another group.
+/// A warm standby copy in another group.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Standby {
-    /// The other group.
+    /// The group that hosts the standby.
     pub group_ref: GroupRef,
-    /// Whether it gets a Service for reads.
+    /// Whether the standby gets a Service for reads.
     #[serde(default)]
     pub read_service: bool,
 }
 
-/// What differs from the group's failover.
+/// Overrides of the group's failover settings.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Failover {
-    /// Promote a standby without a person.
+    /// Whether a standby is promoted automatically.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub automatic: Option<bool>,
-    /// How far a standby may lag to be promoted.
+    /// The maximum lag at which a standby may be promoted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_staleness: Option<Duration>,
 }
@@ -223,15 +226,15 @@ pub struct Failover {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Connection {
-    /// The Secret's name; absent for <name>-db.
+    /// The name of the Secret. Defaults to <name>-db.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 253), extend("x-kubernetes-validations" = SECRET_RULES))]
     pub secret_name: Option<String>,
-    /// The Service's name; absent for <name>.
+    /// The name of the Service. Defaults to <name>.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 63), extend("x-kubernetes-validations" = SERVICE_RULES))]
     pub service_name: Option<String>,
-    /// Whether there is a Service.
+    /// The type of the database's Service, or None for no Service.
     #[serde(default)]
     pub service: DatabaseService,
 }
@@ -239,34 +242,34 @@ pub struct Connection {
 /// Whether a database has a Service.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum DatabaseService {
-    /// An alias of its group's.
+    /// An alias for the group's Service.
     #[default]
     ExternalName,
-    /// None.
+    /// No Service is created.
     None,
 }
 
-/// A further token.
+/// An additional token.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Token {
-    /// Its name in this list.
+    /// The name of this entry.
     #[schemars(length(min = 1, max = 32))]
     pub name: String,
-    /// What it allows.
+    /// The access that the token grants.
     #[serde(default)]
     pub access: Access,
-    /// The Secret that holds it.
+    /// The name of the Secret that holds the token.
     #[schemars(length(min = 1, max = 253), extend("x-kubernetes-validations" = SECRET_RULES))]
     pub secret_name: String,
 }
 
-/// What a token allows.
+/// The access that a token grants.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum Access {
-    /// To read.
+    /// Reads only.
     #[default]
     ReadOnly,
-    /// To read and write.
+    /// Reads and writes.
     ReadWrite,
 }

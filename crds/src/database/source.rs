@@ -26,67 +26,67 @@ const DUMP_RULES: [Rule; 2] = [
     ),
 ];
 
-/// What a database holds at first.
+/// The initial contents of a database.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[schemars(extend("x-kubernetes-validations" = RULES))]
 pub struct Source {
-    /// The result of a script.
+    /// A SQL script that initializes the database.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sql_dump: Option<SqlDump>,
-    /// What another database holds.
+    /// A copy of another database. Not supported in this version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub branch_of: Option<BranchOf>,
-    /// What a database held.
+    /// A restore of a database's earlier state. Not supported in this version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restore: Option<Restore>,
 }
 
-/// A script of SQL, run once.
+/// A SQL script that runs once.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[schemars(extend("x-kubernetes-validations" = DUMP_RULES))]
 pub struct SqlDump {
-    /// Where it lies: `https://`, also signed in advance by an object store; or `http://` with its `sha256`. The operator reads only below
-    /// URLs that it was installed with (`sourceUrls` of the chart).
+    /// The URL of the script: `https://` (presigned URLs work too), or `http://` with `sha256`. It must be
+    /// below one of the URLs that the operator was installed with (`sourceUrls` in the chart).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 2048), extend("x-kubernetes-validations" = URL_RULES))]
     pub url: Option<String>,
-    /// In a Secret.
+    /// The Secret key that holds the script.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub secret: Option<KeyRef>,
-    /// In a ConfigMap.
+    /// The ConfigMap key that holds the script.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub config_map: Option<KeyRef>,
-    /// Its checksum, in hexadecimal.
+    /// The SHA-256 checksum of the script, in hexadecimal.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]
     pub sha256: Option<String>,
 }
 
-/// A point in another database's history; absent for now.
+/// A point in another database's history. Without a version or time it is the current state.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct BranchOf {
     /// Name of the Database object.
     #[schemars(length(min = 1, max = 63))]
     pub database: String,
-    /// As of this version.
+    /// The version to branch from.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<i64>,
-    /// As of this time.
+    /// The time to branch from.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("format" = "date-time"))]
     pub time: Option<String>,
 }
 
-/// A point in a database's history, which may be dropped.
+/// A point in the history of a database, which may have been dropped.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Restore {
-    /// Its id.
+    /// The id of the database to restore.
     #[schemars(length(min = 1, max = 36))]
     pub database_id: String,
-    /// As of this time.
+    /// The time to restore to.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("format" = "date-time"))]
     pub time: Option<String>,

@@ -6,182 +6,187 @@ use crate::reference::GroupRef;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// What a database is now.
+/// The observed state of a database.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct DatabaseStatus {
-    /// In one word.
+    /// A one-word summary of the state.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub phase: Option<Phase>,
-    /// The `metadata.generation` that this is about.
+    /// The `metadata.generation` that this status is based on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
-    /// Why, in one sentence.
+    /// A one-sentence explanation of the phase.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 256))]
     pub message: Option<String>,
-    /// In detail.
+    /// The detailed state.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["type"]))]
     pub conditions: Vec<Condition>,
-    /// Never changes, never used again.
+    /// The id of the database. It never changes and is never reused.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 36))]
     pub database_id: Option<String>,
-    /// Its name in the group. A move does not change it.
+    /// The name of the database in its group. A move does not change it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 128))]
     pub database_name: Option<String>,
-    /// The group that holds it now, which differs from `spec.groupRef` after a PlacementMove or a drain.
+    /// The group that hosts the database now. It differs from `spec.groupRef` after a PlacementMove or a
+    /// drain.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub group: Option<GroupRef>,
-    /// The `spec.groupRef` that was carried out last: only another one makes a move.
+    /// The `spec.groupRef` that was last applied. Only a different value starts a move.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub handled_group_ref: Option<GroupRef>,
     /// The target of the move that the spec has requested, until the database is where the spec says.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub moving_to: Option<GroupRef>,
-    /// Ownership counter.
+    /// The ownership epoch, which increases with each move.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub epoch: Option<i64>,
-    /// Its newest committed version at `versionTime`. A sample, renewed about every ten minutes; `orion db get` has the present one.
+    /// The newest committed version at `versionTime`. It is sampled about every ten minutes; `orion db get`
+    /// shows the current one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<i64>,
     /// When `version` was first seen, RFC 3339.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("format" = "date-time"))]
     pub version_time: Option<String>,
-    /// URL that clients take as it stands.
+    /// The URL that clients connect to.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 512))]
     pub endpoint: Option<String>,
-    /// Rounded, at most once a minute.
+    /// The rounded size, updated at most once a minute.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 16))]
     pub size: Option<String>,
-    /// Public part of the key that signed the tokens in its Secrets, url-safe base64: the group's, or one of its own.
+    /// The public key that verifies the tokens in the Secrets, in URL-safe base64. It is the group's key or
+    /// the database's own.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]
     pub token_key_id: Option<String>,
-    /// Limits that the spec named last: one that leaves it ends, and one that somebody else set stays.
+    /// The limits last applied from the spec. A limit that is removed from the spec is lifted, and one that
+    /// was set by other means stays.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub limits: Option<Limits>,
-    /// Its copies.
+    /// The state of the standby copies.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 4))]
     pub standbys: Vec<StandbyStatus>,
 }
 
-/// A database in one word.
+/// A one-word summary of a database's state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 pub enum Phase {
-    /// Something must be there first.
+    /// The database waits for a prerequisite, such as its group.
     Pending,
-    /// It is made.
+    /// The database is being created.
     Creating,
-    /// It is filled.
+    /// The initial contents are being loaded.
     Importing,
-    /// It serves.
+    /// The database serves requests.
     Ready,
-    /// It goes to another group.
+    /// The database is moving to another group.
     Moving,
-    /// It serves, with less than was wished.
+    /// The database serves requests, but does not fully match its spec.
     Degraded,
-    /// It does not serve.
+    /// The database does not serve requests.
     Unavailable,
-    /// It goes.
+    /// The database is being deleted.
     Deleting,
-    /// A person must look.
+    /// The database needs manual intervention.
     Failed,
 }
 
-/// A copy.
+/// The state of one standby copy.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct StandbyStatus {
-    /// Its group, `namespace/name`.
+    /// The standby's group, as `namespace/name`.
     #[schemars(length(max = 94))]
     pub group: String,
-    /// Whether it could take over.
+    /// Whether the standby could be promoted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub state: Option<StandbyState>,
-    /// How old it is.
+    /// The standby's lag in seconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub behind_seconds: Option<i64>,
 }
 
-/// Whether a copy could take over.
+/// Whether a standby could be promoted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 pub enum StandbyState {
-    /// It is made.
+    /// The standby is being created.
     Seeding,
-    /// It could.
+    /// The standby could be promoted.
     Fresh,
-    /// It is too old.
+    /// The standby lags too far.
     Stale,
-    /// It is of no use.
+    /// The standby is unusable.
     Failed,
 }
 
 /// Types of a database's conditions.
 pub mod type_ {
-    /// It serves as wished.
+    /// The database serves requests as specified.
     pub const READY: &str = "Ready";
-    /// Its group is there and lets it in.
+    /// The group exists and accepts the database.
     pub const GROUP_ACCEPTED: &str = "GroupAccepted";
-    /// Its name in the group is its own.
+    /// The name in the group belongs to this object.
     pub const NAME_ACCEPTED: &str = "NameAccepted";
-    /// Its changes get into the object store; only where damage keeps them out.
+    /// Changes reach the object store. Present only when damage prevents that.
     pub const STORED: &str = "Stored";
-    /// Its Secret is there.
+    /// The Secret exists.
     pub const SECRET_READY: &str = "SecretReady";
-    /// Its Service is there.
+    /// The Service exists.
     pub const SERVICE_READY: &str = "ServiceReady";
-    /// It holds what `source` says.
+    /// The database contains what `source` specifies.
     pub const SOURCE_LOADED: &str = "SourceLoaded";
-    /// It is in the group that the spec names.
+    /// The database is in the group that the spec names.
     pub const PLACEMENT_MATCHES_SPEC: &str = "PlacementMatchesSpec";
-    /// The annotation `orion-db.dev/rotate-token` was carried out, to the end of the overlap; only where it is set, or a lost key cannot be replaced.
+    /// The rotation requested by `orion-db.dev/rotate-token` is complete, including the overlap. Present only
+    /// if the annotation is set, or a lost key cannot be replaced.
     pub const TOKENS_ROTATED: &str = "TokensRotated";
-    /// Its copies could take over.
+    /// The standbys could be promoted.
     pub const STANDBYS_FRESH: &str = "StandbysFresh";
-    /// All that the spec asks for is carried out; only where something is not, and the database serves without it.
+    /// The whole spec is supported. Present only if a setting is not, and the database serves without it.
     pub const SPEC_SUPPORTED: &str = "SpecSupported";
 }
 
 /// Reasons of a database's conditions. Each has a chapter in docs/runbook.md, and a test says so.
 /// PlacementMatchesSpec also uses the reasons of a PlacementMove.
 pub mod reason {
-    /// Nothing is to be done.
+    /// The state matches the spec.
     pub const AS_WISHED: &str = "AsWished";
-    /// There is no such group.
+    /// The group does not exist.
     pub const GROUP_MISSING: &str = "GroupMissing";
-    /// The group does not let this namespace in.
+    /// The group does not admit this namespace.
     pub const NAMESPACE_REFUSED: &str = "NamespaceRefused";
-    /// The group takes no new databases.
+    /// The group accepts no new databases.
     pub const GROUP_CLOSED: &str = "GroupClosed";
-    /// The group does not serve.
+    /// The group is not ready.
     pub const GROUP_NOT_READY: &str = "GroupNotReady";
     /// Another database, or another object, has this name.
     pub const NAME_TAKEN: &str = "NameTaken";
-    /// No database has the id in `adopt`, or it is not to be had from here.
+    /// No database has the id in `adopt`, or this namespace may not adopt it.
     pub const ADOPTION_REFUSED: &str = "AdoptionRefused";
-    /// The group refused the wish.
+    /// The request was refused.
     pub const REFUSED: &str = "Refused";
-    /// The script in `source` did not run yet: it is not there, or has an error.
+    /// The script in `source` has not run yet: it is missing, or has an error.
     pub const SOURCE_NOT_LOADED: &str = "SourceNotLoaded";
-    /// The database is there, and its Secret is made next.
+    /// The database exists, and its Secret is created next.
     pub const SECRET_PENDING: &str = "SecretPending";
-    /// What the object store has of it is damaged or gone.
+    /// The database's objects in the object store are damaged or missing.
     pub const CORRUPT: &str = "Corrupt";
     /// The spec asks for what this version cannot do.
     pub const NOT_SUPPORTED: &str = "NotSupported";
-    /// It is in another group than the spec names.
+    /// The database is in a different group than the spec names.
     pub const MOVED: &str = "Moved";
-    /// Another key is to sign its tokens, or does, and those of before are still good.
+    /// A key rotation is in progress, and older tokens are still valid.
     pub const ROTATING_KEYS: &str = "RotatingKeys";
-    /// The group still writes a format that does not know what is wished.
+    /// The group's format level does not support the requested feature yet.
     pub const FORMAT_PENDING: &str = "FormatPending";
-    /// It is being deleted.
+    /// The database is being deleted.
     pub const DELETING: &str = "Deleting";
 }

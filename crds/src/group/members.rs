@@ -29,62 +29,62 @@ const STORAGE_RULES: [Rule; 2] = [
     ),
 ];
 
-/// Members that are alike.
+/// A set of identically configured members.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[schemars(extend("x-kubernetes-validations" = RULES))]
 pub struct MemberSet {
-    /// Part of the pods' names.
+    /// The name of the set, which is part of its pods' names.
     #[schemars(length(max = 12), extend("x-kubernetes-validations" = NAME_RULES))]
     pub name: String,
-    /// What they are there for.
+    /// The Raft role of the members.
     #[serde(default)]
     pub role: Role,
-    /// How many.
+    /// The number of members.
     #[schemars(range(min = 0, max = 15))]
     pub replicas: u32,
-    /// Where they are to run.
+    /// Where the members are scheduled.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub location: Option<Location>,
-    /// Their disks.
+    /// The persistent volume of each member.
     pub storage: Storage,
-    /// Processor and memory of each.
+    /// The CPU and memory of each member.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resources: Option<Resources>,
-    /// Whether two members may share a machine.
+    /// Whether two members may run on the same Node.
     #[serde(default)]
     pub anti_affinity: AntiAffinity,
-    /// What differs in their pods.
+    /// Additional settings for the members' pods.
     #[serde(default)]
     pub pod: Pod,
 }
 
-/// What a member is there for.
+/// The Raft role of a member.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
 )]
 pub enum Role {
-    /// Counts for the quorum.
+    /// Votes, and counts toward the quorum.
     #[default]
     Voter,
-    /// Gets the log.
+    /// Replicates the log without voting.
     Learner,
     /// A learner that serves reads.
     ReadReplica,
 }
 
-/// Where members are to run, by the well-known labels of machines.
+/// Where members are scheduled, by well-known Node labels.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Location {
-    /// Label `orion-db.dev/cloud`.
+    /// The required value of the Node label `orion-db.dev/cloud`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 63))]
     pub cloud: Option<String>,
-    /// Label `topology.kubernetes.io/region`.
+    /// The required value of the Node label `topology.kubernetes.io/region`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 63))]
     pub region: Option<String>,
-    /// Label `topology.kubernetes.io/zone`: one of these.
+    /// The allowed values of the Node label `topology.kubernetes.io/zone`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 8), inner(length(max = 63)), extend("x-kubernetes-list-type" = "set"))]
     pub zones: Vec<String>,
@@ -95,87 +95,87 @@ pub struct Location {
 #[serde(rename_all = "camelCase")]
 #[schemars(extend("x-kubernetes-validations" = STORAGE_RULES))]
 pub struct Storage {
-    /// May grow later.
+    /// The size of the volume. It can be increased later.
     pub size: Quantity,
-    /// Absent for the cluster's default.
+    /// The StorageClass. Defaults to the cluster's default class.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 253))]
     pub storage_class_name: Option<String>,
-    /// What becomes of the disk of a member that was removed.
+    /// Whether the volume of a removed member is retained or deleted.
     #[serde(default)]
     pub on_scale_down: OnScaleDown,
 }
 
-/// What becomes of the disk of a member that was removed.
+/// What happens to the volume of a removed member.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum OnScaleDown {
-    /// It stays until a person deletes it.
+    /// The volume stays until a user deletes it.
     #[default]
     Retain,
     /// The operator deletes it once the removal is committed.
     Delete,
 }
 
-/// Processor and memory.
+/// CPU and memory.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Resources {
-    /// What is set aside.
+    /// The resource requests of the container.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(schema_with = "schema::quantities")]
     pub requests: BTreeMap<String, Quantity>,
-    /// What is never passed.
+    /// The resource limits of the container.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(schema_with = "schema::quantities")]
     pub limits: BTreeMap<String, Quantity>,
 }
 
-/// Whether two members of a group may share a machine.
+/// Whether two members of a group may run on the same Node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum AntiAffinity {
-    /// If there is no other.
+    /// They may if no other Node is available.
     #[default]
     Preferred,
-    /// Never.
+    /// They may not.
     Required,
 }
 
-/// What differs in the pods of a set.
+/// Additional settings for the pods of a set.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Pod {
-    /// Further labels.
+    /// Additional pod labels.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(schema_with = "schema::labels")]
     pub labels: BTreeMap<String, String>,
-    /// Further annotations.
+    /// Additional pod annotations.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(schema_with = "schema::annotations")]
     pub annotations: BTreeMap<String, String>,
-    /// Labels that the machine must have.
+    /// Labels that the Node must have.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(schema_with = "schema::labels")]
     pub node_selector: BTreeMap<String, String>,
-    /// As in a pod.
+    /// The pod's tolerations.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "schema::any_objects")]
     pub tolerations: Vec<Value>,
-    /// As in a pod; the group's own rules are added to it.
+    /// The pod's affinity. The group's own rules are added to it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::any_object")]
     pub affinity: Option<Value>,
-    /// As in a pod, instead of the group's own.
+    /// The pod's topology spread constraints. They replace the group's own.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "schema::any_objects")]
     pub topology_spread_constraints: Vec<Value>,
-    /// As in a pod.
+    /// The pod's PriorityClass.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 253))]
     pub priority_class_name: Option<String>,
-    /// As in a pod.
+    /// The pod's RuntimeClass.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 253))]
     pub runtime_class_name: Option<String>,
-    /// As in a pod.
+    /// The pod's scheduler.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 253))]
     pub scheduler_name: Option<String>,
@@ -184,7 +184,8 @@ pub struct Pod {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::any_object")]
     pub security_context: Option<Value>,
-    /// How long a node may take to hand over and to stop, with the 5 s for which it goes on until the Services know.
+    /// How long a node may take to transfer leadership and stop. This includes 5 s in which it keeps serving
+    /// until the Services are updated.
     #[serde(default = "grace")]
     #[schemars(range(min = 10, max = 3600))]
     pub termination_grace_period_seconds: u32,

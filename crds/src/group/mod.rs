@@ -62,7 +62,7 @@ const RULES: [Rule; 5] = [
     ),
 ];
 
-/// What a group is to be.
+/// The desired state of a group.
 #[derive(CustomResource, Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[kube(
     group = "orion-db.dev",
@@ -86,41 +86,41 @@ const RULES: [Rule; 5] = [
 #[serde(rename_all = "camelCase")]
 #[schemars(extend("x-kubernetes-validations" = RULES))]
 pub struct ReplicationGroupSpec {
-    /// Where voters and readers may be. All but Manual need regions.
+    /// The topology that the member sets must follow. All modes except Manual require regions.
     #[serde(default)]
     pub mode: Mode,
-    /// Where writes belong.
+    /// The home location, where writes are handled.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub home: Option<Home>,
-    /// Image of the nodes; absent for the one that the operator brings, chosen once and then kept.
+    /// The image of the nodes. Defaults to the operator's node image, which is chosen once and then kept.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 512))]
     pub image: Option<String>,
-    /// When the image is pulled.
+    /// The pull policy for the image.
     #[serde(default)]
     pub image_pull_policy: PullPolicy,
-    /// Secrets of the registry.
+    /// Secrets with credentials for the image registry.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 8), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["name"]))]
     pub image_pull_secrets: Vec<LocalRef>,
-    /// Sets of alike members.
+    /// The members of the group, in sets with identical settings.
     #[schemars(length(min = 1, max = 8), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["name"]))]
     pub member_sets: Vec<MemberSet>,
-    /// The lasting home of all data.
+    /// The object store that durably holds all data.
     pub object_store: ObjectStore,
-    /// How the group begins.
+    /// Whether the group starts empty or is recovered from the object store.
     #[serde(default)]
     pub bootstrap: Bootstrap,
-    /// From where Databases may refer to this group.
+    /// The namespaces whose Databases may use this group.
     #[serde(default)]
     pub allowed_namespaces: AllowedNamespaces,
-    /// Encryption between nodes, and towards clients.
+    /// TLS between the nodes and for clients.
     #[serde(default)]
     pub tls: Tls,
-    /// Who may do what.
+    /// Token authentication and key rotation.
     #[serde(default)]
     pub auth: Auth,
-    /// What happens when the whole group is gone.
+    /// Standby groups, and what happens when the whole group is lost.
     #[serde(default)]
     pub failover: Failover,
     /// Whether Databases may be created here, and whether databases may move here.
@@ -129,41 +129,42 @@ pub struct ReplicationGroupSpec {
     /// Moves all databases to `failover.standbyGroups`, and keeps new databases out.
     #[serde(default)]
     pub drain: bool,
-    /// No pods; volumes and objects stay.
+    /// Stops all pods. The volumes and the data in the object store are kept.
     #[serde(default)]
     pub hibernated: bool,
-    /// What the group takes.
+    /// Limits of the group.
     #[serde(default)]
     pub limits: GroupLimits,
-    /// The log's archive in the object store.
+    /// Archiving of the log to the object store.
     #[serde(default)]
     pub log: Log,
-    /// Pages that are committed and not yet in the object store.
+    /// Limits for committed pages that are not yet in the object store.
     #[serde(default)]
     pub overlay: Overlay,
-    /// What each node keeps of the object store.
+    /// Each node's cache of the object store.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cache: Option<Cache>,
-    /// Connections between the members.
+    /// Settings for connections between the members.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub peers: Option<Peers>,
-    /// How new versions come.
+    /// How updates are rolled out.
     #[serde(default)]
     pub update: Update,
-    /// What is common to the Services.
+    /// Settings for the group's Services.
     #[serde(default)]
     pub services: Services,
-    /// Whether evictions are held to the quorum.
+    /// Whether to create a PodDisruptionBudget that protects the quorum.
     #[serde(default = "yes")]
     pub pod_disruption_budget: bool,
-    /// Whether only nodes of the group reach the peers' port.
+    /// Whether to create a NetworkPolicy that restricts the peer port to the group's nodes.
     #[serde(default = "yes")]
     pub network_policy: bool,
-    /// Whether Prometheus' operator is told to collect metrics.
+    /// Whether to create a ServiceMonitor for the Prometheus operator.
     #[serde(default)]
     pub service_monitor: bool,
-    /// What happens to the data with the object. Retain leaves it in the object store, and the disks. Delete waits until no database is
-    /// left, and then deletes all that the group has there, whatever `tombstoneRetention` says, and its members' disks.
+    /// What happens to the data when this object is deleted. Retain keeps the object store's data and the
+    /// volumes. Delete waits until no database is left, and then deletes the group's data in the object
+    /// store, regardless of `tombstoneRetention`, and its members' volumes.
     #[serde(default)]
     pub deletion_policy: DeletionPolicy,
 }
@@ -172,10 +173,10 @@ fn yes() -> bool {
     true
 }
 
-/// Where voters and readers may be.
+/// The topology of voters and read replicas.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum Mode {
-    /// As the member sets say.
+    /// The member sets alone determine the placement.
     #[default]
     Manual,
     /// Voters in one region.
@@ -186,11 +187,11 @@ pub enum Mode {
     DualCloudQuorum,
     /// Databases move toward the region that writes.
     FollowTheTenant,
-    /// Voters at home, a reader in every region.
+    /// Voters in the home region, a read replica in every region.
     ReadGlobalWriteHome,
 }
 
-/// Where writes belong.
+/// The home location, where writes are handled.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Home {
     /// Name of the cloud.
@@ -203,7 +204,7 @@ pub struct Home {
 }
 
 impl ReplicationGroup {
-    /// Whether its members ever agreed: once it has begun it has begun for ever.
+    /// Whether the group has bootstrapped. Once true, this stays true.
     pub fn has_begun(&self) -> bool {
         let status = self.status.as_ref();
         status.is_some_and(|status| status.group_id.is_some())
@@ -213,21 +214,21 @@ impl ReplicationGroup {
 /// When an image is pulled.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum PullPolicy {
-    /// Where it is not there.
+    /// If the image is not on the Node.
     #[default]
     IfNotPresent,
     /// At each start.
     Always,
-    /// It must be there.
+    /// Never. The image must be on the Node.
     Never,
 }
 
 /// What happens to data when its object is deleted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum DeletionPolicy {
-    /// It stays in the object store.
+    /// The data stays in the object store.
     #[default]
     Retain,
-    /// It is dropped, and purged after its retention.
+    /// The data is dropped, and purged after its retention period.
     Delete,
 }

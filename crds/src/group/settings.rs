@@ -7,28 +7,30 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// How a group begins.
+/// How a group is bootstrapped.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[schemars(extend("x-kubernetes-validations" = BOOTSTRAP_RULES))]
 pub struct Bootstrap {
-    /// What is to become of a group that began in this object store under the same name.
+    /// What to do if the object store already holds a group with this name. New leaves it untouched and
+    /// reports it. Recover restores it.
     #[serde(default)]
     pub policy: BootstrapPolicy,
-    /// With `policy: Recover`: databases that are given up if the object store does not have their pages any more. One that
-    /// is not named stops the recovery.
+    /// With `policy: Recover`: the databases to drop if their pages are missing from the object store. Any
+    /// other database with missing pages stops the recovery.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 100), inner(length(min = 1, max = 253)))]
     pub drop_lost: Vec<String>,
 }
 
-/// How a group begins.
+/// How a group is bootstrapped.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum BootstrapPolicy {
-    /// As a new one. One that is there is left alone, and said.
+    /// Start an empty group. An existing group in the object store is left untouched and reported.
     #[default]
     New,
-    /// From what the object store has of it: its disks are lost, or are not used again. Whatever only they have is lost.
+    /// Restore the group from the object store. Its old disks are not used, so data that only they hold is
+    /// lost.
     Recover,
 }
 
@@ -37,32 +39,34 @@ const BOOTSTRAP_RULES: [Rule; 1] = [rule(
     "bootstrap: dropLost needs policy Recover",
 )];
 
-/// From where Databases may refer to a group.
+/// The namespaces whose Databases may use a group.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct AllowedNamespaces {
-    /// Which namespaces.
+    /// Which namespaces are admitted: Same, Selector or All.
     #[serde(default)]
     pub from: From,
-    /// With `from: Selector`: labels that a namespace must have. Without any, no other namespace is let in.
+    /// With `from: Selector`: the labels that a namespace must have. If empty, no other namespace is
+    /// admitted.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(schema_with = "schema::labels")]
     pub match_labels: BTreeMap<String, String>,
 }
 
-/// Which namespaces.
+/// Which namespaces are admitted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum From {
-    /// The group's own.
+    /// Only the group's namespace.
     #[default]
     Same,
-    /// Those with certain labels.
+    /// The group's namespace, and those that match `matchLabels`.
     Selector,
-    /// All.
+    /// All namespaces.
     All,
 }
 
-/// The second: while nodes learn of another authority, one after the other, they would not believe each other.
+/// The second rule exists because nodes learn of a new CA one after the other, and would not trust each other
+/// meanwhile.
 const TLS_RULES: [Rule; 4] = [
     rule(
         "(self.issuer == 'CertManager') == has(self.issuerRef) && (self.issuer == 'Secret') == has(self.secret)",
@@ -82,23 +86,23 @@ const TLS_RULES: [Rule; 4] = [
     ),
 ];
 
-/// Encryption.
+/// TLS settings.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[schemars(extend("x-kubernetes-validations" = TLS_RULES))]
 pub struct Tls {
-    /// Between the nodes, both sides with certificates.
+    /// Whether connections between nodes use mutual TLS.
     #[serde(default = "required")]
     pub peers: TlsPolicy,
-    /// Towards clients: nodes show them the same certificate as each other, for the names of the group's Services. One of `issuer: Secret` must have
-    /// these names too.
+    /// Whether client connections use TLS. Nodes present the peer certificate, which then covers the names of
+    /// the group's Services. With `issuer: Secret` your certificate must cover these names too.
     #[serde(default = "disabled")]
     pub clients: TlsPolicy,
-    /// Who makes certificates.
+    /// The issuer of the certificates: Operator, CertManager or Secret.
     #[serde(default)]
     pub issuer: Issuer,
-    /// With `issuer: CertManager`: which of its issuers. One with an authority of its own (`ca`, `vault`, ...): whoever has a
-    /// certificate of it for the name `orion-peer` is believed to be a node.
+    /// With `issuer: CertManager`: the cert-manager issuer. Use one with a private CA (`ca`, `vault`, ...),
+    /// because any holder of its certificate for the name `orion-peer` is trusted as a node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub issuer_ref: Option<IssuerRef>,
     /// With `issuer: Secret`: a Secret with `ca.crt`, `tls.crt` and `tls.key`.
@@ -129,52 +133,53 @@ fn disabled() -> TlsPolicy {
 /// Whether connections are encrypted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum TlsPolicy {
-    /// Always.
+    /// TLS is required.
     Required,
-    /// Never.
+    /// TLS is not used.
     Disabled,
 }
 
-/// Who makes certificates.
+/// The issuer of a group's certificates.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum Issuer {
-    /// The operator, with an authority of the group's own.
+    /// The operator, with a separate CA for each group.
     #[default]
     Operator,
     /// cert-manager.
     CertManager,
-    /// A person.
+    /// The user, who provides a Secret.
     Secret,
 }
 
-/// An issuer of cert-manager.
+/// A cert-manager issuer.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct IssuerRef {
-    /// Its name.
+    /// The name of the issuer.
     #[schemars(length(min = 1, max = 253))]
     pub name: String,
-    /// Its kind.
+    /// The kind of the issuer.
     #[serde(default)]
     pub kind: IssuerKind,
 }
 
-/// Kinds of issuers.
+/// The kinds of cert-manager issuers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum IssuerKind {
-    /// Of the group's namespace.
+    /// An issuer in the group's namespace.
     #[default]
     Issuer,
-    /// Of all namespaces.
+    /// A cluster-wide issuer.
     ClusterIssuer,
 }
 
-/// Nodes learn of another mode only by a restart, and until then the operator could not ask them what a roll needs to know.
+/// Nodes learn of a new mode only by a restart, and until then the operator could not query them for the
+/// rolling restart.
 const AUTH_RULES: [Rule; 1] = [rule(
     "!has(self.mode) || !has(oldSelf.mode) || self.mode == oldSelf.mode",
     "auth: mode cannot change, because nodes, operator and applications would disagree about tokens during the change; create a new group",
 )];
 
-/// Who may do what.
+/// Token authentication.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[schemars(extend("x-kubernetes-validations" = AUTH_RULES))]
@@ -182,7 +187,7 @@ pub struct Auth {
     /// Whether requests need a token.
     #[serde(default)]
     pub mode: AuthMode,
-    /// Secrets with `token.pub`: further keys whose tokens are believed.
+    /// Secrets with a `token.pub` entry: additional public keys whose tokens are trusted.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 8), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["name"]))]
     pub trusted_keys: Vec<LocalRef>,
@@ -190,13 +195,15 @@ pub struct Auth {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 8), inner(length(min = 1, max = 253)))]
     pub audience: Vec<String>,
-    /// How long tokens of the operator live, ten minutes at least; absent for ever.
+    /// The lifetime of the tokens that the operator issues, at least ten minutes. By default they do not
+    /// expire.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub token_lifetime: Option<Duration>,
-    /// How long a key signs tokens before another one takes its place, an hour at least; absent until the annotation `orion-db.dev/rotate-token` asks.
+    /// How long a key signs tokens before it is rotated, at least one hour. By default only the annotation
+    /// `orion-db.dev/rotate-token` starts a rotation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key_lifetime: Option<Duration>,
-    /// How long an old key is believed when all Secrets have tokens of its successor.
+    /// How long the old key stays trusted after all Secrets have tokens of the new one.
     #[serde(default = "day")]
     pub rotation_overlap: Duration,
 }
@@ -221,24 +228,25 @@ fn day() -> Duration {
 /// Whether requests need a token.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum AuthMode {
-    /// They do.
+    /// Requests need a token.
     #[default]
     Token,
-    /// Whoever reaches the address may do everything.
+    /// Any client that can connect has full access.
     None,
 }
 
-/// What happens when a whole group is gone.
+/// What happens when a whole group is lost.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Failover {
-    /// Promote standbys without a person. Costs writes while the object store is away.
+    /// Whether standbys are promoted automatically. Writes then fail during an object store outage. Not
+    /// supported in this version.
     #[serde(default)]
     pub automatic: bool,
-    /// How long the group must be gone before.
+    /// How long the group must be unavailable before a promotion.
     #[serde(default = "promote_after")]
     pub promote_after: Duration,
-    /// How far a standby may lag to be promoted.
+    /// The maximum lag at which a standby may be promoted.
     #[serde(default = "staleness")]
     pub max_staleness: Duration,
     /// The groups that a drain moves databases to, in order of preference.
@@ -269,8 +277,9 @@ fn staleness() -> Duration {
 /// A group that may take over.
 pub type StandbyGroup = crate::reference::GroupRef;
 
-/// INVARIANT: here and in [`OVERLAY_RULES`], [`CACHE_RULES`] and [`PEERS_RULES`] nothing is taken that a node would not start with: each member gets
-/// the new configuration at once, and reads it at its next restart. Tested by `the_least_that_a_group_may_ask_for_is_the_least_that_a_node_takes`.
+/// INVARIANT: these rules, [`OVERLAY_RULES`], [`CACHE_RULES`] and [`PEERS_RULES`] accept no value that a node
+/// would refuse to start with. Every member gets the new configuration at once, and reads it at its next
+/// restart. Tested by `the_least_that_a_group_may_ask_for_is_the_least_that_a_node_takes`.
 const LIMITS_RULES: [Rule; 1] = [rule(
     "!has(self.databaseSize) || !isQuantity(string(self.databaseSize)) || quantity(string(self.databaseSize)).compareTo(quantity('64Ki')) >= 0",
     "limits.databaseSize: must be at least 64Ki (500m is half a byte; write 500M or 500Mi)",
@@ -303,16 +312,16 @@ const PEERS_RULES: [Rule; 1] = [rule(
     "peers.timeout: must be from 100ms to 5s",
 )];
 
-/// What a group takes.
+/// Limits of a group.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[schemars(extend("x-kubernetes-validations" = LIMITS_RULES))]
 pub struct GroupLimits {
-    /// Most databases.
+    /// The maximum number of databases.
     #[serde(default = "databases")]
     #[schemars(range(min = 1, max = 100000))]
     pub databases: u32,
-    /// Size of a database that names no limit of its own.
+    /// The default size limit of a database.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub database_size: Option<Quantity>,
     /// How many databases leave the group at a time, also during a drain.
@@ -339,14 +348,14 @@ fn moves() -> u32 {
     4
 }
 
-/// The log's archive in the object store.
+/// Archiving of the log to the object store.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Log {
-    /// What may be lost if all disks are.
+    /// How often the log is archived. This bounds the data loss if all disks fail.
     #[serde(default = "archive_interval")]
     pub archive_interval: Duration,
-    /// How far back any point can be restored.
+    /// How far back a point-in-time restore is possible.
     #[serde(default = "archive_retention")]
     pub archive_retention: Duration,
 }
@@ -368,15 +377,15 @@ fn archive_retention() -> Duration {
     "168h".into()
 }
 
-/// Pages that are committed and not yet in the object store.
+/// Limits for committed pages that are not yet in the object store.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[schemars(extend("x-kubernetes-validations" = OVERLAY_RULES))]
 pub struct Overlay {
-    /// Most of one database; then its writes wait.
+    /// The limit per database. When it is reached, the database's writes wait.
     #[serde(default = "of_a_database")]
     pub database_bytes: Quantity,
-    /// Most of one node.
+    /// The limit per node.
     #[serde(default = "of_a_node")]
     pub node_bytes: Quantity,
 }
@@ -398,20 +407,21 @@ fn of_a_node() -> Quantity {
     "512Mi".into()
 }
 
-/// What each node keeps of the object store. A change restarts the members, one by one.
+/// Each node's cache of the object store. A change restarts the members one by one.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[schemars(extend("x-kubernetes-validations" = CACHE_RULES))]
 pub struct Cache {
-    /// Pages of all databases; 128Mi where it is left out. The pods' memory needs room for it.
+    /// The in-memory page cache for all databases. Defaults to 128Mi. The pods' memory limit must allow for
+    /// it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub page_bytes: Option<Quantity>,
-    /// Pages that memory has no room for, on the member's disk, as far as 3Gi of that stay free; 4Gi where it is left out, 0 for none. Best twice what is in use. The pods'
-    /// memory needs a hundredth of it.
+    /// The page cache on the member's disk, used while 3Gi of the disk stay free. Defaults to 4Gi; 0 disables
+    /// it. Twice the working set is a good size. It needs 1% of its size in memory.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub disk_bytes: Option<Quantity>,
-    /// A cold database of up to half of this is read whole, and so much in five seconds; 64Mi where it is left out. 0 where the
-    /// link to the object store has 100 Mbit/s or less.
+    /// The prefetch budget per five seconds. A cold database of up to half this size is read whole. Defaults
+    /// to 64Mi. Set it to 0 if the link to the object store has 100 Mbit/s or less.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub waking_bytes: Option<Quantity>,
 }
@@ -420,29 +430,32 @@ pub struct Cache {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(extend("x-kubernetes-validations" = PEERS_RULES))]
 pub struct Peers {
-    /// A connection is given up when a probe takes longer; 500ms where it is left out. 3s where members are 100 ms and more apart.
+    /// A connection is closed if a probe takes longer than this. Defaults to 500ms. Use 3s if members are 100
+    /// ms or more apart.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub timeout: Option<Duration>,
 }
 
-/// How new versions come.
+/// How updates are rolled out.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Update {
-    /// Whether pods are restarted when the spec wants it, or when a person says so.
+    /// Whether pods restart automatically after a change of the spec, or only when the annotation
+    /// `orion-db.dev/restart` changes.
     #[serde(default)]
     pub strategy: Automation,
-    /// Whether new formats are written once every member knows them. There is no way back after that.
+    /// Whether a new format level is written as soon as every member supports it. After that, a downgrade is
+    /// impossible.
     #[serde(default)]
     pub finalize: Automation,
 }
 
-/// Who begins it.
+/// Whether a step starts automatically.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum Automation {
-    /// The operator.
+    /// The step starts automatically.
     #[default]
     Automatic,
-    /// A person.
+    /// A user starts the step.
     Manual,
 }
 
@@ -468,22 +481,22 @@ pub struct Services {
 /// The settings of one Service.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ServiceSettings {
-    /// Its type.
+    /// The type of the Service.
     #[serde(default, rename = "type")]
     pub type_: ServiceType,
-    /// Its annotations.
+    /// The annotations of the Service.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(schema_with = "schema::annotations")]
     pub annotations: BTreeMap<String, String>,
 }
 
-/// From where Services are reached.
+/// The type of a Service.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum ServiceType {
-    /// From inside.
+    /// Reachable only inside the cluster.
     #[default]
     ClusterIP,
-    /// From outside too.
+    /// Also reachable from outside the cluster.
     LoadBalancer,
 }
 

@@ -5,46 +5,46 @@ use crate::Condition;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// What a group is now.
+/// The observed state of a group.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ReplicationGroupStatus {
-    /// In one word.
+    /// A one-word summary of the state.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub phase: Option<Phase>,
-    /// The `metadata.generation` that this is about.
+    /// The `metadata.generation` that this status is based on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
-    /// Why, in one sentence.
+    /// A one-sentence explanation of the phase.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 256))]
     pub message: Option<String>,
-    /// In detail.
+    /// The detailed state.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["type"]))]
     pub conditions: Vec<Condition>,
-    /// Written once, when the group has begun.
+    /// The id of the group. It is set once, when the group has bootstrapped.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 36))]
     pub group_id: Option<String>,
-    /// Members that are ready, of those that are wished: `3/3`.
+    /// The number of ready and desired members, such as `3/3`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 16))]
     pub ready: Option<String>,
-    /// Who leads.
+    /// The Raft leader.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub leader: Option<Leader>,
-    /// Number of the next member: none is ever used twice, so that one address is one disk for ever.
+    /// The number of the next member. Numbers are never reused, so an address always refers to the same disk.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_member: Option<u32>,
-    /// All members, and those that come or go.
+    /// All members, including those that are joining or leaving.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["pod"]))]
     pub members: Vec<Member>,
-    /// What it holds.
+    /// The databases in the group.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub databases: Option<Databases>,
-    /// The image in use where the spec names none.
+    /// The image that is used if the spec names none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 512))]
     pub image: Option<String>,
@@ -52,13 +52,14 @@ pub struct ReplicationGroupStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]
     pub version: Option<String>,
-    /// The format that is written.
+    /// The format level that the group writes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub format_version: Option<u32>,
-    /// How the operator renders this group's pods; a newer way waits for a change that restarts them anyway.
+    /// The revision of the operator's pod template. A newer revision takes effect when the pods restart for
+    /// another reason.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub template_revision: Option<u32>,
-    /// When the first certificate expires.
+    /// The earliest expiry of the group's certificates.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("format" = "date-time"))]
     pub certificate_expires: Option<String>,
@@ -71,46 +72,46 @@ pub struct ReplicationGroupStatus {
     pub forwards_until: Option<String>,
 }
 
-/// A group in one word.
+/// A one-word summary of a group's state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 pub enum Phase {
-    /// Something must be there first.
+    /// The group waits for a prerequisite, such as a Secret.
     Pending,
-    /// The first members find each other.
+    /// The first members are forming the group.
     Bootstrapping,
-    /// It is read back from the object store.
+    /// The group is being recovered from the object store.
     Recovering,
-    /// As wished.
+    /// The group matches its spec.
     Ready,
-    /// Members come or go.
+    /// Members are being added or removed.
     Scaling,
-    /// Pods are restarted, one at a time.
+    /// Pods are being restarted, one at a time.
     Updating,
-    /// It serves, with fewer members than wished.
+    /// The group serves requests with fewer members than desired.
     Degraded,
-    /// Databases leave.
+    /// Databases are being moved away.
     Draining,
-    /// No pods, by wish.
+    /// All pods are stopped by `spec.hibernated`.
     Hibernated,
-    /// It goes.
+    /// The group is being deleted.
     Deleting,
-    /// It does not serve.
+    /// The group does not serve requests.
     Failed,
 }
 
-/// Who leads.
+/// The Raft leader.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Leader {
-    /// Its pod.
+    /// The leader's pod.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 253))]
     pub pod: Option<String>,
-    /// Its node.
+    /// The leader's node id.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 20))]
     pub node_id: Option<String>,
-    /// Raft's term.
+    /// The current Raft term.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub term: Option<i64>,
 }
@@ -119,79 +120,80 @@ pub struct Leader {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Member {
-    /// Its pod.
+    /// The member's pod.
     #[schemars(length(max = 253))]
     pub pod: String,
-    /// Its set.
+    /// The member set that it belongs to.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 12))]
     pub set: Option<String>,
-    /// Its node, which belongs to its disk.
+    /// The member's node id, which is tied to its disk.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 20))]
     pub node_id: Option<String>,
-    /// What it is in Raft now.
+    /// The member's current Raft role.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub role: Option<Role>,
-    /// Zone of its machine, where Kubernetes copies that label to pods (PodTopologyLabelsAdmission).
+    /// The zone of the member's Node, if Kubernetes copies that label to pods (PodTopologyLabelsAdmission).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 63))]
     pub zone: Option<String>,
-    /// What becomes of it.
+    /// The member's lifecycle state.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub state: Option<MemberState>,
-    /// Whether it has what is committed.
+    /// Whether the member lags behind the committed log.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lag: Option<Lag>,
-    /// What it runs.
+    /// The Orion version that the member runs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]
     pub version: Option<String>,
 }
 
-/// What becomes of a member.
+/// The lifecycle state of a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 pub enum MemberState {
-    /// It is not in the group yet.
+    /// The member is not in the Raft group yet.
     Joining,
-    /// It gets what it lacks.
+    /// The member is replicating the entries that it is missing.
     CatchingUp,
-    /// It serves.
+    /// The member serves requests.
     Ready,
-    /// Nobody reaches it.
+    /// The member cannot be reached.
     Unreachable,
-    /// It is taken out.
+    /// The member is being removed.
     Leaving,
-    /// Its disk is gone.
+    /// The member's disk is lost.
     Lost,
-    /// A person holds it stopped.
+    /// The member is stopped by the annotation `orion-db.dev/fence`.
     Fenced,
-    /// It is stopped with its group.
+    /// The member is stopped because its group is hibernated.
     Hibernated,
 }
 
-/// Whether a member has what is committed.
+/// Whether a member lags behind the committed log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 pub enum Lag {
-    /// It has.
+    /// The member has caught up.
     None,
-    /// It has not.
+    /// The member lags.
     Behind,
-    /// Nobody knows.
+    /// The lag is unknown.
     Unknown,
 }
 
-/// What a group holds.
+/// The databases in a group.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Databases {
-    /// All that are not dropped.
+    /// The number of databases, excluding dropped ones.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub total: Option<u32>,
-    /// Those without a Database object: made through the API, never deleted by the operator.
+    /// The number of databases without a Database object. They were created through the API, and the operator
+    /// never deletes them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unmanaged: Option<u32>,
-    /// The first hundred of their names.
+    /// The names of the first hundred unmanaged databases.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 100), inner(length(max = 253)))]
     pub unmanaged_sample: Vec<String>,
@@ -199,73 +201,74 @@ pub struct Databases {
 
 /// Types of a group's conditions.
 pub mod type_ {
-    /// It serves as wished.
+    /// The group serves requests as specified.
     pub const READY: &str = "Ready";
-    /// Something is under way.
+    /// A change is in progress.
     pub const PROGRESSING: &str = "Progressing";
-    /// The group has begun, once and for ever.
+    /// The group has bootstrapped. Once true, this stays true.
     pub const BOOTSTRAPPED: &str = "Bootstrapped";
     /// A quorum of the voters is ready.
     pub const QUORUM_HEALTHY: &str = "QuorumHealthy";
     /// Nodes reach the object store.
     pub const OBJECT_STORE_REACHABLE: &str = "ObjectStoreReachable";
-    /// The Secrets that the spec names are there and hold what they must.
+    /// The Secrets that the spec names exist and have the required keys.
     pub const CREDENTIALS_VALID: &str = "CredentialsValid";
-    /// Certificates are there and good.
+    /// The certificates exist and are valid.
     pub const CERTIFICATES_VALID: &str = "CertificatesValid";
-    /// Members are where the spec wants them.
+    /// The members are scheduled as the spec requires.
     pub const PLACEMENT_SATISFIED: &str = "PlacementSatisfied";
     /// A disk is full, or does not answer.
     pub const DISK_PRESSURE: &str = "DiskPressure";
-    /// All members run the version, and its formats are written.
+    /// All members run the desired version and write its format level.
     pub const UPDATE_FINALIZED: &str = "UpdateFinalized";
     /// All databases have left the group. Present only while the group is set to drain.
     pub const DRAINED: &str = "Drained";
     /// The group cannot be deleted yet.
     pub const DELETION_BLOCKED: &str = "DeletionBlocked";
-    /// All that the spec asks for is carried out; only where something is not, and the group serves without it.
+    /// The whole spec is supported. Present only if a setting is not, and the group serves without it.
     pub const SPEC_SUPPORTED: &str = "SpecSupported";
 }
 
 /// Reasons of a group's conditions. Each has a chapter in docs/runbook.md, and a test says so.
 pub mod reason {
-    /// Nothing is to be done.
+    /// The state matches the spec.
     pub const AS_WISHED: &str = "AsWished";
-    /// An object of this name belongs to somebody else.
+    /// An object with a required name has another owner.
     pub const NAME_TAKEN: &str = "NameTaken";
-    /// A Secret that the spec names is not there.
+    /// A Secret that the spec names does not exist.
     pub const SECRET_MISSING: &str = "SecretMissing";
-    /// A Secret lacks a key, or holds what cannot be read.
+    /// A Secret is missing a key, or its contents cannot be parsed.
     pub const SECRET_INVALID: &str = "SecretInvalid";
-    /// The first members are not all there.
+    /// The initial members are not all ready.
     pub const WAITING_FOR_MEMBERS: &str = "WaitingForMembers";
-    /// What the object store has is being recovered; members begin after that.
+    /// The group is being recovered from the object store. Its members start afterwards.
     pub const RECOVERING: &str = "Recovering";
-    /// The recovery did not get to its end. It is tried again.
+    /// The recovery failed, and is being retried.
     pub const RECOVERY_FAILED: &str = "RecoveryFailed";
-    /// Voters are missing for a majority.
+    /// Fewer than a majority of the voters are available.
     pub const QUORUM_LOST: &str = "QuorumLost";
-    /// Fewer members are ready than wished.
+    /// Fewer members are ready than desired.
     pub const MEMBERS_NOT_READY: &str = "MembersNotReady";
-    /// Members come or go.
+    /// Members are being added or removed.
     pub const SCALING: &str = "Scaling";
-    /// Pods are restarted.
+    /// Pods are being restarted.
     pub const ROLLING: &str = "Rolling";
-    /// A restarted pod does not become ready: no other one is touched.
+    /// A restarted pod does not become ready, so no other pod is restarted.
     pub const ROLL_HALTED: &str = "RollHalted";
-    /// Another key is to sign the tokens, or Secrets get tokens of it.
+    /// A token key rotation is in progress.
     pub const ROTATING_KEYS: &str = "RotatingKeys";
-    /// All members read a newer format than is written: until then the older release can be started again.
+    /// All members support a newer format level than the group writes. A downgrade is possible until the
+    /// level is raised.
     pub const FORMAT_PENDING: &str = "FormatPending";
-    /// A person paused the reconciliation.
+    /// A user has paused reconciliation.
     pub const PAUSED: &str = "Paused";
-    /// Some pods are held stopped, by wish.
+    /// Some pods are stopped by the annotation `orion-db.dev/fence`.
     pub const FENCED: &str = "Fenced";
-    /// No pods, by wish.
+    /// All pods are stopped by `spec.hibernated`.
     pub const HIBERNATED: &str = "Hibernated";
     /// Database objects refer to the group.
     pub const DATABASES_REFER: &str = "DatabasesRefer";
-    /// Databases are in the group that nobody dropped.
+    /// The group still contains databases.
     pub const DATABASES_REMAIN: &str = "DatabasesRemain";
     /// Databases are moving to the standby groups.
     pub const DRAINING: &str = "Draining";
@@ -275,7 +278,7 @@ pub mod reason {
     pub const FORWARDING: &str = "Forwarding";
     /// The group is being deleted.
     pub const DELETING: &str = "Deleting";
-    /// Nodes could not be asked.
+    /// The nodes could not be queried.
     pub const UNKNOWN: &str = "Unknown";
     /// The spec asks for what this version cannot do.
     pub const NOT_SUPPORTED: &str = "NotSupported";
@@ -283,19 +286,19 @@ pub mod reason {
     pub const OBJECT_STORE_UNAVAILABLE: &str = "ObjectStoreUnavailable";
     /// The object store refuses the credentials.
     pub const OBJECT_STORE_DENIED: &str = "ObjectStoreDenied";
-    /// Another group of this name has begun in the object store.
+    /// The object store already holds another group with this name.
     pub const GROUP_EXISTS: &str = "GroupExistsInObjectStore";
-    /// An image cannot be had.
+    /// An image cannot be pulled.
     pub const IMAGE_UNAVAILABLE: &str = "ImageUnavailable";
-    /// No machine has room for a pod, or none is where it may run.
+    /// A pod cannot be scheduled on any Node.
     pub const UNSCHEDULABLE: &str = "Unschedulable";
-    /// A node ends again and again.
+    /// A node crashes repeatedly.
     pub const CRASHING: &str = "Crashing";
-    /// A disk has no room for the log.
+    /// A disk has no space for the log.
     pub const DISK_FULL: &str = "DiskFull";
     /// A disk does not answer.
     pub const DISK_HANGS: &str = "DiskHangs";
-    /// A certificate is not good any more.
+    /// A certificate has expired.
     pub const CERTIFICATE_EXPIRED: &str = "CertificateExpired";
     /// The API server refused an object that the spec asks for.
     pub const REFUSED: &str = "Refused";

@@ -40,18 +40,19 @@ const RULES: [Rule; 3] = [
     ),
 ];
 
-/// Where the data lies, and how it is reached.
+/// The location of a group's data, and how to access it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[schemars(extend("x-kubernetes-validations" = RULES))]
 pub struct ObjectStore {
-    /// Bucket and prefix: s3://, gs://, az://, or file:// for a folder that all nodes see.
+    /// The bucket and prefix: s3://, gs:// or az://. Outside Kubernetes, file:// names a directory that all
+    /// nodes share.
     #[schemars(
         length(max = 1024),
         extend("x-kubernetes-validations" = URL_RULES)
     )]
     pub url: String,
-    /// URL of a server that is not the cloud's own, without the bucket. With http:// nothing is encrypted.
+    /// The URL of a custom endpoint, without the bucket. With http:// the traffic is not encrypted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 1024), extend("x-kubernetes-validations" = ENDPOINT_RULES))]
     pub endpoint: Option<String>,
@@ -59,25 +60,27 @@ pub struct ObjectStore {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 63))]
     pub region: Option<String>,
-    /// Whether the bucket stands in the path and not in the host's name, as MinIO wants it.
+    /// Whether to use path-style addressing, as MinIO requires, instead of a bucket subdomain.
     #[serde(default)]
     pub path_style: bool,
-    /// Secret with `ca.crt`: authorities that are believed beside the system's.
+    /// A Secret with `ca.crt`: CA certificates to trust in addition to the system's.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ca_bundle_secret: Option<LocalRef>,
-    /// Secret whose keys are the store's variables, such as AWS_ACCESS_KEY_ID. Changes need no restart.
+    /// A Secret whose keys are the store's credential variables, such as AWS_ACCESS_KEY_ID. Changes need no
+    /// restart.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub credentials_secret: Option<LocalRef>,
-    /// A ServiceAccount that the cloud knows, instead of a Secret. On Azure the pods also need the label `azure.workload.identity/use: "true"`.
+    /// Authenticates with a ServiceAccount's cloud identity instead of a Secret. On Azure the pods also need
+    /// the label `azure.workload.identity/use: "true"`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub workload_identity: Option<WorkloadIdentity>,
 }
 
-/// A ServiceAccount that the cloud knows.
+/// A ServiceAccount that is bound to a cloud identity.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct WorkloadIdentity {
-    /// Its name, in the group's namespace; a person makes it.
+    /// The name of a ServiceAccount that you have created in the group's namespace.
     #[schemars(length(min = 1, max = 253))]
     pub service_account_name: String,
 }

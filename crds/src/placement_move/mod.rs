@@ -31,7 +31,7 @@ const RULES: [Rule; 4] = [
     ),
 ];
 
-/// Which database goes where.
+/// The database to move, and its target.
 #[derive(CustomResource, Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[kube(
     group = "orion-db.dev",
@@ -56,16 +56,16 @@ const RULES: [Rule; 4] = [
 #[serde(rename_all = "camelCase")]
 #[schemars(extend("x-kubernetes-validations" = RULES))]
 pub struct PlacementMoveSpec {
-    /// The Database object, of this namespace.
+    /// The Database object to move, in this namespace.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub database_ref: Option<DatabaseRef>,
-    /// A database without an object.
+    /// A database to move that has no Database object.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unmanaged: Option<Unmanaged>,
     /// Move a database that serves, or promote a standby. This version does not support Promote.
     #[serde(default, rename = "type")]
     pub type_: Type,
-    /// The group to own it.
+    /// The group that is to own the database.
     pub target: GroupRef,
     /// How long an open transaction may delay the move before it is rolled back.
     #[serde(default = "drain")]
@@ -73,13 +73,13 @@ pub struct PlacementMoveSpec {
     /// How long after the creation of this object the move is given up.
     #[serde(default = "hour")]
     pub timeout: Duration,
-    /// Most bytes a second that are copied. A move within one object store copies nothing.
+    /// The maximum number of bytes copied per second. A move within one object store copies nothing.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bandwidth: Option<Quantity>,
-    /// With Promote: how far the standby may lag.
+    /// With Promote: the maximum lag of the standby.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_staleness: Option<Duration>,
-    /// With Promote: also without the checks.
+    /// With Promote: skip the safety checks.
     #[serde(default)]
     pub force: bool,
     /// Cancels the move, unless the target has claimed the database already.
@@ -88,7 +88,7 @@ pub struct PlacementMoveSpec {
     /// Makes a running move retry its present step at once.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub repair: Option<Repair>,
-    /// How long this object stays once the move is over.
+    /// How long this object is kept after the move has finished.
     #[serde(default = "week")]
     pub ttl_after_finished: Duration,
 }
@@ -105,49 +105,49 @@ fn week() -> Duration {
     "168h".into()
 }
 
-/// A database without an object.
+/// A database that has no Database object.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Unmanaged {
-    /// The group that holds it, of this namespace.
+    /// The group that hosts the database, in this namespace.
     #[schemars(length(min = 1, max = 30))]
     pub group: String,
-    /// Its id.
+    /// The id of the database.
     #[schemars(length(min = 1, max = 36))]
     pub database_id: String,
 }
 
-/// What kind of move it is.
+/// The kind of move.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum Type {
-    /// Nothing is lost; the source takes part.
+    /// The source takes part, and no data is lost.
     #[default]
     Move,
-    /// The source is gone; what its standby lacks is lost.
+    /// The source is lost. Commits that its standby has not received are lost too.
     Promote,
 }
 
-/// Resume at a step, once.
+/// A one-time request to retry a step.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Repair {
-    /// Another one repairs again.
+    /// Identifies the request. A new value triggers another repair.
     #[schemars(length(min = 1, max = 36))]
     pub id: String,
     /// The phase that the move must be in. In any other phase the repair is refused.
     pub phase: RepairPhase,
 }
 
-/// Steps at which a move can resume.
+/// The phases in which a move can be repaired.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum RepairPhase {
-    /// From the beginning.
+    /// Retry from the beginning.
     Planned,
-    /// With the fence.
+    /// Retry the fence.
     Fenced,
-    /// With the copy.
+    /// Retry the copy.
     Cloning,
-    /// With the check.
+    /// Retry the target's catch-up.
     CatchingUp,
-    /// With the change of hands.
+    /// Retry the change of ownership.
     Switching,
 }

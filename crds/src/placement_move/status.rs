@@ -5,21 +5,21 @@ use crate::reference::GroupRef;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// How far a move is.
+/// The progress of a move.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct PlacementMoveStatus {
-    /// In one word.
+    /// A one-word summary of the progress.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub phase: Option<Phase>,
-    /// The `metadata.generation` that this is about.
+    /// The `metadata.generation` that this status is based on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
-    /// Why, in one sentence.
+    /// A one-sentence explanation of the phase.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 256))]
     pub message: Option<String>,
-    /// In detail: Accepted, Fenced, Complete.
+    /// The conditions Accepted, Fenced and Complete.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["type"]))]
     pub conditions: Vec<Condition>,
@@ -27,20 +27,20 @@ pub struct PlacementMoveStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 128))]
     pub database: Option<String>,
-    /// Its id.
+    /// The id of the database.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 36))]
     pub database_id: Option<String>,
-    /// The group that it leaves.
+    /// The group that the database leaves.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source: Option<GroupRef>,
-    /// Ownership counter before.
+    /// The database's ownership epoch before the move.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source_epoch: Option<i64>,
     /// The last version before the fence.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fenced_version: Option<i64>,
-    /// Versions that a promotion lost.
+    /// The number of versions that a promotion lost.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lost_versions: Option<i64>,
     /// How long requests were held.
@@ -51,69 +51,69 @@ pub struct PlacementMoveStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 16))]
     pub copied: Option<String>,
-    /// Objects that were there already.
+    /// The number of objects that did not have to be copied.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub objects_reused: Option<i64>,
-    /// How often a step was tried.
+    /// The number of attempts at a step.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub attempts: Option<i64>,
-    /// The `spec.repair.id` that was carried out last.
+    /// The `spec.repair.id` that was last applied.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 36))]
     pub handled_repair: Option<String>,
-    /// When it began.
+    /// When the move started.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("format" = "date-time"))]
     pub started_at: Option<String>,
-    /// When it was over.
+    /// When the move finished.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("format" = "date-time"))]
     pub finished_at: Option<String>,
-    /// Its steps.
+    /// The steps of the move, oldest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 32))]
     pub history: Vec<Step>,
 }
 
-/// A move in one word.
+/// A one-word summary of a move's progress.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 pub enum Phase {
-    /// Something must be there first.
+    /// The move waits for a prerequisite.
     Pending,
-    /// Checked and written down.
+    /// The move is validated and recorded.
     Planned,
-    /// The target is warmed; the source still serves.
+    /// The target is warming up while the source still serves.
     Preparing,
-    /// The source takes no more writes.
+    /// The source accepts no more writes.
     Fenced,
-    /// The remainder is copied.
+    /// The remaining data is being copied.
     Cloning,
-    /// The target checks it.
+    /// The target is applying the latest commits.
     CatchingUp,
-    /// The owner changes.
+    /// Ownership is being transferred.
     Switching,
-    /// The target serves.
+    /// The target serves the database.
     Completed,
-    /// Given up; the source serves.
+    /// The move was cancelled, and the source serves the database.
     Cancelled,
-    /// Refused or given up; the database has not moved.
+    /// The move was refused or abandoned, and the database has not moved.
     Failed,
 }
 
 /// One step of a move.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Step {
-    /// What began.
+    /// The phase that started.
     #[schemars(length(max = 16))]
     pub phase: String,
-    /// When.
+    /// When the phase started.
     #[schemars(extend("format" = "date-time"))]
     pub at: String,
-    /// Why, for programs.
+    /// A machine-readable reason.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]
     pub reason: Option<String>,
-    /// Why, for people.
+    /// A human-readable explanation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 256))]
     pub message: Option<String>,
@@ -131,7 +131,7 @@ pub mod type_ {
 
 /// Reasons of a move's conditions. Each has a chapter in docs/runbook.md, and a test says so.
 pub mod reason {
-    /// Nothing is to be done.
+    /// No action is needed.
     pub const AS_WISHED: &str = "AsWished";
     /// The database does not exist, or has not been created yet.
     pub const DATABASE_MISSING: &str = "DatabaseMissing";
@@ -143,7 +143,7 @@ pub mod reason {
     pub const GROUP_CLOSED: &str = "GroupClosed";
     /// One of the two groups does not answer.
     pub const GROUP_NOT_READY: &str = "GroupNotReady";
-    /// The target has as many databases as it may.
+    /// The target has reached its limit of databases.
     pub const NO_ROOM: &str = "NoRoom";
     /// The groups do not share one object-store root.
     pub const OTHER_ROOT: &str = "OtherRoot";

@@ -434,7 +434,9 @@ async fn a_webhook_that_is_away_leaves_no_status_behind() {
     until("three are as wished, but for the Service", || async {
         let status = stage.groups().get("main").await.expect("it is there").status;
         let status = status.unwrap_or_default();
-        let is_reported = status.conditions[0].message.contains("Service main-ro: it fails");
+        let is_reported = status.conditions[0]
+            .message
+            .contains("Service main-ro: the request fails");
         if is_reported && status.members.len() == 3 {
             Ok(())
         } else {
