@@ -1,6 +1,6 @@
 apiVersion: v2
 name: orion
-description: Many SQLite databases as one replicated service, kept by an operator
+description: Many SQLite databases as one replicated service, managed by an operator
 type: application
 version: 0.1.0
 appVersion: "0.1.0"

@@ -1,32 +1,37 @@
-# Every value is checked by values.schema.json; `group.spec` by the API server, which only warns of a field that it does not know.
+# values.schema.json validates all values except `group.spec`. The API server validates that, but only warns
+# about unknown fields.
 
-# The registry and path that both images come from, as given to `make push REGISTRY=…`. Empty: the repositories below as they stand.
+# The registry and path of both images, as given to `make push REGISTRY=…`. If empty, the repositories below
+# are used unchanged.
 registry: ""
 
 image:
-  # Image of the operator. Without a tag it is the chart's appVersion; a digest follows the tag: `0.1.0@sha256:…`.
+  # The operator's image. The tag defaults to the chart's appVersion. To pin a digest, append it to the tag:
+  # `0.1.0@sha256:…`.
   repository: orion-operator
   tag: ""
   pullPolicy: IfNotPresent
 
-# Image of the nodes of groups that name none.
+# The default node image, for groups that do not set `spec.image`.
 nodeImage:
   repository: orion
   tag: ""
 
-# For the operator's image. A group names its own.
+# Pull secrets for the operator's image. Groups set their own in `spec.imagePullSecrets`.
 imagePullSecrets: []
 
-# Namespaces with groups and databases: the operator looks at these only, and has a Role in each; it must exist. Empty: all, by a
-# ClusterRole. Without all of them it reads no Nodes and no volumes, so a machine that is gone for good is told by `orion-db.dev/replace`.
-# The Role goes with its namespace: delete Databases and groups before that.
+# The namespaces to watch. Each must exist, and the operator gets a Role in each. If empty, the operator
+# watches all namespaces through a ClusterRole. With a list it cannot read Nodes or PersistentVolumes, so you
+# must report a permanently lost machine with the annotation `orion-db.dev/replace`. Deleting a namespace
+# deletes the Role, so delete its Databases and groups first.
 namespaces: []
 
-# URLs below which a Database's script (`source.sqlDump.url`) may lie. The operator reads it, so whoever may make a Database sees there what
-# the operator can reach: name folders of dumps only.
+# URL prefixes from which a Database's script (`source.sqlDump.url`) may be fetched. The operator fetches the
+# script, so any user who may create a Database can read whatever is below these prefixes. List only
+# directories of dumps.
 sourceUrls: []
 
-# One acts; the others take over within 20 s when it is gone.
+# One replica is the leader. If it fails, another takes over within 20 s.
 replicas: 2
 
 resources:
@@ -34,7 +39,7 @@ resources:
   limits: {memory: 256Mi}
 
 serviceAccount:
-  # Empty: the release's name.
+  # Defaults to a name derived from the release's name.
   name: ""
   annotations: {}
 
@@ -45,29 +50,31 @@ tolerations: []
 affinity: {}
 priorityClassName: ""
 
-# What is logged (RUST_LOG): error, warn, info, debug or trace.
+# The log level (RUST_LOG): error, warn, info, debug or trace.
 log: info
 
-# For Prometheus' operator.
+# Creates a ServiceMonitor for the Prometheus operator.
 serviceMonitor:
   enabled: false
 
-# Only the metrics and the probes are reached from outside.
+# Restricts ingress to the operator's metrics and probes.
 networkPolicy:
   enabled: true
 
-# Only who may create pods or StatefulSets in a namespace may make a group there, or change its spec. Without this the right to write
-# groups is the right to run any image under any ServiceAccount of the namespace.
+# Requires the right to create pods or StatefulSets in a namespace in order to create a group there or change
+# its spec. Without this guard, a user who may write groups can run any image under any ServiceAccount of the
+# namespace.
 authorGuard:
   enabled: true
 
-# The kinds (CustomResourceDefinitions) come with the first installation. Helm never changes them afterwards: `upgrade` lets a Job do
-# it before each upgrade, which may create and patch them. Without it run `orion-operator crds apply` before.
+# Helm installs the CRDs once and never updates them. With `upgrade: true`, a Job that may create and patch
+# them does so before each upgrade. Otherwise, run `orion-operator crds apply` before you upgrade.
 crds:
   upgrade: true
 
-# A first group, in the release's namespace. Its spec is that of a ReplicationGroup. `helm uninstall` keeps it, and so does an upgrade
-# without it: delete it with kubectl, while the operator runs. `helm rollback` takes its spec back too, with replicas and deletionPolicy.
+# An optional first group in the release's namespace. `spec` is a ReplicationGroup spec. The group survives
+# `helm uninstall` and an upgrade that disables it: delete it with kubectl while the operator runs. `helm
+# rollback` also reverts its spec, including replicas and deletionPolicy.
 group:
   enabled: false
   name: main

@@ -15,13 +15,13 @@ use url::Url;
 /// A connection that says nothing for so long is dead: watches get a bookmark about every minute.
 const SILENCE_MAX: Duration = Duration::from_secs(100);
 
-/// Keeps a cluster as ReplicationGroups and Databases say. What is logged is chosen by RUST_LOG.
+/// Reconciles ReplicationGroups, Databases and PlacementMoves. RUST_LOG sets the log level.
 #[derive(Parser)]
 #[command(version)]
 struct Arguments {
     #[command(subcommand)]
     command: Command,
-    /// How lines of the log look.
+    /// The format of log lines.
     #[arg(
         long,
         env = "ORION_LOG_FORMAT",
@@ -40,9 +40,9 @@ enum LogFormat {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Run until SIGTERM. Of several replicas one acts, and the others are ready to take over.
+    /// Run until SIGTERM. One replica is the leader, and the others stand by.
     Run(Box<Run>),
-    /// The kinds: ReplicationGroup, Database, PlacementMove.
+    /// Manage the CRDs: ReplicationGroup, Database and PlacementMove.
     Crds {
         #[command(subcommand)]
         command: Crds,
@@ -51,22 +51,22 @@ enum Command {
 
 #[derive(Subcommand)]
 enum Crds {
-    /// Install the kinds, or bring them up to this release.
+    /// Install the CRDs, or upgrade them to this release.
     Apply,
 }
 
 #[derive(Args)]
 struct Run {
-    /// Image of groups that name none.
+    /// The default node image, for groups that do not set spec.image.
     #[arg(long, env = "ORION_IMAGE")]
     image: String,
-    /// Where /livez, /readyz and /metrics are.
+    /// The address that serves /livez, /readyz and /metrics.
     #[arg(long, env = "ORION_OPERATOR_LISTEN", default_value = "0.0.0.0:8080")]
     listen: SocketAddr,
-    /// Namespaces that are looked at, by commas. Default: all.
+    /// Comma-separated namespaces to watch. Default: all.
     #[arg(long, env = "ORION_NAMESPACES", value_delimiter = ',')]
     namespaces: Vec<String>,
-    /// Act without a Lease: only where no other replica can run.
+    /// Run without a Lease. This is safe only if no other replica can run.
     #[arg(long, env = "ORION_NO_LEADER_ELECTION")]
     no_leader_election: bool,
     /// Name of the Lease.
@@ -75,16 +75,16 @@ struct Run {
     /// Namespace of the Lease. Default: that of the pod, or of the kubeconfig's context.
     #[arg(long, env = "POD_NAMESPACE")]
     lease_namespace: Option<String>,
-    /// Who holds the Lease: the pod's name. No two replicas may have the same. Default: by chance.
+    /// The unique identity of this replica in the Lease, usually the pod's name. Default: random.
     #[arg(long, env = "POD_NAME")]
     identity: Option<String>,
-    /// Most writes to the API server in a second.
+    /// The maximum number of writes to the API server per second.
     #[arg(long, env = "ORION_WRITES_PER_SECOND", default_value_t = 150)]
     writes_per_second: u32,
-    /// URLs below which scripts of databases (source.sqlDump.url) may lie, by commas. Default: none.
+    /// Comma-separated URL prefixes from which source.sqlDump.url may be fetched. Default: none.
     #[arg(long, env = "ORION_SOURCE_URLS", value_delimiter = ',')]
     source_urls: Vec<Url>,
-    /// The cluster's domain in DNS. Default: the pod's resolver has it, else cluster.local.
+    /// The cluster's DNS domain. Default: from the pod's resolv.conf, or else cluster.local.
     #[arg(long, env = "ORION_CLUSTER_DOMAIN")]
     cluster_domain: Option<String>,
 }

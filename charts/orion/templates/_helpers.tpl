@@ -1,7 +1,7 @@
 {{/* The name of all objects: the release's, so that the default release "orion" gives "orion-operator". */}}
 {{- define "orion.name" -}}
 {{- if not (regexMatch "^[a-z][-a-z0-9]*$" .Release.Name) -}}
-{{- fail "the release names a Service: its name begins with a letter, and has no dot" -}}
+{{- fail "the release name must begin with a letter and contain no dot, because a Service is named after it" -}}
 {{- end -}}
 {{- printf "%s-operator" (.Release.Name | trunc 54 | trimSuffix "-") -}}
 {{- end -}}
@@ -38,7 +38,8 @@ securityContext:
 {{- end }}
 {{- end -}}
 
-{{/* The same for those that run to an end. They get no podLabels or podAnnotations, which may ask for a sidecar that does not. */}}
+{{/* The same for pods that run to completion. They get no podLabels or podAnnotations, which could inject a
+sidecar that never exits. */}}
 {{- define "orion.hook" -}}
 {{ include "orion.pod" . }}
 {{- with (.Values.affinity | default dict).nodeAffinity }}
@@ -47,7 +48,7 @@ affinity:
 {{- end }}
 {{- end -}}
 
-{{/* In their container. */}}
+{{/* The container settings of those pods. */}}
 {{- define "orion.container" -}}
 image: "{{ include "orion.registry" . }}{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
 imagePullPolicy: {{ .Values.image.pullPolicy }}
@@ -60,7 +61,7 @@ securityContext:
     drop: [ALL]
 {{- end -}}
 
-{{/* In the spec of a policy's binding: it holds in the namespaces that the operator looks at. */}}
+{{/* Limits a policy binding to the namespaces that the operator watches. */}}
 {{- define "orion.guarded" -}}
 {{- with .Values.namespaces }}
   matchResources:
@@ -72,8 +73,8 @@ securityContext:
 {{- end }}
 {{- end -}}
 
-{{/* What the operator does in a namespace that it looks at. Data of Secrets is read and written by name; of all others only
-metadata is asked for. */}}
+{{/* The operator's permissions in a watched namespace. It reads and writes the data of Secrets by name, and
+fetches only the metadata of all other Secrets. */}}
 {{- define "orion.rules" -}}
 - apiGroups: [orion-db.dev]
   resources: [replicationgroups, databases]
@@ -84,7 +85,7 @@ metadata is asked for. */}}
 - apiGroups: [orion-db.dev]
   resources: [replicationgroups/status, databases/status, placementmoves/status]
   verbs: [patch]
-# Where the owner of an object must be allowed to hold up its owner's deletion.
+# Needed where setting blockOwnerDeletion requires permission on the owner's finalizers.
 - apiGroups: [orion-db.dev]
   resources: [replicationgroups/finalizers, databases/finalizers]
   verbs: [update]
@@ -97,7 +98,7 @@ metadata is asked for. */}}
 - apiGroups: [""]
   resources: [configmaps, serviceaccounts]
   verbs: [get, list, watch, create, patch]
-# Of lists only metadata is asked for. RBAC has no word for that.
+# The operator lists and watches only metadata, but RBAC cannot express that.
 - apiGroups: [""]
   resources: [secrets]
   verbs: [get, list, watch, create, patch, delete]

@@ -1,8 +1,9 @@
 {{- /* With --reuse-values an older release has no such value. */}}
 {{- $crds := .Values.crds | default (dict "upgrade" true) }}
 {{- if $crds.upgrade }}
-# Helm installs what is in crds/ and never changes it afterwards. So before an upgrade the new operator's image brings the kinds up to
-# its release: the API server would silently drop the fields that they lack. Nothing of it is left when it has ended well.
+# Helm installs the files in crds/ once and never updates them. Before an upgrade, this Job updates the CRDs
+# from the new operator image, because the API server would silently drop fields that they do not define. The
+# Job's objects are deleted when it succeeds.
 {{- $hook := dict "helm.sh/hook" "pre-upgrade" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded" }}
 {{- /* A Job's name is a label of its pods: 63 characters. */}}
 {{- $name := printf "%s-crds" (include "orion.name" . | trunc 58 | trimSuffix "-") }}
@@ -24,7 +25,7 @@ rules:
 - apiGroups: [apiextensions.k8s.io]
   resources: [customresourcedefinitions]
   resourceNames: [replicationgroups.orion-db.dev, databases.orion-db.dev, placementmoves.orion-db.dev]
-  # What is created by server-side apply has a name to be judged by.
+  # A server-side apply names the object that it creates, so resourceNames can restrict it.
   verbs: [get, create, patch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1

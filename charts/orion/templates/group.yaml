@@ -1,6 +1,6 @@
 {{- if .Values.group.enabled }}
 {{- if and .Values.namespaces (not (has .Release.Namespace .Values.namespaces)) }}
-{{- fail "the group is made in the release's namespace, which must be among `namespaces`" }}
+{{- fail "the group is created in the release's namespace, which must be listed in `namespaces`" }}
 {{- end }}
 apiVersion: orion-db.dev/v1alpha1
 kind: ReplicationGroup
@@ -10,7 +10,7 @@ metadata:
   labels:
     {{- include "orion.labels" . | nindent 4 }}
   annotations:
-    # The group outlives the release: it could not go after its operator, and it holds databases.
+    # The group outlives the release, because it holds databases and cannot be deleted without the operator.
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
 spec:

@@ -1,4 +1,5 @@
-# What the operator does, and nothing else: the end-to-end tests run under it and fail where it is refused anything.
+# The minimal permissions of the operator. The end-to-end tests run with them, and fail if a request is
+# denied.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -17,11 +18,12 @@ rules:
 - apiGroups: [""]
   resources: [namespaces]
   verbs: [get, list, watch]
-# Of machines that they are there, and their taints: a member whose machine is gone for good is replaced.
+# The operator checks that Nodes exist and reads their taints, to replace members whose Node is permanently
+# gone.
 - apiGroups: [""]
   resources: [nodes]
   verbs: [get, list, watch]
-# Of volumes whether they can be used on another machine: then nothing is lost.
+# The operator checks whether a volume can be used on another Node, in which case its member is not lost.
 - apiGroups: [""]
   resources: [persistentvolumes]
   verbs: [get]
@@ -46,7 +48,7 @@ subjects:
   name: {{ include "orion.account" . }}
   namespace: {{ .Release.Namespace | quote }}
 ---
-# Which replica acts is agreed in the operator's own namespace.
+# Leader election uses a Lease in the operator's own namespace.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:

@@ -1,4 +1,4 @@
-# For kind, with images that `kind load` put there: one operator that says more.
+# For kind, with images from `kind load`: one operator replica with verbose logging.
 resources:
 - ../../default
 patches:

@@ -1,4 +1,4 @@
-# The group of one-node with an object store beside it: MinIO, one pod, for trying things out.
+# The one-node sample with a single-pod MinIO as its object store, for evaluation.
 resources: [../one-node, minio.yaml]
 patches:
 - target: {kind: ReplicationGroup, name: main}

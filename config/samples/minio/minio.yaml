@@ -1,4 +1,4 @@
-# Keys for trying things out, not for anything that lasts.
+# Demo credentials. Do not use them in production.
 apiVersion: v1
 kind: Secret
 metadata:
@@ -46,9 +46,9 @@ spec:
           type: RuntimeDefault
       containers:
       - name: minio
-        # MinIO's own images are not published any more; this is the fork that Pigsty keeps.
+        # MinIO no longer publishes images. This is the fork that Pigsty maintains.
         image: pgsty/minio:RELEASE.2026-06-18T00-00-00Z
-        # A folder in the root of its disk is a bucket.
+        # Each top-level directory on its disk is a bucket.
         command: [sh, -c, "mkdir -p /data/bucket && exec minio server /data"]
         env:
         - name: MINIO_ROOT_USER

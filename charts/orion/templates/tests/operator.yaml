@@ -1,4 +1,4 @@
-# `helm test`: the image is there, and its program runs under the restricted rules of pods.
+# `helm test` checks that the image can be pulled and runs under the restricted Pod Security Standard.
 apiVersion: v1
 kind: Pod
 metadata:
