@@ -22,7 +22,7 @@ use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 use url::Url;
 
-/// How often installed kinds are looked at until they are right.
+/// How often the installed CRDs are checked until they are compatible.
 const KINDS_AGAIN: Duration = Duration::from_secs(2);
 
 /// Most Events in a second; what is too much waits, and is left out in the end.
@@ -35,7 +35,7 @@ pub struct Options {
     pub image: String,
     /// Where the probes are.
     pub listen: SocketAddr,
-    /// Which namespaces are looked at.
+    /// The namespaces to watch.
     pub scope: Scope,
     /// The Lease; None: it is alone.
     pub election: Option<ElectionOptions>,
@@ -47,7 +47,8 @@ pub struct Options {
     pub domain: String,
 }
 
-/// The cluster's domain, as the pod's resolver has it: it looks for `svc.<domain>` (Kubernetes, "DNS for Services and Pods").
+/// The cluster's domain, from the `svc.<domain>` entry in the pod's DNS search list (Kubernetes, "DNS for
+/// Services and Pods").
 pub fn domain_of(resolver: &str) -> Option<&str> {
     let search = resolver.lines().filter_map(|line| line.strip_prefix("search"));
     let mut domains = search.flat_map(str::split_whitespace);

@@ -56,7 +56,7 @@ fn has_type(type_: &str, value: &Value) -> bool {
         // Kubernetes has 64 bits with a sign.
         "integer" => value.is_i64(),
         "number" => value.is_number(),
-        // Objects and lists were looked at before.
+        // Objects and lists are handled by the caller.
         _ => false,
     }
 }

@@ -56,7 +56,7 @@ async fn main() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Logs what failed: a look at an object, or a watch.
+/// Logs a failed reconcile or watch.
 async fn report<T>(outcome: Result<T, controller::Error<Error, watcher::Error>>) {
     if let Err(error) = outcome {
         // Nobody may be reading.

@@ -130,7 +130,7 @@ fn chosen() -> Result<Vec<Scenario>> {
     Ok(range.iter().copied().filter(is_in_tier).collect())
 }
 
-/// What people would look at first.
+/// The state that is most useful for diagnosing a failure.
 fn state(stage: &Stage) -> String {
     let reconciles = [
         "get rg,db,pm,pods,pvc -A -o wide",

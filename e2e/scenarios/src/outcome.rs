@@ -18,7 +18,8 @@ pub enum Outcome {
 }
 
 impl Outcome {
-    /// Of what a scenario returned. Our own cluster is made to have everything: there a lack is a fault.
+    /// Classifies a scenario's result. The cluster of `e2e/up` has every capability, so a missing one is a
+    /// failure there.
     pub fn of(result: Result<String>, stage: &Stage) -> Outcome {
         match result {
             Ok(measured) => Outcome::Passed(measured),

@@ -83,7 +83,7 @@ impl Stage {
         Ok(groups.get(GROUP).await?)
     }
 
-    /// Waits until the group says that it is as wished, of the spec as it is now. Returns how long that took.
+    /// Waits until the group reports that it matches its current spec. Returns how long that took.
     pub async fn group_is_ready(&self, members: usize, within: Duration) -> Result<Duration> {
         let wanted = format!("{members}/{members}");
         until("the group is ready", within, || async {
@@ -185,7 +185,7 @@ impl Stage {
     }
 }
 
-/// Looks again and again. The last reason why not is in the error.
+/// Polls until the check succeeds. The error contains the last failure.
 pub async fn until<T, F>(what: &str, within: Duration, mut reconcile: impl FnMut() -> F) -> Result<Duration>
 where
     F: Future<Output = Result<T>>,

@@ -4,7 +4,7 @@ use orion_api::admin::{ChangeDatabase, Limits as ApiLimits, LimitsChange};
 use orion_crds::database::Limits;
 use orion_crds::{Database, Duration, Quantity};
 
-/// What the spec wishes; what it does not name is the node's default.
+/// The limits in the spec. For a limit that it omits, the node's default applies.
 pub(super) fn spec_limits(database: &Database) -> ApiLimits {
     in_numbers(&database.spec.limits)
 }
@@ -42,8 +42,8 @@ pub(super) fn limits_change(database: &Database, now: &ApiLimits) -> LimitsChang
     }
 }
 
-/// After a change that was made: what the spec names is in force, and what it does not name is no more its business. A limit that is gone may
-/// be the node's default, which looks the same.
+/// Records in the status that the spec's limits are in force after a successful change. The group's answer
+/// cannot show this, because a removed limit is indistinguishable from the node's default.
 pub fn note_limits(database: &mut Database, change: &ChangeDatabase) {
     if change.limits == LimitsChange::default() {
         return;

@@ -5,7 +5,8 @@ use orion_api::hrana::ReadPolicy as Reads;
 use orion_crds::Database;
 use orion_crds::database::ReadPolicy;
 
-/// Nothing where all is as wished. Nodes that say no retention know of none.
+/// The change that brings the policies in line with the spec, which is empty if they match. Nodes that report
+/// no retention do not support it.
 pub(super) fn policy_change(database: &Database, actual: &DatabaseInfo) -> ChangeDatabase {
     let reads = match database.spec.read_policy {
         ReadPolicy::Strong => Reads::Strong,

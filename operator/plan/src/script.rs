@@ -212,7 +212,7 @@ fn is_of_word(letter: char) -> bool {
         || (!letter.is_ascii() && letter != '\u{feff}')
 }
 
-/// Bytes up to the end of `mark`, which is looked for behind `from`.
+/// The number of bytes up to the end of the first `mark` after `from`.
 fn until(text: &str, from: usize, mark: &str) -> usize {
     text[from..]
         .find(mark)

@@ -12,7 +12,7 @@ use orion_crds::database::{Phase, condition, reason};
 pub enum SourceSeen {
     /// It lies where nobody can read it: there is no cluster that has Secrets and ConfigMaps.
     Unreadable,
-    /// It was not tried in this look.
+    /// The script was not tried in this reconcile.
     #[default]
     Untried,
     /// It ran.
@@ -72,7 +72,8 @@ impl Planner<'_> {
         if is_loaded(self.observed) {
             return true;
         }
-        // One that failed and waits for its turn goes on saying so: each other status brings another look.
+        // A failed script keeps its message while it waits for a retry, because each change of the status
+        // triggers another reconcile.
         let status = self.observed.database.status.as_ref();
         let has_failed = status.is_some_and(|status| status.phase == Some(Phase::Failed));
         let failure = self.previous_message(condition::SOURCE_LOADED, reason::SOURCE_NOT_LOADED);

@@ -6,7 +6,7 @@ use crate::steps::Planner;
 use orion_crds::database::{condition, reason};
 
 impl Planner<'_> {
-    /// Only where there is such a wish.
+    /// Sets the condition only if the spec has an unsupported setting, or the group refused a change.
     pub(super) fn report_unsupported(&mut self) {
         let observed = self.observed;
         let spec = &observed.database.spec;

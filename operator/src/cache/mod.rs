@@ -24,7 +24,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
 
-/// Which namespaces are looked at.
+/// The namespaces that the operator watches.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Scope {
     /// All.
@@ -34,7 +34,7 @@ pub enum Scope {
     Namespaces(Vec<String>),
 }
 
-/// What is to be looked at because something changed.
+/// What to reconcile after a change.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Target {
     /// A group.
@@ -119,9 +119,9 @@ pub struct Caches {
     pub policies: Store<()>,
     /// Who owns each Secret: all of them, because people name their own ones.
     pub secrets: Store<()>,
-    /// Machines; none where only some namespaces are looked at.
+    /// Kubernetes Nodes. Empty if only some namespaces are watched.
     pub machines: Store<MachineSeen>,
-    /// Namespaces; none where only some are looked at.
+    /// Namespaces. Empty if only some are watched.
     pub namespaces: Store<NamespaceSeen>,
     /// Objects of kinds that are not watched, and when they were found to be right.
     unwatched: Mutex<HashMap<Content, Instant>>,
@@ -272,7 +272,8 @@ pub(crate) fn home_of(database: &Database) -> ObjectKey {
     ObjectKey::new(namespace, name)
 }
 
-/// Its namespace and name, not copied: all Databases are asked at each look at a group.
+/// The namespace and name of a Database's group. They are borrowed, because each group reconcile calls this
+/// for all Databases.
 fn home(database: &Database) -> (&str, &str) {
     let status = database.status.as_ref();
     let handled = status.and_then(|status| status.handled_group_ref.as_ref());

@@ -117,7 +117,8 @@ pub struct Store<T> {
 #[derive(Debug)]
 struct Entries<T> {
     by_name: HashMap<ObjectKey, Arc<Entry<T>>>,
-    /// Names by the identity of their controller: each look at one of thousands of Databases asks for its own.
+    /// Names by the uid of their controller. Each reconcile of one of thousands of Databases needs its own
+    /// objects.
     by_owner: HashMap<String, Vec<ObjectKey>>,
     /// How many were inserted.
     taken: u64,
@@ -235,7 +236,7 @@ impl<T> Store<T> {
         owned.filter_map(with_entry).collect()
     }
 
-    /// Looks at each of them.
+    /// Calls `visit` for each object.
     pub fn for_each(&self, mut visit: impl FnMut(&ObjectKey, &T)) {
         for (key, entry) in &self.read().by_name {
             visit(key, &entry.value);

@@ -153,7 +153,8 @@ impl Watches {
         self.follow(events, None, |caches| &caches.namespaces, keep, target);
     }
 
-    /// Who is on a machine that goes is looked at soon: its pods are not ready.
+    /// Node events trigger no reconcile. The pods of a lost Node are not ready, so their group is reconciled
+    /// soon anyway.
     fn machines(&mut self, config: &watcher::Config) {
         let events = watcher(Api::<Lenient<Node>>::all(self.client.clone()), config.clone());
         let keep = |node: Node| {
@@ -188,7 +189,8 @@ impl Watches {
                 let event = match event.map(lenient::event) {
                     Ok(Some(event)) => event,
                     Ok(None) => continue,
-                    // INVARIANT: a namespace that was deleted, and the operator's Role with it, keeps no other one from being looked at. Tested by
+                    // INVARIANT: a namespace that was deleted, together with the operator's Role in it, does
+                    // not block the other namespaces. Tested by
                     // `a_namespace_that_is_gone_keeps_the_operator_from_no_other`.
                     Err(watcher::Error::InitialListFailed(kube::Error::Api(refusal)))
                         if refusal.code == 403 && is_over(&client, namespace.as_deref()).await =>
@@ -230,7 +232,7 @@ async fn is_over(client: &Client, namespace: Option<&str>) -> bool {
     found.is_ok_and(|found| found.is_none_or(|found| found.metadata.deletion_timestamp.is_some()))
 }
 
-/// Whose look it concerns.
+/// The resource to reconcile when this object changes.
 fn target<K: Resource<DynamicType = ()>>(key: &ObjectKey, entry: &Entry<K>) -> Option<Target> {
     match K::kind(&()).as_ref() {
         "ReplicationGroup" => Some(Target::Group(key.clone())),

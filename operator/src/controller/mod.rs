@@ -28,7 +28,8 @@ use tokio::task::{JoinHandle, JoinSet};
 use tokio_util::sync::CancellationToken;
 use url::Url;
 
-/// Objects of a kind that are looked at at a time: the Databases of one group leave room for others'.
+/// Concurrent reconciles per kind. It exceeds one lane's limit, so one group's Databases cannot take all
+/// slots.
 const CONCURRENCY: usize = queue::LANE_MAX + 8;
 
 /// What is under way when a stop is asked for has so long to end.
@@ -38,7 +39,7 @@ const END_TIME_MAX: Duration = Duration::from_secs(20);
 pub struct Settings {
     /// The image of groups that name none.
     pub image: String,
-    /// Which namespaces are looked at.
+    /// The namespaces to watch.
     pub scope: Scope,
     /// Where nodes are asked.
     pub endpoint: Endpoint,
@@ -84,7 +85,7 @@ pub fn endpoint_by_address(pod: &Pod) -> Option<String> {
     Some(format!("http://{host}:{}", names::HTTP_PORT))
 }
 
-/// Objects that wait for a look.
+/// The objects that wait for a reconcile.
 #[derive(Default)]
 pub struct Queues {
     groups: Queue<ObjectKey>,
@@ -96,7 +97,7 @@ pub struct Queues {
 }
 
 impl Queues {
-    /// How many of a kind wait and could be looked at now.
+    /// How many objects of a kind are due.
     pub fn depth(&self, kind: Kind) -> usize {
         match kind {
             Kind::Group => self.groups.depth(),
@@ -184,7 +185,7 @@ impl Controller {
         groups.chain(databases).chain(moves).for_each(&*self.shared.wake);
     }
 
-    /// Looks at objects until `stop`; what is under way is ended first, between two actions at the latest.
+    /// Reconciles objects until `stop`. Running reconciles end first, at the latest between two actions.
     pub async fn work(&self, stop: &CancellationToken) {
         self.synced().await;
         self.open_queues();
@@ -227,8 +228,9 @@ impl Terms {
     }
 }
 
-/// A change of an object asks for a look at it, and one of a group for a look at those that wait for it, or at all where it is gone
-/// or asks something else of them. A namespace's labels may let its databases in, or no more.
+/// Returns the callback that queues changed objects. A changed group also queues its Databases that are not
+/// Ready, or all of them if it was deleted or its [`Terms`] changed. A changed namespace queues its
+/// Databases, because its labels decide whether they are admitted.
 fn wake(caches: &Arc<Caches>, queues: &Arc<Queues>) -> Wake {
     let (caches, queues) = (Arc::downgrade(caches), Arc::clone(queues));
     let terms = Terms::default();
@@ -292,7 +294,7 @@ async fn placement_move(shared: Arc<Shared>, key: ObjectKey) -> Result<Option<Du
     }
 }
 
-/// Looks at the objects of one kind.
+/// Reconciles the objects of one kind.
 struct Worker<'a> {
     kind: Kind,
     queue: &'a Queue<ObjectKey>,

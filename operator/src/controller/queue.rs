@@ -20,10 +20,10 @@ const BACK_OFF: Duration = Duration::from_millis(500);
 /// The longest time between two attempts.
 const BACK_OFF_MAX: Duration = Duration::from_secs(30);
 
-/// LIMIT: looks at a time in one lane.
+/// LIMIT: concurrent reconciles in one lane.
 pub(super) const LANE_MAX: usize = 16;
 
-/// What came of a look.
+/// The result of a reconcile.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Outcome {
     /// Again then, at the latest.
@@ -85,7 +85,7 @@ impl<K: Clone + Eq + Hash> Queue<K> {
         self.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Asks for a look now. Without a lane it stays in the one that it has.
+    /// Queues the object now. If `lane` is None, the object keeps its lane.
     pub(super) fn add(&self, key: K, lane: Option<K>) {
         self.lock().add(key, lane, Instant::now());
         self.changed.notify_one();
@@ -118,7 +118,7 @@ impl<K: Clone + Eq + Hash> Queue<K> {
         }
     }
 
-    /// A look has ended.
+    /// Records the end of a reconcile.
     pub(super) fn done(&self, key: &K, outcome: Outcome) {
         self.lock().done(key, outcome, Instant::now());
         self.changed.notify_one();

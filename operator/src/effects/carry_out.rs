@@ -24,7 +24,8 @@ use serde_json::{Value, json};
 pub(super) enum Outcome {
     /// It is done, or begun.
     Done,
-    /// Nothing was done: it is not possible now, or somebody was first. The next look plans anew.
+    /// Nothing was done: the action is not possible now, or another writer was first. The next reconcile
+    /// plans again.
     Nothing,
     /// A disruption budget does not let it pass, in the API server's words.
     Waits(String),
@@ -254,7 +255,7 @@ impl Reconciler<'_> {
             Err(error @ orion_api::client::Error::Refused { .. })
                 if !matches!(error.kind(), Kind::NotLeader | Kind::Retry) =>
             {
-                // The same words each time: a status that changes is looked at again at once.
+                // The message is constant, because a changed status triggers another reconcile at once.
                 Ok(Outcome::Refused(match error.kind() {
                     Kind::Unavailable => "the object store does not answer the nodes or denies them deletion; see the nodes' logs".into(),
                     _ => error.to_string(),
@@ -283,7 +284,7 @@ impl Reconciler<'_> {
 
     async fn start_recovery(&self) -> Result<Outcome, Error> {
         let pod = recovery_pod(&self.context());
-        // One that is there is seen at the next look.
+        // If the pod already exists, the next reconcile sees it.
         Ok(match self.objects().create(&pod).await? {
             None => Outcome::Done,
             Some(_) => Outcome::Nothing,
@@ -303,7 +304,8 @@ impl Reconciler<'_> {
         self.shared.writes.next()?;
         match how {
             Restart::Delete => ignore_if_gone(pods.delete(&name, &only(uid)).await),
-            // The server charges the budget before it looks at the uid, and keeps that for two minutes.
+            // The API server charges the budget before it checks the uid, and keeps the charge for two
+            // minutes.
             Restart::Evict
                 if pods.get_opt(&name).await?.and_then(|pod| pod.uid()).as_deref() != Some(uid) =>
             {
@@ -339,7 +341,7 @@ pub(super) async fn evict(pods: &Api<Pod>, name: &str, uid: &str) -> kube::Resul
     answer.await.map(drop)
 }
 
-/// What was to be changed is not there any more, or is another one: the next look sees it.
+/// Treats a deleted or replaced object as no error. The next reconcile sees the new state.
 fn ignore_if_gone<T>(answer: kube::Result<T>) -> Result<Outcome, Error> {
     match answer {
         Err(kube::Error::Api(status)) if status.is_not_found() || status.is_conflict() => {

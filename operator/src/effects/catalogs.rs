@@ -11,7 +11,7 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-/// Groups that are ready are looked at more often: an older list is of one that does not answer.
+/// Ready groups are reconciled more often than this, so an older list means that the group does not answer.
 const AGE_MAX: Duration = Duration::from_secs(60);
 
 /// For so long after a list has failed, Databases ask for themselves alone.

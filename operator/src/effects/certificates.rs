@@ -147,7 +147,7 @@ impl Authority {
 }
 
 impl Certificate {
-    /// None too where it lacks a name: then another one is made.
+    /// Also None if a required name is missing, so that a new certificate is issued.
     fn of(data: &Data, wanted: &[String]) -> Option<Certificate> {
         let key = KeyPair::from_pem(text(data, "tls.key")?).ok()?;
         let der = validity::certificates(data.get("tls.crt")?)?.into_iter().next()?;

@@ -24,7 +24,7 @@ pub(super) enum Transport {
     Http,
     /// By HTTPS: who signed their certificate, as PEM.
     Https(String, Trust),
-    /// By HTTPS, and nobody knows now whom to believe.
+    /// HTTPS, but the CA is currently unknown.
     Unknown,
 }
 
@@ -45,14 +45,14 @@ impl Transport {
     }
 }
 
-/// Who signed the certificates of groups' nodes, as the last look at each found it. It is in their databases' Secrets.
+/// The CA of each group's nodes, as of its last reconcile. The Databases' Secrets contain it too.
 #[derive(Default)]
 pub(super) struct Authorities {
     seen: Mutex<HashMap<ObjectKey, String>>,
 }
 
 impl Authorities {
-    /// Whether it is another one than at the last look.
+    /// Records the CA. Returns whether it has changed since the last reconcile.
     pub(super) fn changes(&self, group: &ObjectKey, transport: &Transport) -> bool {
         let Some(now) = transport.authority() else {
             return false;
@@ -73,7 +73,7 @@ struct Kept {
     url: String,
     /// Of the key that signed its token.
     key: Option<String>,
-    /// Whose certificate it believes.
+    /// The CA that the client trusts.
     authority: Option<String>,
     made: Instant,
     client: Client,

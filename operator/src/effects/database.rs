@@ -48,7 +48,8 @@ const INHERIT_WRITES: usize = 2;
 /// While it waits for another script behind a URL, which is read as a whole each time.
 const AGAIN_FAR: Duration = Duration::from_secs(60);
 
-/// Looks, plans, does what is planned, and writes the status. Returns when to look again at the latest.
+/// Observes, plans, applies the actions and writes the status. Returns the longest time until the next
+/// reconcile.
 pub async fn reconcile_database(shared: &Shared, database: &Database) -> Result<Duration, Error> {
     let result = reconcile(shared, database).await;
     if let Err(Error::Kube(_)) = result {
@@ -101,7 +102,8 @@ async fn reconcile(shared: &Shared, database: &Database) -> Result<Duration, Err
         }
         shared.events.publish(&database.object_ref(&()), notice);
     }
-    // What was found out on the way is said too: a status that stays as it is brings no other look.
+    // The status must include what the actions revealed, because an unchanged status triggers no further
+    // reconcile.
     reconciler.observed.rotation = reconciler.rotation();
     reconciler.observed.endpoint = reconciler.endpoint();
     let DatabasePlan { status, .. } = plan_database(&reconciler.observed, &now());
@@ -146,8 +148,8 @@ async fn reconcile(shared: &Shared, database: &Database) -> Result<Duration, Err
     Ok(earlier.into_iter().flatten().fold(again, Duration::min))
 }
 
-/// A tenth of the time for which a database has not been ready, up to `most`: each look may cost requests to the object store, and thousands may
-/// wait for days.
+/// A tenth of the time for which a database has not been ready, up to `most`. Each reconcile may cost
+/// requests to the object store, and thousands of databases may wait for days.
 fn backoff(status: &DatabaseStatus, most: Duration) -> Duration {
     let ready = status.conditions.first();
     let since = ready.and_then(|ready| ready.last_transition_time.parse::<Timestamp>().ok());
@@ -339,7 +341,7 @@ impl<'a> Reconciler<'a> {
         self.keys.as_ref().map(|keys| &keys.ring.key)
     }
 
-    /// How long it waits for its turn, where another key is to sign its tokens.
+    /// How long the Database must wait for the rate limiter, if its tokens need a new signing key.
     fn signing_delay(&self) -> Option<Duration> {
         let before = self.database.status.as_ref()?.token_key_id.as_deref()?;
         let uid = self.database.metadata.uid.as_deref()?;
@@ -371,7 +373,7 @@ impl<'a> Reconciler<'a> {
         })
     }
 
-    /// When its tokens need another look; spread, so that not all come at once.
+    /// When to check the tokens again. Jitter keeps the Databases from coming all at once.
     fn again_ready(&self) -> Duration {
         let lifetime = self.group.as_deref().and_then(token_lifetime);
         let longest = lifetime.map_or(AGAIN_READY, |lifetime| AGAIN_READY.min(lifetime / 4));
@@ -428,7 +430,7 @@ impl<'a> Reconciler<'a> {
         }
     }
 
-    /// What a node made of a wish. What it refuses for good is said in the status.
+    /// Handles a node's response to a request. A permanent refusal goes into the status.
     async fn take(&mut self, answer: Result<DatabaseInfo, orion_api::client::Error>) -> Result<(), Error> {
         match answer {
             Ok(actual) => {
@@ -462,8 +464,8 @@ impl<'a> Reconciler<'a> {
         }
     }
 
-    /// A creation or a drop failed for now: nobody knows what the group has. In few words that stay the same, because each other status
-    /// brings another look.
+    /// Records that a create or drop failed temporarily, so the database's state is unknown. The message is
+    /// stable, because each change of the status triggers another reconcile.
     fn note_failure(&mut self, error: &orion_api::client::Error) {
         let answer_code = error.code().map_or("nothing", |code| code.as_str());
         self.observed.actual = Seen::Unknown;
@@ -577,7 +579,7 @@ impl<'a> Reconciler<'a> {
             return String::new();
         };
         let lifetime = token_lifetime(group);
-        // The same for half of a lifetime, so that a Secret is not written at each look; then another one.
+        // The expiry is constant for half a lifetime, so that the Secret is not rewritten in each reconcile.
         let expires = lifetime.map(|lifetime| {
             let half = i64::try_from(lifetime.as_secs() / 2).unwrap_or(i64::MAX / 4);
             (unix_now() / half + 2).saturating_mul(half)

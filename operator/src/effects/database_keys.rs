@@ -127,7 +127,7 @@ impl Reconciler<'_> {
         }
     }
 
-    /// Members that do not say that they believe a key of this database.
+    /// The members that do not report that they trust this key of the database.
     async fn unaware(&self, group: &ReplicationGroup, key: &str) -> Behind {
         let found = observe::members(self.shared, group);
         let reported = match (group.name_any().parse(), self.actual()) {
@@ -141,7 +141,7 @@ impl Reconciler<'_> {
         unaware(key, &found.members, &reported)
     }
 
-    /// What is said of the wish for other tokens.
+    /// The state of the key rotation, for the status.
     pub(super) fn rotation(&self) -> Rotation {
         match (&self.group, &self.keys) {
             (Some(group), _) if group.spec.auth.mode == AuthMode::None => Rotation::NoTokens,
@@ -215,10 +215,11 @@ impl Reconciler<'_> {
             .filter(|_| self.database.metadata.deletion_timestamp.is_none())
     }
 
-    /// Takes the next step, if it is time for one. Returns when to look again for the one after it.
+    /// Takes the next rotation step if one is due. Returns when to reconcile for the following one.
     ///
-    /// INVARIANT: the Secret is made only where there is none, and written over the very version that was read, so that no key is lost that
-    /// nodes believe. Tested by `an_operator_that_dies_at_each_step_gives_one_database_one_key`.
+    /// INVARIANT: the Secret is created only if none exists, and is replaced only at the version that was
+    /// read, so no key that nodes trust is lost. Tested by
+    /// `an_operator_that_dies_at_each_step_gives_one_database_one_key`.
     pub(super) async fn rotate(&mut self) -> Result<Option<Duration>, Error> {
         let may_change = self.own().is_some() && self.group.as_deref().is_some_and(knows_keys);
         let Some(mut keys) = self.keys.take().filter(|_| may_change) else {
@@ -240,7 +241,7 @@ impl Reconciler<'_> {
         self.shared.metrics.acts(Kind::Database, step.name());
         keys.ring.take(step, rotation_request(self.database), now)?;
         let wanted = database_keys_secret(self.database, &keys.ring.to_data());
-        // Somebody may be first: the next look sees what he wrote.
+        // If another writer was first, the next reconcile sees its version.
         if writer.replace(&wanted, version).await? {
             let database = self.database.object_ref(&());
             self.shared.events.publish(&database, key_notice(step));

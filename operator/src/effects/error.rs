@@ -46,8 +46,9 @@ impl Error {
         }
     }
 
-    /// Why an object is not written, for a status; the error itself where the next attempt is all that it takes. Of a failure in
-    /// words that stay the same, because each other status brings another look.
+    /// The reason why an object was not written, for a status. Returns the error itself if a retry should
+    /// suffice. The message for a failure is stable, because each change of the status triggers another
+    /// reconcile.
     pub(super) fn into_reason(self, object: &str) -> Result<String, Error> {
         match self.refusal() {
             Some(why) => Ok(why),

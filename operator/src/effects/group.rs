@@ -28,14 +28,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// When actions are tried again that the API server refused. A change of the spec makes a look at once.
+/// The retry interval for actions that the API server refused. A change of the spec triggers a reconcile at
+/// once.
 const AGAIN_REFUSED: Duration = Duration::from_secs(10);
 
-/// For so long the number of databases in a status stays as it is. Each write of it brings another look, which lists them all: while many are
-/// made that would go on without a pause.
+/// The minimum time between updates of the database count in a status. Each update triggers a reconcile that
+/// lists all databases, which would run continuously while many are being created.
 pub(super) const COUNTED_FOR: Duration = Duration::from_secs(2);
 
-/// Looks, plans, writes the status, and does what is planned. Returns when to look again at the latest.
+/// Observes, plans, writes the status and applies the actions. Returns the longest time until the next
+/// reconcile.
 pub async fn reconcile_group(shared: &Shared, group: &ReplicationGroup) -> Result<Duration, Error> {
     let api: Api<ReplicationGroup> =
         Api::namespaced(shared.client.clone(), &group.namespace().unwrap_or_default());
@@ -103,9 +105,11 @@ pub async fn reconcile_group(shared: &Shared, group: &ReplicationGroup) -> Resul
     Ok(again)
 }
 
-/// When a ready group is looked at though neither its objects nor its [`HealthSnapshot`] changed: for sizes of databases and lag of members.
+/// The reconcile interval of a ready group whose objects and [`HealthSnapshot`] are unchanged. It refreshes
+/// database sizes and member lag.
 ///
-/// LIMIT: a look costs CPU by the group and by the database. From 8 groups or 800 databases on looks get rarer, down to one in 40 s.
+/// LIMIT: a reconcile costs CPU per group and per database. Above 8 groups or 800 databases the interval
+/// grows, up to 40 s.
 fn again_ready(groups: usize, databases: usize) -> Duration {
     Duration::from_secs(groups.max(databases / 100).clamp(8, 40) as u64)
 }
@@ -301,8 +305,9 @@ impl<'a> Reconciler<'a> {
         Objects::of(self.shared)
     }
 
-    /// Whether members must not be made or changed without it: pods do not start, do not find each other, or are open to strangers, or
-    /// applications would send their tokens to somebody else.
+    /// Whether members must not be created or changed without this object. Without it, pods would not start,
+    /// not find each other, or accept unauthenticated peers, or applications would send their tokens to
+    /// another owner's Service.
     fn is_needed(&self, object: &serde_json::Value) -> bool {
         let (kind, name) = (&object["kind"], &object["metadata"]["name"]);
         let group = self.group.name_any();
@@ -501,8 +506,8 @@ fn shown(actual: &DatabaseInfo) -> String {
     )
 }
 
-/// What the kinds can say and this version cannot do. Better no group than one that lacks what was asked for; one that is there goes on,
-/// and its status says it.
+/// A setting that the CRD allows but this version does not support. A new group is not started without it. An
+/// existing group keeps running and reports it.
 fn unsupported(group: &ReplicationGroup) -> Option<String> {
     let message = "this version does not support failover.automatic; remove it from the spec";
     group.spec.failover.automatic.then(|| message.to_owned())

@@ -51,7 +51,8 @@ pub(super) struct HealthPollers {
 }
 
 impl HealthPollers {
-    /// Wakes the group when its nodes say anything but `seen`. It ends by itself when the next look is due, after `time`.
+    /// Queues the group when its nodes report anything other than `seen`. The task ends after `time`, when
+    /// the next reconcile is due.
     pub(super) fn watch(
         &self,
         group: ObjectKey,

@@ -77,9 +77,10 @@ pub(super) fn has_quorum(group: &ReplicationGroup) -> bool {
     quorum.any(|condition| condition.status == Status::True)
 }
 
-/// The Database's namespace. Where only some are looked at they are not watched, and asked for only when it matters.
+/// The Database's namespace. If only some namespaces are watched, it is fetched only when needed.
 ///
-/// INVARIANT: for an object that goes it is asked for itself. Its data stays if the namespace goes, and a watch may not have said that yet.
+/// INVARIANT: for an object that is being deleted, the namespace is always fetched. The data is retained if
+/// the namespace is being deleted, and the watch may not have reported that yet.
 pub(super) async fn namespace_of(
     shared: &Shared,
     database: &Database,

@@ -44,7 +44,7 @@ pub(super) struct KeyRing {
     pub(super) old: Option<(String, OldKey)>,
     /// Keys of the groups that a Database has moved away from. They are trusted for as long as `old` is.
     inherited: Vec<String>,
-    /// By which wish the newest one was made.
+    /// The value of the rotation annotation for which the newest key was created.
     pub(super) asked: Option<String>,
 }
 
@@ -67,8 +67,8 @@ impl KeyRing {
         KeyRing::with(Key::of_data(data, KEY)?, data)
     }
 
-    /// Of a Database, from its Secret's data, if it has any. Its nodes believe `believed`, and `signed` has signed the tokens in its
-    /// Secrets, as far as is known.
+    /// The key ring of a Database, from its Secret's data, if any. `trusted` are the keys that its nodes
+    /// trust, and `signed` is the last known signer of the tokens in its Secrets.
     pub(super) fn of_database(
         data: Option<&BTreeMap<String, Vec<u8>>>,
         group: &Key,
@@ -144,7 +144,7 @@ impl KeyRing {
         data
     }
 
-    /// What nodes are to believe, as their configurations have it. The one that signs is the first.
+    /// The public keys for the nodes' configuration, with the signing key first.
     pub(super) fn public(&self) -> Vec<String> {
         let next = self.next.as_ref().map(|(next, _)| next.public());
         let old = self.old.as_ref().map(|(public, _)| public.clone());
@@ -159,7 +159,7 @@ impl KeyRing {
         !self.is_borrowed
     }
 
-    /// Whether a Database's nodes believe keys, and nobody has one of them.
+    /// Whether a Database's nodes trust keys whose private halves are all lost.
     pub(super) fn is_lost(&self) -> bool {
         self.is_borrowed && self.old.is_some()
     }
@@ -207,7 +207,7 @@ impl KeyRing {
         self.inherited.len() > before
     }
 
-    /// Takes a step. `asked` is the wish of now.
+    /// Applies a step. `asked` is the current value of the rotation annotation.
     pub(super) fn take(&mut self, step: KeyStep, asked: Option<String>, now: i64) -> Result<(), Error> {
         match step {
             KeyStep::Announce => {
@@ -246,7 +246,8 @@ impl KeyRing {
     }
 }
 
-/// Whose tokens applications have, where nobody has the private half of what is believed. All others are being revoked.
+/// The key that signed the applications' tokens, for when the private halves of all trusted keys are lost.
+/// All other keys are being revoked.
 fn last_signer(trusted: &TokenKeys, signed: Option<&str>) -> String {
     let is_own = |key: &str| trusted.own.iter().any(|own| own == key);
     let first = trusted.own.first().map_or(GROUP, String::as_str);

@@ -81,7 +81,7 @@ pub struct Shared {
     pub domain: String,
     /// What the watches have.
     pub caches: Arc<Caches>,
-    /// Asks for a look at an object.
+    /// Queues a reconcile of an object.
     pub wake: Wake,
     /// Counts what is written.
     pub writes: Arc<Writes>,
@@ -97,10 +97,10 @@ pub struct Shared {
 }
 
 impl Shared {
-    /// Before each look at the group of this name, which may be gone.
+    /// Called before each reconcile of the group with this name, which may have been deleted.
     ///
-    /// INVARIANT: nothing that was kept of a group outlasts it, however it went, or is taken for that of the next one of its name. Tested by
-    /// `what_was_kept_of_a_group_goes_with_it`.
+    /// INVARIANT: no cached state of a group outlives it, however it was deleted, or is used for a new group
+    /// with the same name. Tested by `what_was_kept_of_a_group_goes_with_it`.
     pub(crate) fn note_group(&self, key: &ObjectKey, group: Option<&ReplicationGroup>) {
         let uid = group.and_then(|group| group.metadata.uid.clone());
         let mut known = self.kept.groups.lock().unwrap_or_else(PoisonError::into_inner);
@@ -141,7 +141,7 @@ impl Shared {
     }
 }
 
-/// What looks keep for those that follow. All of it can be lost.
+/// State that is cached between reconciles. All of it can be lost safely.
 #[derive(Default)]
 pub(crate) struct Kept {
     /// The identities of the groups that something may be kept of.
@@ -155,7 +155,8 @@ pub(crate) struct Kept {
     scripts: source::Running,
     /// Databases whose script was refused, by identity and generation.
     refused_scripts: recent::Recent<5>,
-    /// Databases whose look failed at the API server, and could not say so in their status. They are tried again within half a minute.
+    /// Databases whose reconcile failed at the API server, and could not report that in their status. They
+    /// are retried within half a minute.
     failing: recent::Recent<120>,
     /// Groups whose status got another number of databases.
     counted: recent::Recent<{ group::COUNTED_FOR.as_secs() }>,

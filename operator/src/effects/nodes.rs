@@ -24,8 +24,8 @@ use std::time::Duration;
 /// A node that does not answer holds nobody up for longer.
 const ANSWER: Duration = Duration::from_secs(3);
 
-/// A call that does something may take longer. The machine of a node that does not answer may be gone: without a limit of
-/// its own a look would wait for it for minutes, and say meanwhile that all is well.
+/// The timeout for a request that changes something. The machine of a silent node may be gone, and without a
+/// timeout the reconcile would hang for minutes while the status reports no problem.
 pub(super) const REPLY: Duration = Duration::from_secs(10);
 
 /// What a node says of a group or a database has some KiB. Its pod runs whatever image the group names.
@@ -34,7 +34,7 @@ pub(super) const REPLY_BYTES_MAX: usize = 1024 * 1024;
 /// The same for all databases of a group, of which there may be 100,000, and for what a script returns.
 pub(super) const LIST_BYTES_MAX: usize = 64 * 1024 * 1024;
 
-/// A member that lacks no more entries has caught up.
+/// A member that lags by at most this many entries has caught up.
 const CAUGHT_UP: u64 = 1000;
 
 /// The nodes of a group that can be asked.
@@ -205,7 +205,7 @@ impl Nodes {
         let reads = group.members.iter().map(|member| member.format_level).min();
         let membership = Membership {
             term: group.term,
-            // Only who leads knows it for certain.
+            // Only the leader's own response is reliable here.
             leader: leads.then_some(group.leader).flatten(),
             members: members.collect(),
             is_changing: group.changes_voters,

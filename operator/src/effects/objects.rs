@@ -66,7 +66,7 @@ fn identity(object: &Value) -> Identity {
 }
 
 impl<'a> Objects<'a> {
-    /// With what all looks share.
+    /// Borrows the client and the caches from [`Shared`].
     pub(crate) fn of(shared: &'a Shared) -> Objects<'a> {
         Objects {
             client: &shared.client,
@@ -207,7 +207,8 @@ impl<'a> Objects<'a> {
         self.caches.removed().contains(&identity(object))
     }
 
-    /// Deletes an object whose kind is not watched and may not be installed. The server is asked once, not at every look.
+    /// Deletes an object whose kind is not watched and may not be installed. The request is sent once, not in
+    /// every reconcile.
     pub(crate) async fn remove_unwatched(&self, object: &Value) -> Result<(), Error> {
         if self.was_removed(object) {
             return Ok(());

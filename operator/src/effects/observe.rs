@@ -26,7 +26,7 @@ pub(super) struct Found {
     pub(super) foreign: Vec<String>,
 }
 
-/// Looks at what carries the group's label.
+/// Collects the objects that carry the group's label.
 pub(super) fn members(shared: &Shared, group: &ReplicationGroup) -> Found {
     let (name, namespace) = (group.name_any(), group.namespace().unwrap_or_default());
     let is_of_group = |key: &ObjectKey, metadata: &ObjectMeta| {
@@ -66,8 +66,9 @@ pub(super) fn members(shared: &Shared, group: &ReplicationGroup) -> Found {
             continue;
         };
         see_pod(found.members.entry(member.clone()).or_default(), &pod);
-        // INVARIANT: the pods of a deleted group of this name answer for some seconds more, and without tokens to anybody. A new group
-        // that believed them would count as begun for ever. Tested by `a_new_group_does_not_trust_the_pods_of_its_predecessor`.
+        // INVARIANT: the pods of a deleted group with this name keep answering for some seconds, to any
+        // client if they need no token. A new group that trusted them would permanently count as
+        // bootstrapped. Tested by `a_new_group_does_not_trust_the_pods_of_its_predecessor`.
         if group.has_begun()
             || pod
                 .owner_references()

@@ -15,13 +15,14 @@ use kube::ResourceExt;
 use orion_crds::ReplicationGroup;
 use orion_crds::group::{Issuer, TlsPolicy};
 
-/// Steps of one look: a new group takes two, a change of the authority begins with two.
+/// The maximum number of steps per reconcile. A new group takes two, and so does the start of a CA change.
 const STEPS_MAX: u32 = 4;
 
-/// Takes all steps whose time has come. Returns the names that somebody else has.
+/// Takes all steps that are due. Returns the Secrets that have another owner.
 ///
-/// INVARIANT: nothing is written over a version that was not read: two operators, or one with an old cache, cannot make two
-/// authorities of which nodes believe but one. Tested by `a_secret_is_replaced_only_as_it_was_read`.
+/// INVARIANT: a Secret is replaced only at the version that was read. Two operators, or one with a stale
+/// cache, therefore cannot create two CAs of which the nodes trust only one. Tested by
+/// `a_secret_is_replaced_only_as_it_was_read`.
 pub(super) async fn certificates(
     shared: &Shared,
     context: &Context<'_>,
@@ -81,7 +82,7 @@ pub(super) async fn certificates(
             Some(seen) => objects.replace(&wanted, seen.version).await?,
         };
         if !is_written {
-            // Somebody was first: the next look sees what he wrote.
+            // Another writer was first. The next reconcile sees its version.
             break;
         }
     }

@@ -18,13 +18,14 @@ use orion_crds::{Database, Duration, ReplicationGroup};
 use std::collections::BTreeMap;
 use std::time::Instant;
 
-/// Databases that are woken at a look, for tokens of another key: they have their turns, and the next look wakes the next ones.
+/// How many Databases one reconcile queues for new tokens. They are rate-limited, and the next reconcile
+/// queues more.
 const WOKEN_MAX: usize = 200;
 
 /// The shortest life of a key, in seconds: all Secrets are written at its end.
 const LIFETIME_MIN: i64 = 3600;
 
-/// What a group or a Database asks for: any text, and another one than before is another wish.
+/// The rotation annotation of a group or a Database. Any new value requests a rotation.
 pub(super) fn rotation_request(object: &impl ResourceExt) -> Option<String> {
     object.annotations().get(ROTATE_TOKEN).cloned()
 }
@@ -57,8 +58,8 @@ pub(super) fn observe(
     })
 }
 
-/// Members that do not say that they believe a key. A pod that does not run has its files brought before it does; one that
-/// is not there gets those of then.
+/// The members that do not report that they trust a key. A pod that is not running gets its files updated
+/// before it starts, and a future pod gets the current ones.
 pub(super) fn unaware(
     key: &str,
     members: &BTreeMap<MemberName, MemberSeen>,
@@ -93,8 +94,9 @@ fn unsigned(
     databases
 }
 
-/// INVARIANT: no tenant keeps the group's old key alive. One can make each look at its Database fail, whose status then says Ready for ever.
-/// Tested by `a_database_whose_reconciles_fail_keeps_no_key_alive`.
+/// INVARIANT: no tenant can keep the group's old key valid. A tenant can make every reconcile of its Database
+/// fail, so that its status stays Ready forever. Tested by
+/// `a_database_whose_reconciles_fail_keeps_no_key_alive`.
 fn is_waited_for(shared: &Shared, key: &ObjectKey, database: &Database, old: Option<OldKey>) -> bool {
     serves(database, old) && !shared.kept.failing.has(&key.to_string(), Instant::now())
 }
@@ -146,7 +148,7 @@ impl Reconciler<'_> {
             shared.metrics.acts(Kind::Group, step.name());
             ring.take(step, rotation_request(self.group), now)?;
             let wanted = keys_secret(&self.context(), &ring.to_data());
-            // Somebody may be first: the next look sees what he wrote.
+            // If another writer was first, the next reconcile sees its version.
             if self.objects().replace(&wanted, version).await? {
                 self.publish(key_notice(step));
             }

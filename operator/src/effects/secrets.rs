@@ -155,8 +155,8 @@ pub(super) struct Own {
     pub(super) refused: Option<String>,
 }
 
-/// The group's own Secrets: made at the first look, and kept; certificates are renewed, unless nodes that run are troubled
-/// (`all_ready`).
+/// Creates the group's own Secrets in the first reconcile, and renews its certificates. A CA change pauses
+/// unless all running nodes are ready (`all_ready`).
 pub(super) async fn of_group(
     shared: &Shared,
     group: &ReplicationGroup,

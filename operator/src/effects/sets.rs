@@ -25,9 +25,10 @@ const FIXED: [&str; 4] = [
 ];
 
 impl Objects<'_> {
-    /// Makes it, or puts it right.
+    /// Creates or updates a StatefulSet.
     ///
-    /// CRASH: between the two writes the annotation names another generation than there is; the next look writes again.
+    /// CRASH: between the two writes the annotation has the wrong generation, so the next reconcile writes
+    /// again.
     pub(super) async fn put_set(&self, wanted: &Value) -> Result<Outcome, Error> {
         let found = match self.get(wanted).await? {
             Some(found) => Some(found),
@@ -58,7 +59,7 @@ impl Objects<'_> {
         Ok(Outcome::Done)
     }
 
-    /// None: it is gone, or another one by now; the next look sees it.
+    /// None if the object was deleted or has changed. The next reconcile sees the new state.
     async fn merge(&self, wanted: &Value, patch: &Value) -> Result<Option<DynamicObject>, Error> {
         self.writes.next()?;
         let api = self.api(wanted);

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 /// Between two turns: 20 a second.
 const BETWEEN: Duration = Duration::from_millis(50);
 
-/// Whoever does not take his turn for so long has lost it.
+/// A slot that is not used within this time expires.
 const KEPT: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Default)]
@@ -27,7 +27,7 @@ pub(super) struct SigningLimiter {
 }
 
 impl SigningLimiter {
-    /// None: it is its turn, and over with that. Else how long it waits.
+    /// Uses the caller's slot and returns None if it is due. Otherwise returns the time to wait.
     pub(super) fn wait(&self, who: &str, now: Instant) -> Option<Duration> {
         let mut given = self.given.lock().unwrap_or_else(PoisonError::into_inner);
         given.slots.retain(|_, slot| now < *slot + KEPT);

@@ -17,7 +17,8 @@ use std::time::{Duration, Instant};
 /// A script of the size that a ConfigMap may have takes seconds.
 const RUN: Duration = Duration::from_secs(60);
 
-/// LIMIT: scripts that run at a time, of one namespace and of all. Each keeps one of the 16 looks, and may never end.
+/// LIMIT: concurrent scripts, per namespace and in total. Each occupies one of a lane's 16 reconcile slots,
+/// and may never end.
 const OF_NAMESPACE_MAX: usize = 4;
 const OF_ALL_MAX: usize = 8;
 
@@ -54,9 +55,10 @@ impl Drop for Place<'_> {
     }
 }
 
-/// Runs the script of `database` in what was `made` for it, unless it must wait for others.
+/// Runs the script of `database` in `actual`, unless too many scripts are running.
 ///
-/// INVARIANT: not again at once. A script can fail with other words each time, and each other status brings another look. Tested by
+/// INVARIANT: a refused script is not retried at once. It can fail with a different message each time, and
+/// each change of the status triggers another reconcile. Tested by
 /// `a_script_that_was_refused_is_not_tried_again_at_once`.
 pub(super) async fn load(
     shared: &Shared,

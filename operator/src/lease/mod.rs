@@ -94,7 +94,7 @@ impl Election {
         }
     }
 
-    /// Looks, and takes it if it may be taken.
+    /// Reads the Lease, and takes it if that is allowed.
     async fn attempt(&self, watched: &mut Watched) -> kube::Result<Option<Lease>> {
         let Some(lease) = self.api.get_opt(&self.name).await? else {
             if !watched.may_make(self.times.duration, Instant::now()) {

@@ -6,7 +6,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
 use k8s_openapi::jiff::Timestamp;
 use std::time::{Duration, Instant};
 
-/// What to do after a look at the Lease.
+/// What to do after reading the Lease.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Step {
     /// It is ours.
@@ -35,11 +35,12 @@ impl Watched {
         now.saturating_duration_since(*since) >= duration
     }
 
-    /// What follows from a look.
+    /// Decides what to do about the Lease that was read.
     ///
-    /// INVARIANT: a Lease of another one is taken only when this process itself saw one and the same version for its whole
-    /// duration. Whoever wrote that version stops earlier, counting from before it was sent (`Held`). Tested by
-    /// `a_lease_is_taken_only_when_it_was_still_for_its_duration` and `a_holder_without_the_server_stops_before_another_begins`.
+    /// INVARIANT: another replica's Lease is taken only after this process has seen the same version for the
+    /// Lease's whole duration. The writer of that version stops earlier, because it counts from before it
+    /// sent the write (`Held`). Tested by `a_lease_is_taken_only_when_it_was_still_for_its_duration` and
+    /// `a_holder_without_the_server_stops_before_another_begins`.
     pub(super) fn step(&mut self, lease: &Lease, own: &str, now: Instant) -> Step {
         let version = lease.metadata.resource_version.clone().unwrap_or_default();
         let since = match &self.seen {

@@ -16,7 +16,7 @@ use prometheus_client::registry::Registry;
 use std::fmt;
 use std::time::Duration;
 
-/// What is looked at.
+/// The kind of resource that is reconciled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Kind {
     /// ReplicationGroups.
@@ -50,7 +50,7 @@ pub struct OfKind {
     pub kind: Kind,
 }
 
-/// Looks by what came of them.
+/// The labels of the reconcile counter.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 pub struct Reconciles {
     /// Of which kind.
@@ -77,7 +77,7 @@ pub struct Requests {
     pub code: u16,
 }
 
-/// Buckets of seconds: from a look at caches to a server that hardly answers.
+/// Histogram buckets in seconds, from a cache read to a very slow API server.
 #[derive(Clone, Copy, Debug)]
 pub struct Seconds;
 
@@ -92,9 +92,9 @@ pub type SecondsOf = Family<OfKind, Histogram, Seconds>;
 
 /// All that is counted.
 pub struct Metrics {
-    /// Looks that ended.
+    /// Completed reconciles.
     pub reconciles: Family<Reconciles, Counter>,
-    /// How long looks took.
+    /// The duration of reconciles.
     pub reconcile_seconds: SecondsOf,
     /// How long objects waited after their time had come.
     pub queue_seconds: SecondsOf,
@@ -102,7 +102,7 @@ pub struct Metrics {
     pub actions: Family<Actions, Counter>,
     /// Requests to the API server.
     pub requests: Family<Requests, Counter>,
-    /// Writes that wait for their turn.
+    /// Writes that wait for the rate limiter.
     pub writes_waiting: Gauge,
     /// 1 on the replica that acts.
     pub leader: Gauge,
@@ -123,7 +123,7 @@ impl Default for Metrics {
 }
 
 impl Metrics {
-    /// Counts a look that ended.
+    /// Counts a completed reconcile.
     pub(crate) fn reconciled(&self, kind: Kind, time: Duration, is_ok: bool) {
         let result = if is_ok { "ok" } else { "error" };
         self.reconciles.get_or_create(&Reconciles { kind, result }).inc();

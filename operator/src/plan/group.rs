@@ -137,7 +137,7 @@ pub(super) struct Planner<'a> {
     pub(super) actions: Vec<Action>,
     roll: Roll,
     is_settled: bool,
-    /// Whether a StatefulSet gets another template now: its pod is outdated from the next look on.
+    /// Whether a StatefulSet gets a new template now. Its pod counts as outdated from the next reconcile on.
     templates_change: bool,
     /// Whether a member is to leave whose StatefulSet does not say so yet, or is remade first.
     choice_is_new: bool,
@@ -209,8 +209,8 @@ impl Planner<'_> {
 
     fn make_members(&mut self, entries: &[Entry<'_>]) {
         let has_begun = self.has_begun();
-        // While nobody knows who is in Raft, one that is missing may be there.
-        // And while nothing can be made at all, numbers that nobody gets would be a new status at each look.
+        // While the Raft membership is unknown, a member that seems to be missing may exist. While nothing
+        // can be created, allocating numbers would change the status in every reconcile.
         let is_held = self.observed.is_held || store::is_private(&self.observed.group);
         let may_make = !is_held && (!has_begun || self.observed.membership.known().is_some());
         for set in &self.observed.group.spec.member_sets {
@@ -257,7 +257,8 @@ impl Planner<'_> {
         }
     }
 
-    /// Members that the API server refused to make are tried again: a new number each time would be a new status at each look.
+    /// The members whose creation the API server refused. They are retried under the same number, because a
+    /// new number would change the status in every reconcile.
     fn refused_members(&self, set: &str) -> Vec<MemberName> {
         let membership = self.observed.membership.known();
         let is_there = |member: &MemberName| {
@@ -399,7 +400,8 @@ impl Planner<'_> {
         let membership = self.observed.membership.known();
         self.roll = roll::step(entries, membership, self.is_settled);
         if self.roll == Roll::Done && self.templates_change {
-            // Not as wished, though no pod is outdated yet: who waits for the new template must not be told so.
+            // No pod is outdated yet, but a client that waits for the new template must not see the roll as
+            // done.
             self.roll = Roll::Waiting;
         }
         let is_manual = self.observed.group.spec.update.strategy == Automation::Manual;
@@ -502,8 +504,8 @@ fn joining(actions: &[Action]) -> impl Iterator<Item = NodeId> {
     voting.map(|(node, _)| *node)
 }
 
-/// How many vote now or by these actions, as far as is known: what a disruption budget is counted from. Pods that are labelled as voters count too,
-/// because the budget looks at the labels, and they follow Raft.
+/// The number of voters now or after these actions, from which the disruption budget is computed. Pods
+/// labelled as voters count too, because the budget selects by label and the labels lag behind Raft.
 pub fn voters_now(observed: &Observed, actions: &[Action]) -> u32 {
     let in_raft = match &observed.membership {
         Seen::Known(membership) => {

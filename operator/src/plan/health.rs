@@ -63,7 +63,7 @@ pub(super) fn cause(report: &Report<'_>, has_begun: bool) -> Option<(&'static st
         return Some(recovery);
     }
     let of_pod = |kind| first_report(report, &[], &[kind]);
-    // A member of a group that has begun may look for others that are away.
+    // A member of a bootstrapped group may report this merely because its peers are down.
     let exists_in_store = group_exists_in_store(report).filter(|_| !has_begun);
     [
         (reason::GROUP_EXISTS, exists_in_store),

@@ -154,8 +154,8 @@ fn remove(entries: &[Entry<'_>], membership: &Membership) -> Option<Action> {
             .find(|entry| entry.node.is_some_and(|(node, _)| node == *id));
         match entry {
             Some(entry) => entry.fate != Fate::Stays,
-            // Of a member of which nothing is left but this, or that has another disk by now. A stranger is for a person to judge,
-            // and the older node at a member's address leaves as the newer one begins to vote.
+            // Remove a node whose member has no objects left, or has a new disk. An unknown node is left to a
+            // user, and the older node at a member's address leaves when the newer one starts to vote.
             None => {
                 let node = &membership.members[id];
                 let has_entry = entries

@@ -19,7 +19,7 @@ use orion_plan::DatabaseAction;
 /// One Event.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Notice {
-    /// Whether a person should look.
+    /// Whether the Event is a warning.
     pub is_warning: bool,
     /// In one word.
     pub reason: String,
@@ -312,7 +312,7 @@ pub fn database_notices(before: &DatabaseStatus, now: &DatabaseStatus) -> Vec<No
             .cloned()
     };
     let is_ready = find(&now.conditions, condition::READY).is_some_and(|ready| ready.status == Status::True);
-    // After any script the database serves a look later, when its Secret is made.
+    // After a script, the database becomes ready one reconcile later, when its Secret exists.
     let was_pending = find(&before.conditions, condition::READY)
         .is_some_and(|ready| ready.reason == of_database::SECRET_PENDING);
     match (affected(&before.conditions), affected(&now.conditions)) {
@@ -329,7 +329,7 @@ pub fn database_notices(before: &DatabaseStatus, now: &DatabaseStatus) -> Vec<No
         _ => {}
     }
     notices.extend(placement_notices(before, now));
-    // How far a wish is that is carried out, its steps tell.
+    // Only refusals are reported here. A rotation in progress publishes an Event for each step.
     let refusal = |status: &DatabaseStatus, type_| {
         let found = find(&status.conditions, type_);
         let refusals = [of_database::NOT_SUPPORTED, of_database::NAME_TAKEN];

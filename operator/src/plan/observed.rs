@@ -49,7 +49,7 @@ pub struct Observed {
     pub refused: Option<String>,
     /// Whether that, or what is somebody else's, is something that members need: then none is made or changed.
     pub is_held: bool,
-    /// Actions of the last look that the API server refused.
+    /// The actions that the API server refused in the last reconcile.
     pub refusals: Vec<Refusal>,
 }
 
@@ -186,7 +186,7 @@ pub struct ClaimSeen {
 pub struct Membership {
     /// Raft's term.
     pub term: u64,
-    /// Who leads. None: nobody, as far as is known.
+    /// The leader, if one is known.
     pub leader: Option<NodeId>,
     /// All members.
     pub members: BTreeMap<NodeId, RaftMember>,
@@ -203,7 +203,7 @@ pub struct Membership {
 /// One of them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RaftMember {
-    /// The member whose address it has; None for a stranger.
+    /// The member with this node's address. None for an unknown node.
     pub member: Option<MemberName>,
     /// What it is there for.
     pub role: Role,
@@ -238,7 +238,7 @@ pub enum Credentials {
     Valid,
     /// One is not there.
     Missing(String),
-    /// One lacks something.
+    /// A Secret is incomplete or invalid.
     Invalid(String),
     /// They could not be read.
     Unknown,
@@ -255,7 +255,7 @@ pub enum Certificates {
     Invalid(String),
     /// They are good until then, by the clock; in seconds of Unix.
     Until(i64),
-    /// They could not be looked at.
+    /// The certificates could not be read.
     Unknown,
 }
 

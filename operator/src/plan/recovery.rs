@@ -37,7 +37,8 @@ impl Planner<'_> {
             && !self.observed.recovery.as_ref().is_some_and(is_done)
     }
 
-    /// A recovery that is not wished for any more must not end the old group behind the back of members that begin without it. True: they wait.
+    /// Stops a recovery that the spec no longer requests, so that it cannot end the old group while members
+    /// start without it. Returns whether the members must wait.
     pub(super) fn gives_up_recovery(&mut self) -> bool {
         let pod = self.observed.recovery.as_ref();
         let Some(pod) = pod.filter(|pod| !pod.is_done) else {
@@ -50,9 +51,11 @@ impl Planner<'_> {
         !self.has_begun()
     }
 
-    /// Members that run found the old group in the object store before the spec said Recover, and would go on to look for it.
+    /// Stops running members first. They found the old group in the object store before the spec said
+    /// Recover, and would keep searching for it.
     ///
-    /// INVARIANT: nothing is recovered while a member runs. Tested by `a_group_is_recovered_before_its_members_run`.
+    /// INVARIANT: no recovery runs while a member runs. Tested by
+    /// `a_group_is_recovered_before_its_members_run`.
     pub(super) fn recover(&mut self, entries: &[Entry<'_>]) {
         for entry in entries.iter().filter(|entry| entry.seen.has_statefulset) {
             if entry.seen.runs && !entry.seen.is_terminating {

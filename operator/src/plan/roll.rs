@@ -59,7 +59,8 @@ pub(super) fn step(entries: &[Entry<'_>], membership: Option<&Membership>, is_se
             by: entry.name.to_string(),
         };
     }
-    // Such a member is ready, and the template may be why. Where the others lack the store too, it may be the remedy.
+    // A member that cannot reach the store is still ready, and the new template may be the cause. If the
+    // outdated members cannot reach it either, the new template may be the fix.
     let lost_its_store = staying
         .iter()
         .any(|entry| entry.has_store_problem() && !is_outdated(entry));

@@ -8,8 +8,9 @@ use orion_crds::condition::{Status, find};
 use orion_crds::group::{Lag, Leader, Member, MemberState, Phase, Role, condition, reason};
 use orion_plan::Finding;
 
-/// A follower that is well by its own word and the leader's, before the kubelet has probed it. One that joins as a voter votes that
-/// early; counted as missing, it would make a growing group look as if it had lost its quorum.
+/// Whether a follower is healthy according to itself and the leader, though the kubelet has not probed it
+/// yet. A new voter votes that early. Counting it as missing would make a growing group appear to have lost
+/// its quorum.
 pub(super) fn is_arriving(report: &Report<'_>, entry: &Entry<'_>) -> bool {
     let observed = report.observed;
     let leads = observed

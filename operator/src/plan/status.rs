@@ -145,7 +145,7 @@ fn findings(report: &Report<'_>, has_begun: bool) -> Vec<Finding> {
     findings
 }
 
-/// Wishes that this version does not carry out, and that the group can do without; None where there are none.
+/// The condition for optional settings that this version does not support. None if the spec has none.
 fn unsupported(report: &Report<'_>) -> Option<Finding> {
     if store::is_private(&report.observed.group) {
         return Some(store::refusal(condition::SPEC_SUPPORTED));
@@ -282,7 +282,8 @@ fn fenced(report: &Report<'_>) -> Option<String> {
     })
 }
 
-/// Fewer members are ready than wished, for a reason that something names, or for this one.
+/// The condition Ready when too few members are ready. It uses `reason` unless a more specific cause is
+/// known.
 fn unready(report: &Report<'_>, has_begun: bool, reason: &'static str) -> Finding {
     let (ready, wanted) = (ready_count(report), wanted_count(report.observed));
     let (reason, why) = match health::cause(report, has_begun) {
@@ -501,7 +502,8 @@ fn phase(report: &Report<'_>, is_new: bool, ready: &Finding) -> Phase {
     }
 }
 
-/// The first moment of a group's growth, when new members are only wished, or the last, when only their probes are left.
+/// Whether the group is at the start of growing, when the new members do not exist yet, or at the end, when
+/// only their probes are pending.
 fn grows(report: &Report<'_>) -> bool {
     if report.entries.iter().all(Entry::is_ready) {
         return true;

@@ -6,10 +6,12 @@
 
 use orion_api::admin::{Group, RaftState};
 
-/// The place of the answer that counts, if any is of a member. `known` are the ids of the nodes that the group's status names.
+/// The index of the response to trust, if any comes from a member. `known` are the node ids in the group's
+/// status.
 ///
-/// INVARIANT: no leader is believed whose successor a voter of its own knows, and no group of strangers unless a recovery made it.
-/// Tested by `a_leader_that_was_replaced_is_not_trusted` and `a_group_of_unknown_nodes_is_not_trusted`.
+/// INVARIANT: a leader is not trusted if one of its voters knows a successor. A group of unknown nodes is not
+/// trusted unless a recovery created it. Tested by `a_leader_that_was_replaced_is_not_trusted` and
+/// `a_group_of_unknown_nodes_is_not_trusted`.
 pub fn authoritative_answer(answers: &[&Group], known: &[&str]) -> Option<usize> {
     let is_known = |group: &Group| {
         let mut members = group.members.iter();

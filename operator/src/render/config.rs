@@ -141,8 +141,8 @@ fn lasting(context: &Context<'_>, node: NodeConfig<'_>) -> Value {
     config
 }
 
-/// Only what is not the default, which nodes know: else the configuration of groups that wish for nothing would be another one than
-/// before, and their pods restarted.
+/// Only values that differ from the nodes' defaults. Writing the defaults would change the configuration of
+/// existing groups and restart their pods.
 fn archive(log: &Log) -> Map<String, Value> {
     let default = Log::default();
     let non_default =

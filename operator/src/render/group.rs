@@ -88,7 +88,7 @@ pub fn authority_secret(context: &Context<'_>, files: &[(&str, String)]) -> Valu
     context.object("v1", "Secret", &format!("{}-authority", context.name()), body)
 }
 
-/// The Secret with the peers' certificate, and with the authorities that they believe.
+/// The Secret with the peer certificate and the trusted CAs.
 pub fn peers_secret(context: &Context<'_>, files: &[(&str, String)]) -> Value {
     let data = encoded(files.iter().map(|(name, text)| (*name, text.as_str())));
     let body = json!({ "type": "Opaque", "data": data });

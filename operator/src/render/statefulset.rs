@@ -304,7 +304,7 @@ fn affinity(context: &Context<'_>, member: MemberTemplate<'_>) -> Value {
     affinity
 }
 
-/// What a set wishes beside the group's own rules, which hold as well: lists would take their place.
+/// Combines a set's rules with the group's own. A plain merge would replace the group's lists.
 fn with_own_rules(mut desired_value: Value, own: &Value) -> Value {
     const TERMS: &str = "/nodeAffinity/requiredDuringSchedulingIgnoredDuringExecution/nodeSelectorTerms";
     let place = own

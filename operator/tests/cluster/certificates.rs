@@ -61,7 +61,7 @@ impl Version {
         }
     }
 
-    /// Whether a node that has this version believes one that has the other.
+    /// Whether a node with this version trusts a node with the other.
     fn trusts(&self, other: &Version) -> bool {
         let mut roots = RootCertStore::empty();
         for root in &self.roots {

@@ -72,7 +72,7 @@ async fn each_event_is_published_once() {
     )
     .await;
 
-    // Looks that find nothing new.
+    // Reconciles that find no change.
     let before = published(&stage).await;
     for touch in 0..5 {
         let reconciles = operator.reconciles();

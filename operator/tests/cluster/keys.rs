@@ -115,7 +115,7 @@ async fn make_databases(stage: &Stage, names: &[&str]) {
     }
 }
 
-/// Waits until the operator has looked at the group so often.
+/// Waits until the operator has reconciled the group this many times.
 async fn reconciles(operator: &Operator, more: u64) {
     let before = operator.reconciles();
     until_within(Duration::from_secs(90), "it looks again", || async {
@@ -192,7 +192,7 @@ async fn a_new_key_signs_once_all_nodes_trust_it_and_the_old_one_expires_after_t
     assert_eq!(changed["old.pub"], old);
     is_signed(&stage, "app", &new).await;
     is_signed(&stage, "other", &new).await;
-    // Made while two keys are believed.
+    // Created while two keys are trusted.
     make_databases(&stage, &["late"]).await;
     is_signed(&stage, "late", &new).await;
     keys(&stage, "the overlap is counted", |keys| {
@@ -339,7 +339,7 @@ async fn ask_one(stage: &Stage, desired: &str) {
     patched.expect("it is taken");
 }
 
-/// Waits until the wish of "app" is so, for this reason and with this in the message.
+/// Waits until the condition TokensRotated of "app" has this status, reason and message fragment.
 async fn rotation_is(stage: &Stage, wanted: Status, reason: &str, words: &str) {
     until(words, || async {
         let status = stage.databases().get("app").await.expect("it is there").status;
@@ -378,7 +378,7 @@ async fn the_tokens_of_one_database_are_revoked_and_no_others() {
     is_signed(&stage, "other", &group).await;
     let (pods_before, other_before) = (pods(&stage).await, secret(&stage, "other-db").await);
 
-    // A node that lacks the key is waited for, and the group's goes on signing.
+    // The rotation waits for a node that does not have the key, and the group's key keeps signing.
     {
         let mut cluster = stage.cluster.lock().expect("no panic");
         let of_a1 = |address: &Option<String>| address.as_ref().is_some_and(|it| it.starts_with("main-a-1-"));
@@ -421,7 +421,7 @@ async fn the_tokens_of_one_database_are_revoked_and_no_others() {
     let once = ["Announced", "Changed", "Forgotten"].map(|what| format!("Database/TokenKey{what}"));
     are_published(&stage, &once.each_ref().map(|of| (of.as_str(), 1))).await;
 
-    // Another wish: from one key of its own to the next.
+    // A second rotation, from one own key to the next.
     ask_one(&stage, "2").await;
     let left = own_keys(&stage, "another key is alone", |keys| {
         keys["token.pub"] != first && !keys.contains_key("old.pub")

@@ -46,11 +46,11 @@ pub struct Machine {
     pub urls: Urls,
     /// None: nodes listen anywhere, and `urls` says where.
     pub network: Option<Arc<Network>>,
-    /// Between two looks.
+    /// The polling interval.
     pub pause: Duration,
 }
 
-/// Runs for ever: looks at the pods of a namespace again and again.
+/// Polls the pods of a namespace forever.
 pub async fn run(machine: Machine) {
     let Machine {
         pods,

@@ -23,7 +23,7 @@ async fn of_two_replicas_one_acts_and_the_other_takes_over() {
     second.is_ready().await;
     ground.is_served("one").await;
     assert_eq!(first.metric("orion_operator_leader", "").await, 1.0);
-    // A look is counted when it ends, which is after what it made is seen.
+    // A reconcile is counted when it ends, which is after its writes are visible.
     until("the look ends", || async {
         let reconciles = first
             .metric("orion_operator_reconciles_total", "ReplicationGroup")

@@ -146,7 +146,8 @@ impl Shared {
         self.elect();
     }
 
-    /// Makes a database, or answers with the one that the same wish made before. None: the name is another one's.
+    /// Creates a database, or returns the one that the same request created before. None if another database
+    /// has the name.
     pub fn make(&mut self, desired: CreateDatabase) -> Option<Database> {
         let name = desired.name.to_string();
         let key = desired.idempotency_key.unwrap_or_default();

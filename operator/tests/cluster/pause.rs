@@ -28,7 +28,7 @@ async fn nothing_of_a_paused_group_is_repaired_until_the_pause_ends() {
     secrets.delete("main-peers", &at_once).await.expect("it goes");
     let missing = [("Service", "main-rw"), ("Secret", "main-peers")];
 
-    // A new operator knows of both deletions from its first look, and repairs before it writes the status.
+    // A new operator sees both deletions in its first reconcile, and repairs before it writes the status.
     let _second = stage.operator(Writes::limited(0));
     stage
         .group_has(condition::PROGRESSING, Status::False, reason::PAUSED)

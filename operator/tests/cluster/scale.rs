@@ -30,7 +30,7 @@ struct Scale {
 struct Figures {
     groups_ready: Duration,
     databases_ready: Duration,
-    /// Looks at a group meanwhile, a second.
+    /// Group reconciles per second during the measurement.
     reconciles_of_a_group: f64,
     one_more_ready: Duration,
     refused: f64,
@@ -123,7 +123,7 @@ async fn run(scale: &Scale) -> Figures {
     let reconciles_of_a_group =
         (reconciles().await - reconciled) / scale.groups as f64 / databases_ready.as_secs_f64();
 
-    // Groups say at their next look how many databases they have.
+    // Groups report their database count in their next reconcile.
     all_are_reconciled(&ground, &program, &namespaces, "first").await;
     is_settled(&program).await;
     let before = asked(&program).await;
@@ -229,7 +229,7 @@ async fn is_settled(program: &Program) {
     }
 }
 
-/// Changes what means nothing to the operator, on all groups and some of their databases, and waits until they were looked at.
+/// Makes an irrelevant change to all groups and some of their databases, and waits until they are reconciled.
 async fn all_are_reconciled(ground: &Ground, program: &Program, namespaces: &[String], value: &str) {
     let reconciles = |kind: &'static str| program.metric("orion_operator_reconciles_total", kind);
     let before = (reconciles("ReplicationGroup").await, reconciles("Database").await);

@@ -37,12 +37,12 @@ pub struct Operator {
 }
 
 impl Operator {
-    /// How many looks at groups have ended well.
+    /// The number of successful group reconciles.
     pub fn reconciles(&self) -> u64 {
         self.ended("ok")
     }
 
-    /// How many looks at groups have ended so: `ok` or `error`.
+    /// The number of group reconciles with this result: `ok` or `error`.
     pub fn ended(&self, result: &'static str) -> u64 {
         let kind = Kind::Group;
         self.metrics

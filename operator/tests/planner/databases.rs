@@ -23,7 +23,7 @@ pub struct World {
     objects_are_right: bool,
     /// Databases that were made so far: an id is never used again.
     ids: u64,
-    /// The database that the object's own wish made.
+    /// The database that the object's own request created.
     own: Option<DatabaseId>,
 }
 
@@ -98,7 +98,8 @@ impl World {
         }
     }
 
-    /// One look of the operator, which dies after `most` actions: then its status is not written. Returns what was done.
+    /// One reconcile. The operator crashes after `most` actions, and then does not write the status. Returns
+    /// the applied actions.
     pub fn reconcile(&mut self, most: usize) -> Vec<DatabaseAction> {
         let Some(object) = self.object.clone() else {
             return Vec::new();
@@ -141,7 +142,7 @@ impl World {
         actions
     }
 
-    /// The same wish never makes two, and gets nobody else's.
+    /// The same request never creates two databases, and never returns another object's.
     fn create(&mut self, desired: &CreateDatabase) -> Result<DatabaseId, String> {
         assert_eq!(desired.idempotency_key.as_deref(), Some("uid-1"));
         match (&self.actual, self.own) {

@@ -17,7 +17,7 @@ fn published(world: &World, action: &Action) -> String {
     })
 }
 
-/// Lines of what is done until a wish is fulfilled.
+/// The actions that are applied until the group matches its spec, one per line.
 fn fulfil(desired: &str, world: &mut World) -> String {
     let mut lines = vec![desired.to_owned()];
     for _ in 0..60 {

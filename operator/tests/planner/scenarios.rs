@@ -261,7 +261,7 @@ fn a_group_whose_recovery_fails_can_be_deleted() {
     assert!(plan.may_go && plan.actions.is_empty(), "{:?}", plan.actions);
 }
 
-/// Each look would write another status, which wakes the next look.
+/// Otherwise each reconcile would write a new status, which triggers the next reconcile.
 #[test]
 fn a_group_that_is_refused_gives_out_no_numbers() {
     let mut world = World::new(json!([voters("a", 3)]));
@@ -320,7 +320,7 @@ fn an_unsupported_setting_is_reported_and_the_group_serves() {
     }
 }
 
-/// Whether the status says that a wish is not carried out, and which.
+/// The message about unsupported settings in the status, if any.
 fn reported_unsupported(world: &World) -> (bool, String) {
     let conditions = world.plan().status.conditions;
     let reported = conditions.into_iter().find(|it| it.type_ == "SpecSupported");
@@ -575,7 +575,7 @@ fn no_voter_restarts_half_way_through_a_change_of_voters() {
 fn a_new_image_is_not_called_ready_before_pods_run_it() {
     let mut world = settled(3);
     world.group.spec.image = Some("orion:2".into());
-    // The first look: no StatefulSet has the new template yet.
+    // In the first reconcile no StatefulSet has the new template yet.
     world.reconcile(usize::MAX);
     assert_eq!(phase(&world), Some(Phase::Updating));
     assert_eq!(reason_of(&world, "Progressing"), reason::ROLLING);
@@ -669,7 +669,7 @@ fn of_two_lost_voters_a_new_disk_takes_the_place_of_its_own_member() {
             missing: 0,
         };
         world.raft.insert(new, node);
-        // The first look marks who is to go.
+        // The first reconcile marks the members that leave.
         world.reconcile(usize::MAX);
         world.reconcile(usize::MAX);
         assert!(world.raft[&new].votes && !world.raft[&old].votes);
@@ -1172,7 +1172,8 @@ fn those_that_cannot_join_get_the_mended_template() {
     assert_eq!(world.voter_ids().len(), 5);
 }
 
-/// Its disk was deleted, and the StatefulSet's controller made pod and disk anew before anybody looked.
+/// Its disk was deleted, and the StatefulSet controller recreated the pod and the disk before the next
+/// reconcile.
 #[test]
 fn a_member_with_another_disk_is_another_voter() {
     let mut world = settled(1);

@@ -491,7 +491,7 @@ impl World {
         })
     }
 
-    /// One at a time, and not who leads.
+    /// One at a time, and never the leader.
     fn assert_may_restart(&self, member: &MemberName) {
         if !self.is_ready(member) || !self.serving().any(|serves| serves == member) {
             return;
@@ -738,7 +738,7 @@ impl World {
         );
     }
 
-    /// The wish is fulfilled: members, votes, templates, disks.
+    /// Whether the members, votes, templates and disks match the spec.
     pub fn matches_spec(&self) -> bool {
         let spec = &self.group.spec;
         let counts = spec.member_sets.iter().all(|set| {

@@ -12,7 +12,8 @@ use orion_crds::Database;
 use std::time::{Duration, Instant};
 
 const GONE: Duration = Duration::from_secs(60);
-/// Kubernetes looks at a namespace again when half of its pods' grace is over, and only then at what is no pod.
+/// Kubernetes revisits a namespace after half of its pods' grace period, and only then deletes objects other
+/// than pods.
 const NAMESPACE_GONE: Duration = Duration::from_secs(120);
 
 async fn unmanaged(stage: &Stage) -> Result<u32> {

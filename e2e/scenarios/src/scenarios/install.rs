@@ -76,9 +76,11 @@ async fn a_label_is_put_back(stage: &Stage) -> Result<()> {
     Ok(())
 }
 
-/// After a new operator has put a label back: its first look has changed no template and no pod.
+/// Checks, after a new operator has restored a label, that its first reconcile changed no template and no
+/// pod.
 async fn nothing_changed(stage: &Stage, before: &str, pods: &[(String, String)]) -> Result<()> {
-    // A look repairs Services before it writes the status and StatefulSets: after a second repair the first look has ended.
+    // A reconcile repairs Services before it writes the status and StatefulSets, so a second repair shows
+    // that the first reconcile has ended.
     a_label_is_put_back(stage).await?;
     let templates = templates(stage).await?;
     ensure!(templates == before, "{before} became {templates}");
@@ -142,7 +144,7 @@ pub async fn kustomize_takes_over_from_the_chart(stage: &Stage) -> Result<String
     Ok("no pod changed".into())
 }
 
-/// After all scenarios: its role lacks nothing that it used.
+/// Checks after all scenarios that the operator's role allowed every request.
 pub async fn the_operator_was_refused_nothing(stage: &Stage) -> Result<String> {
     let machines = stage
         .machines

@@ -16,7 +16,7 @@ use tokio_util::sync::CancellationToken;
 /// Kubelets bring files when they like, and nodes read them some seconds later.
 const SPREAD: Duration = Duration::from_secs(90);
 
-/// How long the old key is believed, and an application may use a token of it.
+/// How long the old key stays trusted, so that an application may use its tokens.
 const OVERLAP: &str = "10s";
 
 /// Each connection may be another node's: of three, so many in a row leave none out.
@@ -39,7 +39,8 @@ async fn keys(stage: &Stage) -> Result<Vec<(&'static str, String)>> {
     Ok(keys)
 }
 
-/// An application that looks at its Secret before each request, and never repeats one. Returns how many it made.
+/// An application that reads its Secret before each request and never retries. Returns the number of
+/// requests.
 async fn application(stage: &Stage, stop: &CancellationToken) -> Result<u64> {
     let mut made = 0;
     while !stop.is_cancelled() {
@@ -186,7 +187,8 @@ pub async fn certificates_are_renewed_and_no_request_fails(stage: &Stage) -> Res
     ))
 }
 
-/// The Secret of a database has all that its application needs: an https URL, and the authority to believe, also after somebody exchanged it.
+/// A database's Secret has everything that the application needs: an https URL and the CA to trust, also
+/// after the CA is replaced.
 pub async fn a_group_speaks_https(stage: &Stage) -> Result<String> {
     stage.apply("secure")?;
     let took = stage
@@ -197,7 +199,7 @@ pub async fn a_group_speaks_https(stage: &Stage) -> Result<String> {
     let plain = ask(&format!("http://{}:8091/vault/", address(stage).await?), "").await;
     let plain = plain.err().context("it answers in the clear")?;
     ensure!(plain.code().is_none(), "it answers in the clear: {plain}");
-    // Without overlap: for a moment nobody believes the nodes.
+    // There is no overlap, so for a moment no client trusts the nodes.
     stage.kubectl("-n data delete secret secure-authority secure-peers")?;
     let exchanged = until("the application has the other authority", SPREAD, || async {
         let now = ask_the_vault(stage).await?;
@@ -214,7 +216,7 @@ pub async fn a_group_speaks_https(stage: &Stage) -> Result<String> {
     ))
 }
 
-/// As an application that reads its Secret. Returns whom it believed.
+/// Connects like an application that reads its Secret. Returns the CA that it trusted.
 async fn ask_the_vault(stage: &Stage) -> Result<String> {
     let secrets: Api<Secret> = Api::namespaced(stage.client.clone(), DATA);
     let data = secrets.get("vault-db").await?.data.unwrap_or_default();

@@ -82,7 +82,7 @@ impl Span {
 pub struct PeersSeen {
     /// The authority whose key is there.
     pub authority: Option<Span>,
-    /// Whom nodes are to believe.
+    /// The roots that nodes are to trust.
     pub roots: Option<Roots>,
     /// What they are to show.
     pub certificate: Option<Shown>,
@@ -90,7 +90,7 @@ pub struct PeersSeen {
     pub all_ready: bool,
 }
 
-/// Whom nodes believe.
+/// The root certificates that nodes trust.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Roots {
     /// The authority is among them.
@@ -154,7 +154,7 @@ pub fn plan_certificates(seen: &PeersSeen, lifetimes: &Lifetimes, now: i64) -> O
         return Some(Step::Sign);
     };
     if !shown.is_of_authority {
-        // It is believed since one overlap at least: it was not too late for that.
+        // The CA was added to the roots in time, so it has been trusted for at least one overlap by then.
         let may_sign = seen.all_ready && now >= lifetimes.after(authority.from, 2);
         return (may_sign || shown.span.is_urgent(now)).then_some(Step::Sign);
     }

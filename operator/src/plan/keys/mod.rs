@@ -45,7 +45,7 @@ pub struct KeyTimes {
     pub overlap: i64,
 }
 
-/// Who is not as far as wished: some nodes, or some Databases.
+/// The nodes or Databases that a rotation is waiting for.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Behind {
     /// Those that serve.
@@ -85,7 +85,7 @@ impl Behind {
 pub struct NextKey {
     /// Since when it is listed, in seconds of Unix.
     pub since: i64,
-    /// Nodes that do not say that they believe it.
+    /// The nodes that do not report that they trust the key.
     pub nodes: Behind,
 }
 
@@ -103,13 +103,14 @@ pub struct KeysSeen {
     pub since: i64,
     /// The next one, if one is to come.
     pub next: Option<NextKey>,
-    /// The one before, as long as it is believed.
+    /// The previous key, while it is still trusted.
     pub old: Option<OldKey>,
     /// Databases whose Secrets have no token of the present key yet.
     pub databases: Behind,
     /// Whether a person asks for another key.
     pub is_asked: bool,
-    /// Nodes believe a key that nobody has: the Secret of a Database's own keys is gone, or was that of an object before this one.
+    /// Nodes trust a key whose private half is lost: the Database's key Secret was deleted, or belonged to an
+    /// earlier object.
     pub is_lost: bool,
 }
 
@@ -160,9 +161,9 @@ pub enum KeyStep {
     Count,
     /// A Database has one of the old key after all: the overlap begins later.
     Recount,
-    /// The old key is believed no more.
+    /// The old key is no longer trusted.
     Forget,
-    /// A new key signs at once, because nobody has the one that is believed.
+    /// A new key signs at once, because the trusted one is lost.
     Replace,
 }
 

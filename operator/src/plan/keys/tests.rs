@@ -175,7 +175,7 @@ fn a_rotation_is_complete_when_the_old_tokens_are_refused() {
     );
 }
 
-/// What happens between two looks.
+/// An event between two reconciles.
 #[derive(Clone, Copy, Debug)]
 enum Event {
     /// Time passes.
@@ -184,11 +184,11 @@ enum Event {
     Read(usize),
     /// A node ends, or begins with the configuration of now.
     Toggle(usize),
-    /// A Database is looked at, if it serves: its Secret is written and its status says so.
+    /// A serving Database is reconciled: its Secret is written and its status records that.
     Serve(usize),
-    /// A Database is in trouble, or out of it.
+    /// A Database fails or recovers.
     Break(usize),
-    /// The operator looks at the group.
+    /// The operator reconciles the group.
     Reconciler,
     /// A person asks for another key.
     Ask,
