@@ -17,7 +17,8 @@ const RULE: Rule = rule(
 pub struct Duration(pub String);
 
 impl Duration {
-    /// Its length. None where the text is none, or longer than 64 bits of milliseconds: the schema refuses the first.
+    /// Its length. None where the text is none, or longer than 64 bits of milliseconds: the schema refuses
+    /// the first.
     pub fn std(&self) -> Option<std::time::Duration> {
         let mut rest = self.0.as_str();
         let mut millis = 0.0;

@@ -5,8 +5,8 @@ use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Deserializer, Serialize};
 use std::borrow::Cow;
 
-/// The grammar is a `pattern` and not a CEL rule, because patterns have no cost. Before Kubernetes 1.34 the cost
-/// estimator ignores `maxLength` on an int-or-string field and assumes 3 MB of text.
+/// The grammar is a `pattern` and not a CEL rule, because patterns have no cost. Before Kubernetes 1.34 the
+/// cost estimator ignores `maxLength` on an int-or-string field and assumes 3 MB of text.
 const PATTERN: &str = "^[+]?([0-9]+([.][0-9]*)?|[.][0-9]+)(([KMGTPE]i)|[numkMGTPE]|([eE][-+]?[0-9]+))?$";
 
 /// Adds a readable message to that of the pattern.

@@ -69,10 +69,11 @@ impl Bucket {
 #[error("this replica is no longer the leader; the write was not sent")]
 struct Closed;
 
-/// A client that repeats reads where the server is busy, as kube's does, and no writes.
+/// A client that retries reads when the server is busy, as kube's does, but never retries writes.
 ///
-/// INVARIANT: who writes hears each answer. kube would repeat a write for minutes, below the [`Gate`] and the [`Bucket`]; and an eviction that a budget
-/// refuses, on a plan that gets older. Tested by `only_reads_are_repeated`.
+/// INVARIANT: the caller of a write sees every response. kube would retry a write for minutes, bypassing the
+/// [`Gate`] and the [`Bucket`]. It would also retry an eviction that a budget refused, based on a stale plan.
+/// Tested by `only_reads_are_repeated`.
 pub fn connect(config: Config) -> kube::Result<Client> {
     let namespace = config.default_namespace.clone();
     let with = |default_retry| {
@@ -183,7 +184,7 @@ impl Measured {
     }
 }
 
-/// Counted while it lives: who waits may be given up.
+/// Counts a waiting write until it is dropped, so that a cancelled write is uncounted too.
 struct Waiting<'a>(&'a Metrics);
 
 impl<'a> Waiting<'a> {

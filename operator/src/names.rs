@@ -39,12 +39,14 @@ pub const SERVICE: &str = "orion-db.dev/service";
 pub const TEMPLATE: &str = "orion-db.dev/template";
 /// Annotation of a StatefulSet: `voter` or `read_replica`, what its node asks to be when it comes first.
 pub const JOINS: &str = "orion-db.dev/joins";
-/// Annotation of a StatefulSet: the member goes. Written before anything else is done for it, so that the choice stays.
+/// Annotation of a StatefulSet: the member goes. Written before anything else is done for it, so that the
+/// choice stays.
 pub const LEAVING: &str = "orion-db.dev/leaving";
-/// Annotation of a StatefulSet: its `metadata.generation` after the operator's last write. Where that is another one by now,
-/// somebody else changed it.
+/// Annotation of a StatefulSet: its `metadata.generation` after the operator's last write. A different
+/// generation means that another writer changed it.
 pub const GENERATION: &str = "orion-db.dev/generation";
-/// Annotation of a disk: uid of the group that removed its member while the set said Delete. No other disk is deleted.
+/// Annotation of a disk: uid of the group that removed its member while the set said Delete. No other disk is
+/// deleted.
 pub const REMOVED: &str = "orion-db.dev/removed-from";
 /// What all annotations of ours begin with.
 pub const PREFIX: &str = "orion-db.dev/";
@@ -106,7 +108,7 @@ impl MemberName {
             set: set.to_owned(),
             number: number.parse().ok()?,
         };
-        // Numbers such as 007, and sets that no schema admits, are somebody else's.
+        // The operator never creates a number such as 007, or a set name that the schema rejects.
         let is_ours = !set.is_empty() && set.bytes().all(|b| b.is_ascii_lowercase() || b.is_ascii_digit());
         (is_ours && member.statefulset(group) == name).then_some(member)
     }

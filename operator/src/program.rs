@@ -55,18 +55,19 @@ pub fn domain_of(resolver: &str) -> Option<&str> {
     domains.find_map(|domain| domain.strip_prefix("svc."))
 }
 
-/// Which Lease, and who wants it.
+/// The Lease, and this replica's identity.
 #[derive(Clone, Debug)]
 pub struct ElectionOptions {
     /// Namespace of the Lease; None: the client's own.
     pub namespace: Option<String>,
     /// Name of the Lease.
     pub name: String,
-    /// Who this is: no two replicas have the same.
+    /// The unique identity of this replica.
     pub identity: String,
 }
 
-/// Runs until `stop`. An error where it cannot go on, such as when the Lease is lost: then the process must end.
+/// Runs until `stop`. An error where it cannot go on, such as when the Lease is lost: then the process must
+/// end.
 pub async fn operate(client: Client, options: Options, stop: CancellationToken) -> Result<()> {
     let listener = TcpListener::bind(options.listen)
         .await
@@ -79,7 +80,7 @@ pub async fn operate(client: Client, options: Options, stop: CancellationToken) 
     registry.register_collector(Box::new(state.clone()));
     let routes = router(readiness.clone(), registry);
     let work = work(client, &options, metrics, (readiness, state), &stop);
-    // Until the very end: who stops is alive.
+    // The probes are served until the end, so that a stopping replica still counts as alive.
     tokio::select! {
         worked = work => worked,
         ended = axum::serve(listener, routes).into_future() => Ok(ended?),

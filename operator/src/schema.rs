@@ -30,10 +30,11 @@ pub async fn problem(client: &Client) -> kube::Result<Option<String>> {
     Ok(None)
 }
 
-/// Installs the kinds, or brings them up to this release.
+/// Installs the CRDs, or upgrades them to this release.
 ///
-/// INVARIANT: never down: what objects say in the fields of a newer release would be lost. Tested by
-/// `the_role_of_the_upgrade_makes_our_kinds_and_no_others`. The newer one is that with more: a version of the API loses no field.
+/// INVARIANT: a CRD is never downgraded, because values in the fields of a newer release would be lost.
+/// Tested by `the_role_of_the_upgrade_makes_our_kinds_and_no_others`. The CRD with more fields is the newer
+/// one, since an API version never loses a field.
 pub async fn apply(client: &Client) -> kube::Result<()> {
     let api: Api<CustomResourceDefinition> = Api::all(client.clone());
     for wanted in definitions()? {

@@ -18,7 +18,8 @@ const RULES: [Rule; 1] = [rule(
 )];
 
 const STORAGE_RULES: [Rule; 2] = [
-    // The one-element list converts the size once, which keeps the rule within the cost limit of Kubernetes 1.30.
+    // The one-element list converts the size once, which keeps the rule within the cost limit of Kubernetes
+    // 1.30.
     rule(
         "[string(self.size)].all(amount, !isQuantity(amount) || quantity(amount).compareTo(quantity(string(oldSelf.size))) >= 0)",
         "storage.size: may only grow",
@@ -180,7 +181,8 @@ pub struct Pod {
     #[schemars(length(max = 253))]
     pub scheduler_name: Option<String>,
     /// Replaces the default security context of the pod, which runs it with user, group and fsGroup 65532. On
-    /// OpenShift, which assigns these itself, write `{runAsNonRoot: true, seccompProfile: {type: RuntimeDefault}}`.
+    /// OpenShift, which assigns these itself, write `{runAsNonRoot: true, seccompProfile: {type:
+    /// RuntimeDefault}}`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::any_object")]
     pub security_context: Option<Value>,

@@ -191,7 +191,8 @@ pub struct Auth {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 8), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["name"]))]
     pub trusted_keys: Vec<LocalRef>,
-    /// The names by which a token's `aud` claim may address this group. A token for any other audience is refused.
+    /// The names by which a token's `aud` claim may address this group. A token for any other audience is
+    /// refused.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 8), inner(length(min = 1, max = 253)))]
     pub audience: Vec<String>,
@@ -466,7 +467,8 @@ pub struct Services {
     /// The type of the Service that has the group's name and reaches every node.
     #[serde(default, rename = "type")]
     pub type_: ServiceType,
-    /// The annotations of that Service. With the type ClusterIP they are also the default for `-rw` and `-ro`.
+    /// The annotations of that Service. With the type ClusterIP they are also the default for `-rw` and
+    /// `-ro`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(schema_with = "schema::annotations")]
     pub annotations: BTreeMap<String, String>,

@@ -31,7 +31,8 @@ fn finished(crd: CustomResourceDefinition, rules: &[Rule]) -> Result<Value, serd
     let mut crd = serde_json::to_value(crd)?;
     let schema = &mut crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"];
     tidy(schema);
-    // A rule of this struct reads the field, and the server checks a default before it fills in what is below it.
+    // A rule of this struct reads the field, and the server checks a default before it fills in what is below
+    // it.
     if let Some(default) = schema.pointer_mut("/properties/spec/properties/tls/default") {
         *default = json!({ "issuer": "Operator" });
     }

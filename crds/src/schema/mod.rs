@@ -53,7 +53,8 @@ pub(crate) fn quantities(_: &mut SchemaGenerator) -> Schema {
     map_schema(crate::quantity::schema_without_rule().into())
 }
 
-/// An object that Kubernetes itself checks once it is in a pod's template: its own schema would be half a megabyte.
+/// An object that Kubernetes itself checks once it is in a pod's template: its own schema would be half a
+/// megabyte.
 pub(crate) fn any_object(_: &mut SchemaGenerator) -> Schema {
     json_schema!({ "type": "object", "x-kubernetes-preserve-unknown-fields": true })
 }

@@ -99,7 +99,8 @@ impl ApiServer {
         })
     }
 
-    /// Ends the server as a crash would: all watches break, and nobody answers until [`ApiServer::resume`]. Its objects stay.
+    /// Ends the server as a crash would: all watches break, and nobody answers until [`ApiServer::resume`].
+    /// Its objects stay.
     pub fn interrupt(&self) {
         self.process().take();
     }

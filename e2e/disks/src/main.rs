@@ -129,7 +129,8 @@ impl Disks {
         Ok(())
     }
 
-    /// Gives a bound claim the size that it asks for, as the resizer of a storage system would. The API server lets none shrink.
+    /// Gives a bound claim the size that it asks for, as the resizer of a storage system would. The API
+    /// server lets none shrink.
     async fn grow(&self, claim: &PersistentVolumeClaim, volume: &str) -> Result<(), Error> {
         let capacity = claim.status.as_ref().and_then(|status| status.capacity.as_ref());
         if capacity.is_none_or(|capacity| capacity.get("storage") == wanted(claim)) {

@@ -64,7 +64,8 @@ impl Machines {
         Ok(())
     }
 
-    /// Requests of the operator that were refused for want of a right. Admission refuses too, in a namespace that goes.
+    /// Requests of the operator that were refused for want of a right. Admission refuses too, in a namespace
+    /// that goes.
     pub fn refused(&self) -> Result<Vec<String>> {
         let text = std::fs::read_to_string(&self.audit).context("cannot read the audit log")?;
         let refused = text.lines().filter_map(|line| {

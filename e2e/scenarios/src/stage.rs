@@ -133,7 +133,8 @@ impl Stage {
             .await
     }
 
-    /// Those of them that the group's status names. A StatefulSet's controller may make one more pod just after the set was deleted.
+    /// Those of them that the group's status names. A StatefulSet's controller may make one more pod just
+    /// after the set was deleted.
     pub async fn named_members(&self) -> Result<Vec<Pod>> {
         let named = self.group().await?.status.unwrap_or_default().members;
         let mut pods = self.members().await?;

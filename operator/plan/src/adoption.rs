@@ -8,9 +8,10 @@ use orion_crds::Database;
 use orion_crds::database::EXISTING;
 use std::borrow::Borrow;
 
-/// Whether another object stands for the same database, or is to: where this one goes, has none yet, or has adopted it at the same time as that.
-/// Of those that would take it, who created it is to, then who names its id, and among equals the oldest. `others` are the objects of the same
-/// group, this one may be among them.
+/// Whether another object manages the same database, or is about to. This matters when this object is being
+/// deleted, has no database yet, or adopted it concurrently. Among competing objects the creator wins, then
+/// one that names the id, then the oldest. `others` are the objects of the same group, and may include this
+/// one.
 pub fn is_adopted<All, One>(
     database: &Database,
     actual: &Seen<Option<DatabaseInfo>>,
@@ -67,9 +68,9 @@ pub fn recorded_id(database: &Database) -> Option<DatabaseId> {
 
 /// Whether the object may adopt the database that has its name and this id.
 ///
-/// INVARIANT: an object outside its group's namespace adopts only what was created for its own namespace. The id says that it
-/// was created for a tenant, and the name says for which, as a namespace contains no dot. Tested by
-/// `a_tenant_adopts_only_what_was_made_for_its_namespace`.
+/// INVARIANT: an object outside its group's namespace adopts only what was created for its own namespace. The
+/// id says that it was created for a tenant, and the name says for which, as a namespace contains no dot.
+/// Tested by `a_tenant_adopts_only_what_was_made_for_its_namespace`.
 pub(crate) fn may_adopt(database: &Database, id: DatabaseId) -> bool {
     tenant_of(database).is_none() || id.is_for_tenant()
 }

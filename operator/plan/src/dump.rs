@@ -1,9 +1,9 @@
 //! Translates the dumps of `sqlite3`, Python's `iterdump` and D1 into statements that a server accepts.
 //!
 //! These dumps differ from ordinary scripts in three ways:
-//! - They create a virtual table by a write to `sqlite_schema`, and fill its shadow tables as ordinary tables,
-//!   before or after that. [`DumpTranslator`] lets those load, and at the end moves their rows into the shadow
-//!   tables of a real CREATE VIRTUAL TABLE.
+//! - They create a virtual table by a write to `sqlite_schema`, and fill its shadow tables as ordinary
+//!   tables, before or after that. [`DumpTranslator`] lets those load, and at the end moves their rows into
+//!   the shadow tables of a real CREATE VIRTUAL TABLE.
 //! - They put rows before the rows or tables that these refer to. Only `sqlite3` turns foreign keys off for
 //!   that, so a loader must recognize the other two ([`DumpOpening`]).
 //! - `sqlite3` writes the bytes of a text as they are, also if they are not UTF-8 ([`escape_bytes`]).
@@ -45,8 +45,8 @@ pub struct DumpShape {
 }
 
 impl DumpShape {
-    /// Whether a dump could go on with this statement. A dump fills only its own tables. None of its statements
-    /// sets off a foreign key's action, so turning foreign keys off only skips their checks.
+    /// Whether a dump could go on with this statement. A dump fills only its own tables. None of its
+    /// statements sets off a foreign key's action, so turning foreign keys off only skips their checks.
     pub fn admits(&mut self, sql: &str) -> bool {
         match Head::of(sql).words()[..] {
             ["insert", "into", "sqlite_schema" | "sqlite_master"] => {
@@ -76,8 +76,8 @@ pub fn is_dump_of_sqlite3(head: &[u8]) -> bool {
     first == Some(b"PRAGMA foreign_keys=OFF;") && lines.next() == Some(b"BEGIN TRANSACTION;")
 }
 
-/// The bytes as a string. Each zero byte, and each that is not UTF-8, becomes a NUL and the character with its
-/// number. [`DumpTranslator::translate`] brings them back.
+/// The bytes as a string. Each zero byte, and each that is not UTF-8, becomes a NUL and the character with
+/// its number. [`DumpTranslator::translate`] brings them back.
 pub fn escape_bytes(bytes: &[u8]) -> String {
     let mut text = String::with_capacity(bytes.len());
     for chunk in bytes.utf8_chunks() {

@@ -86,7 +86,8 @@ pub struct DatabaseObserved {
     pub namespace_goes: bool,
     /// What the group refused at the last attempt, or why it cannot be asked.
     pub refused: Option<String>,
-    /// Whether another object stands for the same database: it is not dropped with this one then, nor taken from that.
+    /// Whether another object stands for the same database: it is not dropped with this one then, nor taken
+    /// from that.
     pub is_adopted: bool,
     /// The group that its spec names, and its moves.
     pub placement: PlacementSeen,
@@ -95,7 +96,7 @@ pub struct DatabaseObserved {
 /// What was seen of a database's Secret and Service.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ObjectsSeen {
-    /// Objects that are in the way and somebody else's, by kind and name.
+    /// The kinds and names of conflicting objects that have another owner.
     pub foreign: Vec<String>,
     /// Why the API server does not take one of them.
     pub refused: Option<String>,
@@ -105,11 +106,11 @@ pub struct ObjectsSeen {
     pub are_right: bool,
     /// Whether a Secret that the spec names is not there at all.
     pub is_secret_missing: bool,
-    /// Whether they may not be written now: others are before it, or nobody can sign.
+    /// Whether the write must wait, for the rate limiter or for a signing key.
     pub must_wait: bool,
     /// Whether it is the latter: its keys are lost.
     pub are_keys_lost: bool,
-    /// The key that signs the tokens in them, as status names it; None where nobody needs any.
+    /// The key that signs the tokens, as the status names it. None if the group requires no tokens.
     pub token_key: Option<String>,
 }
 
@@ -137,7 +138,8 @@ pub const FINALIZER: &str = "orion-db.dev/finalizer";
 /// Annotation that people set on an object that is being deleted: let it go, the data stays.
 pub const ABANDON: &str = "orion-db.dev/abandon";
 
-/// Annotation that people set on a group or a database: another value than before replaces the key that signs its tokens.
+/// Annotation that people set on a group or a database: another value than before replaces the key that signs
+/// its tokens.
 pub const ROTATE_TOKEN: &str = "orion-db.dev/rotate-token";
 
 /// One thing to do for a database.
@@ -149,7 +151,7 @@ pub enum DatabaseAction {
     Create(CreateDatabase),
     /// Run the script that it begins with.
     Load(DatabaseName),
-    /// Change its limits or policies, or whose signature counts under its tokens.
+    /// Change its limits, its policies or its trusted token keys.
     Change(DatabaseName, ChangeDatabase),
     /// Apply its Secrets and its Service, and delete those that the spec names no more.
     ApplyObjects,

@@ -19,7 +19,8 @@ fn in_numbers(limits: &Limits) -> ApiLimits {
     }
 }
 
-/// Limits that the spec names and that differ, and those that it named last and names no more. Others are whose they are: they stay.
+/// The change for limits that differ from the spec, and for limits that were removed from it. Limits that
+/// were set by other means stay.
 pub(super) fn limits_change(database: &Database, now: &ApiLimits) -> LimitsChange {
     let desired = spec_limits(database);
     let status = database.status.as_ref();

@@ -20,7 +20,7 @@ pub struct Load {
     pub request: PipelineRequest,
     /// Under which key.
     pub idempotency_key: String,
-    /// Whether not everybody there can read the script.
+    /// Whether the script may be hidden from users who can read the status.
     is_secret: bool,
 }
 
@@ -56,7 +56,7 @@ impl Load {
         })
     }
 
-    /// Errors are said in full: whoever sees them may read the script.
+    /// Reports errors in full. Use it if every reader of the errors may also read the script.
     pub fn open(self) -> Load {
         Load {
             is_secret: false,
@@ -104,15 +104,15 @@ impl Load {
         }
     }
 
-    /// INVARIANT: nothing is said in public of a script that not everybody there can read: SQLite quotes what it does not understand.
-    /// Tested by `an_error_says_nothing_of_a_secret`.
+    /// INVARIANT: an error message of a secret script is never published, because SQLite quotes the text that
+    /// it cannot parse. Tested by `an_error_says_nothing_of_a_secret`.
     fn visible_error<'a>(&self, code: &'a str, message: &'a str) -> &'a str {
         if self.is_secret { code } else { message }
     }
 }
 
-/// That a script does not run, in a database that was at `before`. One that fails leaves nothing there, so what is there is from
-/// elsewhere, or from a run whose outcome got lost.
+/// That a script does not run, in a database that was at `before`. One that fails leaves nothing there, so
+/// what is there is from elsewhere, or from a run whose outcome got lost.
 pub fn refused_script(why: String, before: Version) -> SourceSeen {
     SourceSeen::Refused(match before {
         Version(0) => why,

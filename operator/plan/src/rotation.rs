@@ -10,11 +10,11 @@ use orion_crds::database::{condition, reason};
 pub enum Rotation {
     /// There is no Secret with its tokens: people sign them themselves.
     NoSecrets,
-    /// Its group asks nobody for a token.
+    /// The group does not require tokens.
     NoTokens,
     /// Its group still writes a format without keys of databases.
     OldFormat,
-    /// A Secret of somebody else's has the name of the one that its key would be in.
+    /// The name of the key Secret is taken by a Secret with another owner.
     NameTaken(String),
     /// It is on its way; what is waited for.
     UnderWay(String),

@@ -10,7 +10,7 @@ use crate::{DumpOpening, DumpShape, DumpTranslator, escape_bytes, is_dump_of_sql
 use orion_api::text;
 use std::ops::Range;
 
-/// More than a script within the limits of its size has, unless it is made to fill the operator's memory.
+/// No script within the size limit has this many statements, unless it is designed to exhaust memory.
 const STATEMENTS_MAX: usize = 1_000_000;
 
 /// An error where there is anything: no text but the empty one is taken for JSON that is malformed.
@@ -40,8 +40,8 @@ pub(crate) fn decode(bytes: &[u8]) -> Result<String, String> {
 
 /// The statements of `script` in one transaction, or why they cannot be.
 ///
-/// A dump of `sqlite3` has one around all, and switches foreign keys off before it, because a row may come before the one that it
-/// refers to. The dumps of Python and D1 get that pragma here.
+/// A dump of `sqlite3` has one around all, and switches foreign keys off before it, because a row may come
+/// before the one that it refers to. The dumps of Python and D1 get that pragma here.
 pub(crate) fn as_one_transaction(script: &str) -> Result<String, &'static str> {
     let mut body = statements(script).ok_or("it has more than a million statements")?;
     // Behind all else it is for the next use of a connection that has none.
@@ -136,8 +136,8 @@ pub(crate) fn lexemes(sql: &str) -> impl Iterator<Item = &str> {
     })
 }
 
-/// Statements without their semicolons. One that makes a trigger ends with the semicolon after `; END`, as for sqlite3_complete().
-/// None: there are more than a script has.
+/// Statements without their semicolons. One that makes a trigger ends with the semicolon after `; END`, as
+/// for sqlite3_complete(). None: there are more than a script has.
 pub(crate) fn statements(script: &str) -> Option<Vec<&str>> {
     // A comment at the end, perhaps one that is not closed, is left out.
     let (mut all, mut open) = (Vec::new(), None::<Range<usize>>);

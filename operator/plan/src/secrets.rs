@@ -14,8 +14,8 @@ pub fn keys_secret_name(database: &Database) -> String {
     format!("{}-db-keys", own_name(database))
 }
 
-/// A Secret that is to hold two things: each would be written over the other for ever. The schema refuses such a spec; one that is
-/// older than that rule still has it.
+/// A Secret that is to hold two things: each would be written over the other for ever. The schema refuses
+/// such a spec; one that is older than that rule still has it.
 pub fn shared_secret(database: &Database) -> Option<String> {
     let mut taken = BTreeSet::from([keys_secret_name(database)]);
     let tokens = database.spec.tokens.iter().map(|token| token.secret_name.clone());

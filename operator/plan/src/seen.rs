@@ -1,6 +1,6 @@
 //! [`Seen`] distinguishes an observed value from one that could not be observed.
 
-/// What was seen of something, or that nobody could see it.
+/// An observed value, or the fact that it could not be observed.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Seen<T> {
     /// It was asked for and not answered: anything may be true.

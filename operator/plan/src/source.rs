@@ -10,7 +10,7 @@ use orion_crds::database::{Phase, condition, reason};
 /// What became of the script.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum SourceSeen {
-    /// It lies where nobody can read it: there is no cluster that has Secrets and ConfigMaps.
+    /// The script is in a Secret or ConfigMap, which a standalone server cannot read.
     Unreadable,
     /// The script was not tried in this reconcile.
     #[default]

@@ -19,8 +19,8 @@ const ADVICE: [&str; 3] = [
 /// How long a version stays in a status of which nothing else changes.
 const VERSION_KEPT: SignedDuration = SignedDuration::from_mins(10);
 
-/// LIMIT: commits alone cause one write of a status in [`VERSION_KEPT`], and an idle database none. Tested by
-/// `the_version_in_a_status_is_a_sample`.
+/// LIMIT: commits alone cause at most one status write per [`VERSION_KEPT`], and an idle database causes
+/// none. Tested by `the_version_in_a_status_is_a_sample`.
 fn is_version_due(before: &DatabaseStatus, actual: &DatabaseInfo, now: &str) -> bool {
     let time = |text: &str| text.parse::<Timestamp>().ok();
     let times = before.version_time.as_deref().and_then(time).zip(time(now));
@@ -109,7 +109,7 @@ impl Planner<'_> {
         }
     }
 
-    /// The key that signed what is in the Secrets; None where nobody knows yet.
+    /// The key that signed the tokens in the Secrets. None if that is not known yet.
     fn token_key(&self, actual: Option<&DatabaseInfo>) -> Option<Option<String>> {
         let objects = self.observed.objects.as_ref()?;
         let are_signed = actual.is_some() && objects.are_right && objects.foreign.is_empty();

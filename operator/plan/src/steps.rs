@@ -85,7 +85,8 @@ impl<'a> Planner<'a> {
     fn find_or_create(&mut self) -> Option<DatabaseInfo> {
         let observed = self.observed;
         let database = &observed.database;
-        // Where the data stays nothing is to be done when the object goes: then it needs no finalizer, and no write for it.
+        // Where the data stays nothing is to be done when the object goes: then it needs no finalizer, and no
+        // write for it.
         if !self.has_finalizer() && database.spec.deletion_policy == DeletionPolicy::Delete {
             self.actions.push(DatabaseAction::AddFinalizer);
         }
@@ -128,19 +129,20 @@ impl<'a> Planner<'a> {
         }
     }
 
-    /// By id: a database of the same name that somebody made after ours was dropped is not ours.
+    /// Compares ids, because another database may have taken the name after ours was dropped.
     pub(super) fn is_ours(&self, actual: &DatabaseInfo) -> bool {
         match self.known_id() {
             Some(id) => actual.id == id && !self.observed.is_adopted,
-            // INVARIANT: whoever adopts takes nothing away from an object that has it. Tested by
+            // INVARIANT: an adoption never takes a database from an object that manages it. Tested by
             // `whatever_is_there_is_adopted_but_for_what_another_object_has`.
             None => claims(&self.observed.database, actual) && !self.observed.is_adopted,
         }
     }
 
-    /// The id in `spec.adopt`, if that is not the one that it has.
+    /// The id in `spec.adopt`, if it differs from the recorded id.
     ///
-    /// INVARIANT: an object drops no database but the one that it names. Tested by `an_object_that_names_another_id_drops_nothing`.
+    /// INVARIANT: an object drops only the database that it names. Tested by
+    /// `an_object_that_names_another_id_drops_nothing`.
     fn other_id(&self) -> Option<DatabaseId> {
         let named = self.observed.database.spec.adopt.as_ref()?.parse().ok();
         named.filter(|named| Some(*named) != self.known_id())
@@ -189,8 +191,11 @@ impl<'a> Planner<'a> {
             limits: limits_change(&self.observed.database, &actual.limits),
             ..ChangeDatabase::default()
         };
-        // Apart, because a change is refused as a whole: policies by a group that writes an older format, a limit of zero by all.
-        // INVARIANT: nothing else that a spec says keeps a key from being withdrawn. Tested by `keys_change_alone_and_first`.
+        // The changes are separate because each is refused as a whole: policies by a group with an older
+        // format level, and a limit of zero by any group.
+        //
+        // INVARIANT: no other setting can block the revocation of a key. Tested by
+        // `keys_change_alone_and_first`.
         for change in [keys, limits, policy_change(&self.observed.database, actual)] {
             if change != ChangeDatabase::default() {
                 self.actions
@@ -236,13 +241,17 @@ impl<'a> Planner<'a> {
         }
         let status = self.observed.database.status.as_ref();
         let had_tokens = status.is_some_and(|status| status.token_key_id.is_some());
-        // INVARIANT: a database is not Ready before its Secret is there: whoever waits for the one reads the other next. Tested by
-        // `a_script_runs_once_and_before_the_secret_is_there` and `a_secret_that_cannot_be_made_yet_is_not_said_to_be_there`.
-        // INVARIANT: nor while nobody can renew its tokens: the group's old key stays good for as long as one that is Ready has a token of it.
-        // Tested by `a_database_whose_tokens_cannot_be_renewed_is_not_ready`.
+        // INVARIANT: a database is not Ready before its Secret exists, because clients wait for Ready and
+        // then read the Secret. Tested by `a_script_runs_once_and_before_the_secret_is_there` and
+        // `a_secret_that_cannot_be_made_yet_is_not_said_to_be_there`.
+        //
+        // INVARIANT: it is also not Ready while its tokens cannot be renewed, because the group's old key
+        // stays valid while a Ready database has a token of it. Tested by
+        // `a_database_whose_tokens_cannot_be_renewed_is_not_ready`.
         if !objects.are_right && (!had_tokens || objects.is_secret_missing || objects.are_keys_lost) {
             let (reason, message) = match objects.must_wait {
-                // It has keys of its own, which were lost or which it was adopted without: others are made first.
+                // It has keys of its own, which were lost or which it was adopted without: others are made
+                // first.
                 true => (
                     reason::ROTATING_KEYS,
                     "a new signing key for the database's tokens is being created",
@@ -296,10 +305,10 @@ impl<'a> Planner<'a> {
         }
     }
 
-    /// Says again what was in the way of its objects, if anything was.
+    /// Repeats the condition that blocked the Secret or Service, if there was one.
     ///
-    /// INVARIANT: only another attempt finds that it is gone. A database that were Ready while it waits for that would keep the group's old key
-    /// good. Tested by `what_was_in_the_way_is_so_until_it_is_tried_again`.
+    /// INVARIANT: only a new attempt clears it. A database that became Ready while it waits for that attempt
+    /// would keep the group's old key valid. Tested by `what_was_in_the_way_is_so_until_it_is_tried_again`.
     fn is_still_blocked(&mut self) -> bool {
         for type_ in [condition::SECRET_READY, condition::SERVICE_READY] {
             for reason in [reason::NAME_TAKEN, reason::REFUSED] {
@@ -312,8 +321,8 @@ impl<'a> Planner<'a> {
         false
     }
 
-    /// There is a database of this name, which is not ours. One that this object's own creation made, before it could be written down,
-    /// is known by its idempotency key: creating it again answers with it.
+    /// There is a database of this name, which is not ours. One that this object's own creation made, before
+    /// it could be written down, is known by its idempotency key: creating it again answers with it.
     fn claim_or_refuse(&mut self, actual: &DatabaseInfo) {
         let (name, id) = (&actual.name, actual.id);
         let adopt = self.observed.database.spec.adopt.as_deref();
@@ -355,7 +364,8 @@ impl<'a> Planner<'a> {
     fn create(&mut self) {
         let database = &self.observed.database;
         if let Some(id) = self.known_id() {
-            // INVARIANT: what was there and is gone is not made anew: an empty database under an old name hides a loss.
+            // INVARIANT: a database that has disappeared is not recreated, because an empty one would hide
+            // the loss.
             let message = format!("the database {id} no longer exists in the group; it was dropped there");
             self.stop(Phase::Failed, condition::NAME_ACCEPTED, reason::REFUSED, message);
             return;
@@ -389,8 +399,8 @@ impl<'a> Planner<'a> {
         self.actions.push(DatabaseAction::Create(request));
     }
 
-    /// CRASH: after a creation the id may be missing from the status; the database is this object's all the same. An adoption
-    /// counts only once it is recorded.
+    /// CRASH: after a creation the id may be missing from the status; the database is this object's all the
+    /// same. An adoption counts only once it is recorded.
     fn may_drop(&self, actual: &DatabaseInfo) -> bool {
         match self.known_id() {
             Some(id) => actual.id == id,
@@ -442,8 +452,8 @@ impl<'a> Planner<'a> {
                     read_policy: None,
                     ..policy_change(&observed.database, actual)
                 };
-                // INVARIANT: nothing is dropped before its group knows how long its objects are to stay: nobody can say so later.
-                // Tested by `a_database_is_dropped_when_its_retention_is_known`.
+                // INVARIANT: a database is dropped only after its group has the retention period, which
+                // cannot be set afterwards. Tested by `a_database_is_dropped_when_its_retention_is_known`.
                 let action = match change == ChangeDatabase::default() {
                     true => DatabaseAction::Drop(actual.name.clone(), actual.id),
                     false => DatabaseAction::Change(actual.name.clone(), change),

@@ -34,7 +34,8 @@ struct Names {
     resource_version: Option<String>,
 }
 
-/// The object that is gone by this event, if it cannot be read: a copy from the time when it could may be kept.
+/// The object that is gone by this event, if it cannot be read: a copy from the time when it could may be
+/// kept.
 pub(super) fn gone<K>(event: &Event<Lenient<K>>) -> Option<&ObjectMeta> {
     match event {
         Event::Delete(Lenient(Err(names))) => Some(names),

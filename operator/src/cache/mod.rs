@@ -64,7 +64,7 @@ pub struct NamespaceSeen {
 pub struct MachineSeen {
     /// By its label.
     pub zone: Option<String>,
-    /// Whether somebody said that it does not come back.
+    /// Whether the Node is tainted as out of service.
     pub is_out_of_service: bool,
 }
 
@@ -107,17 +107,17 @@ pub struct Caches {
     pub pods: Store<Pod>,
     /// Disks of members.
     pub claims: Store<PersistentVolumeClaim>,
-    /// Who owns the Services that are ours.
+    /// The metadata of the operator's Services.
     pub services: Store<()>,
-    /// Who owns the ConfigMaps that are ours.
+    /// The metadata of the operator's ConfigMaps.
     pub config_maps: Store<()>,
-    /// Who owns the ServiceAccounts that are ours.
+    /// The metadata of the operator's ServiceAccounts.
     pub accounts: Store<()>,
-    /// Who owns the PodDisruptionBudgets that are ours.
+    /// The metadata of the operator's PodDisruptionBudgets.
     pub budgets: Store<()>,
-    /// Who owns the NetworkPolicies that are ours.
+    /// The metadata of the operator's NetworkPolicies.
     pub policies: Store<()>,
-    /// Who owns each Secret: all of them, because people name their own ones.
+    /// The metadata of all Secrets, because specs refer to Secrets that users create.
     pub secrets: Store<()>,
     /// Kubernetes Nodes. Empty if only some namespaces are watched.
     pub machines: Store<MachineSeen>,
@@ -125,7 +125,8 @@ pub struct Caches {
     pub namespaces: Store<NamespaceSeen>,
     /// Objects of kinds that are not watched, and when they were found to be right.
     unwatched: Mutex<HashMap<Content, Instant>>,
-    /// Objects of kinds that are not watched, and that need not be removed again; kept until their owner goes.
+    /// Objects of kinds that are not watched, and that need not be removed again; kept until their owner
+    /// goes.
     removed: Mutex<HashSet<Identity>>,
 }
 
@@ -180,7 +181,8 @@ impl Caches {
         }
     }
 
-    /// An object as the server answered to a write of it, which holds that content. False: its kind is not watched.
+    /// An object as the server answered to a write of it, which holds that content. False: its kind is not
+    /// watched.
     pub(crate) fn wrote(&self, kind: &str, metadata: &ObjectMeta, content: Content) -> bool {
         let Some(store) = self.owned(kind) else {
             return false;

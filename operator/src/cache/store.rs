@@ -67,7 +67,7 @@ pub struct Entry<T> {
     pub is_terminating: bool,
     /// What is kept.
     pub value: Arc<T>,
-    /// What this very version was found to hold.
+    /// The hash of the content that this version was verified to have.
     holds: Mutex<Option<Content>>,
     /// How many entries its store had taken before.
     number: u64,
@@ -92,7 +92,7 @@ impl<T> Entry<T> {
         }
     }
 
-    /// Whether this very version is known to hold that content.
+    /// Whether this version is known to have that content.
     pub fn holds(&self, content: &Content) -> bool {
         *self.holds.lock().unwrap_or_else(PoisonError::into_inner) == Some(*content)
     }
@@ -122,7 +122,8 @@ struct Entries<T> {
     by_owner: HashMap<String, Vec<ObjectKey>>,
     /// How many were inserted.
     taken: u64,
-    /// The version up to which the watch of a namespace has told all changes; that of all namespaces has no name.
+    /// The version up to which the watch of a namespace has told all changes; that of all namespaces has no
+    /// name.
     watched: HashMap<String, u64>,
 }
 
@@ -243,10 +244,10 @@ impl<T> Store<T> {
         }
     }
 
-    /// An object as the server answered to a write.
+    /// Stores the response to a write.
     ///
-    /// INVARIANT: not where the watch is further: the object may be deleted by now, and no event would say so again. Tested by
-    /// `a_late_answer_brings_no_deleted_object_back`.
+    /// INVARIANT: the response is ignored if the watch is already past it. The object may have been deleted
+    /// since, and no event would report that again. Tested by `a_late_answer_brings_no_deleted_object_back`.
     pub fn put(&self, key: ObjectKey, entry: Entry<T>) {
         let mut entries = self.write();
         let watched = entries.watched.get(&key.namespace).or(entries.watched.get(""));
@@ -284,7 +285,8 @@ pub struct Listing {
 }
 
 impl Listing {
-    /// Takes an event of a watch of `namespace` (None: all). Returns what `concerns` says of each object that came, changed or went.
+    /// Takes an event of a watch of `namespace` (None: all). Returns what `concerns` says of each object that
+    /// came, changed or went.
     pub fn apply<T, C>(
         &mut self,
         store: &Store<T>,
@@ -306,8 +308,9 @@ impl Listing {
                 concerned.extend(concerns(&key, &entry));
                 self.seen.insert(key.clone());
                 self.newest = self.newest.max(entry.version);
-                // INVARIANT: a list counts for more than what was known before it, whatever the versions: etcd may have been restored from a
-                // backup. Tested by `a_list_takes_the_place_of_what_was_known_before_it`.
+                // INVARIANT: a list overrides all earlier entries regardless of their versions, because etcd
+                // may have been restored from a backup. Tested by
+                // `a_list_takes_the_place_of_what_was_known_before_it`.
                 let is_older =
                     |there: &Arc<Entry<T>>| there.number < self.began && there.version != entry.version;
                 if entries.by_name.get(&key).is_some_and(is_older) {
@@ -335,7 +338,8 @@ impl Listing {
             Event::Delete((key, entry)) => {
                 concerned.extend(concerns(&key, &entry));
                 entries.watched.insert(watch, entry.version);
-                // Without its label an object is gone for the watch; this process may have given that back since.
+                // Without its label an object is gone for the watch; this process may have given that back
+                // since.
                 let is_later = |there: &Arc<Entry<T>>| there.version > entry.version;
                 if !entries.by_name.get(&key).is_some_and(is_later) {
                     entries.remove_this(&key, &entry.uid);

@@ -112,7 +112,7 @@ impl Watches {
         }
     }
 
-    /// Keeps who owns an object, and its version.
+    /// Caches only the owner and the version of each object.
     fn metadata<K>(&mut self, config: &watcher::Config, store: fn(&Caches) -> &Store<()>)
     where
         K: Resource<DynamicType = (), Scope = NamespaceResourceScope>
@@ -215,7 +215,7 @@ impl Watches {
                 }
                 if has_listed && std::mem::take(&mut is_first) && missing.fetch_sub(1, Ordering::SeqCst) == 1
                 {
-                    // Nobody may be interested any more.
+                    // The receiver may have been dropped.
                     let _ = synced.send(true);
                 }
             }

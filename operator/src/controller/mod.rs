@@ -47,9 +47,10 @@ pub struct Settings {
     pub writes: Arc<Writes>,
     /// Counts what is done.
     pub metrics: Arc<Metrics>,
-    /// The way for Events: with a pace of its own, so that they take nothing from the writes that make objects.
+    /// The way for Events: with a pace of its own, so that they take nothing from the writes that make
+    /// objects.
     pub events: Client,
-    /// Who this is, in Events.
+    /// The name of this replica in Events.
     pub identity: String,
     /// How long certificates of peers are good; tests shorten it.
     pub lifetimes: Lifetimes,
@@ -59,10 +60,10 @@ pub struct Settings {
     pub domain: String,
 }
 
-/// The admin API of a pod, by its address.
+/// The URL of a pod's admin API.
 ///
-/// INVARIANT: not of one that has ended. Its status still has an address, and whoever has that now would be sent the group's admin token.
-/// Tested by `a_pod_that_has_ended_is_not_asked`.
+/// INVARIANT: a terminated pod has none. Its status still shows an address, and the new holder of that
+/// address would receive the group's admin token. Tested by `a_pod_that_has_ended_is_not_asked`.
 pub fn endpoint_by_address(pod: &Pod) -> Option<String> {
     let status = pod.status.as_ref()?;
     let mut containers = status.container_statuses.iter().flatten();
@@ -91,7 +92,8 @@ pub struct Queues {
     groups: Queue<ObjectKey>,
     databases: Queue<ObjectKey>,
     moves: Queue<ObjectKey>,
-    /// INVARIANT: nothing is queued before this replica acts: one that stands by for months would keep each name that there ever was. Tested by
+    /// INVARIANT: nothing is queued before this replica leads. A long-running standby would otherwise
+    /// accumulate the names of all objects that ever existed. Tested by
     /// `of_two_replicas_one_acts_and_the_other_takes_over`.
     are_open: AtomicBool,
 }
@@ -337,7 +339,8 @@ impl Worker<'_> {
     fn ended(&self, reconciled: Result<Reconciled, tokio::task::JoinError>) {
         let (key, time, result) = match reconciled {
             Ok(reconciled) => reconciled,
-            // Which object it was is lost with it. To go on would be to leave that one alone for ever, without a word.
+            // Which object it was is lost with it. To go on would be to leave that one alone for ever,
+            // without a word.
             Err(error) => match error.try_into_panic() {
                 Ok(panic) => std::panic::resume_unwind(panic),
                 Err(_) => return,

@@ -133,7 +133,8 @@ impl<K: Clone + Eq + Hash> Inner<K> {
             is_running: false,
             failures: 0,
         });
-        // What a Database owns may be listed before it, and one that is not made yet may be given another group.
+        // What a Database owns may be listed before it, and one that is not made yet may be given another
+        // group.
         if lane.is_some() && lane != place.lane && !place.is_running {
             let before = std::mem::replace(&mut place.lane, lane);
             if let Some((due, left)) = place.due.take().zip(self.lanes.get_mut(&before)) {

@@ -34,7 +34,8 @@ pub(super) enum Outcome {
 }
 
 impl Reconciler<'_> {
-    /// Carries out a plan, and tells of it. Returns what the API server refuses: the others do not wait for it.
+    /// Carries out a plan, and tells of it. Returns what the API server refuses: the others do not wait for
+    /// it.
     pub(super) async fn carry_out_all(&self, actions: &[Action]) -> Result<Vec<Refusal>, Error> {
         let (mut refusals, mut waits) = (Vec::new(), false);
         let (kept, key) = (&self.shared.kept.refusals, ObjectKey::of(&self.group.metadata));
@@ -251,7 +252,8 @@ impl Reconciler<'_> {
         };
         self.shared.writes.next()?;
         match leader.end_group(&name).await {
-            // Also an object store that lets nobody delete, and an older release, which knows no end of groups.
+            // This includes an object store that denies deletion, and an older release that cannot end
+            // groups.
             Err(error @ orion_api::client::Error::Refused { .. })
                 if !matches!(error.kind(), Kind::NotLeader | Kind::Retry) =>
             {
@@ -268,7 +270,7 @@ impl Reconciler<'_> {
     async fn delete_claim(&self, member: &MemberName) -> Result<Outcome, Error> {
         let name = member.claim(&self.group.name_any());
         let key = ObjectKey::new(&self.group.namespace().unwrap_or_default(), &name);
-        // The very one that has the mark: the cache may have its successor by now, or not yet.
+        // Check the mark again, because the cache may now hold a new claim with the same name.
         let claim = self.shared.caches.claims.get(&key);
         let marked = claim.filter(|claim| is_to_go(claim, self.group));
         let Some(uid) = marked.and_then(|claim| claim.uid()) else {
@@ -326,9 +328,10 @@ pub(super) fn is_of_budgets(refusal: &kube::core::Status) -> bool {
     refusal.code == 429 || refusal.message.contains("more than one PodDisruptionBudget")
 }
 
-/// Evicts this very pod; of its successor the answer is a conflict.
+/// Evicts the pod with this uid. A newer pod with the same name yields a conflict.
 ///
-/// Not by `Api::evict`: that sends its options as `delete_options`, which the API server ignores. Tested by `no_write_hits_the_next_object_of_the_name`.
+/// `Api::evict` is not used, because it sends its options as `delete_options`, which the API server ignores.
+/// Tested by `no_write_hits_the_next_object_of_the_name`.
 pub(super) async fn evict(pods: &Api<Pod>, name: &str, uid: &str) -> kube::Result<()> {
     let eviction = json!({
         "apiVersion": "policy/v1",

@@ -90,7 +90,7 @@ impl Catalogs {
         Arc::clone(slots.entry(group.clone()).or_default())
     }
 
-    /// Lists anew. Returns what was known before, too.
+    /// Fetches the list. Also returns the previous one.
     pub(super) async fn refresh(
         &self,
         group: &ObjectKey,
@@ -102,9 +102,10 @@ impl Catalogs {
         Ok((slot.reload(client, &group.name).await?, before))
     }
 
-    /// The last list, if it is not old; else it is listed, by one of those who ask.
+    /// The cached list if it is recent. Otherwise one of the callers fetches it.
     ///
-    /// INVARIANT: those who wait for a list fail with it, and do not each take their time in turn. Tested by `a_list_that_failed_is_not_asked_for_by_the_next`.
+    /// INVARIANT: callers that wait for a list fail together with it, instead of each timing out in turn.
+    /// Tested by `a_list_that_failed_is_not_asked_for_by_the_next`.
     pub(super) async fn get(&self, group: &ObjectKey, client: &Client) -> Option<Arc<Catalog>> {
         let slot = self.slot(group);
         let mut slot = slot.lock().await;

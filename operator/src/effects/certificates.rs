@@ -25,7 +25,8 @@ fn failed(error: rcgen::Error) -> Error {
     Error::Keys(error.to_string())
 }
 
-/// The name of a group's authorities. One that has another cannot be used: its name would not be the one that its certificates give.
+/// The name of a group's authorities. One that has another cannot be used: its name would not be the one that
+/// its certificates give.
 fn name_of(group: &str) -> String {
     format!("orion peers of {group}")
 }
@@ -61,7 +62,7 @@ pub(crate) fn authority(group: &str, lifetimes: &Lifetimes, now: i64) -> Result<
     ])
 }
 
-/// For whom certificates are made.
+/// The subject of a group's certificates.
 pub(crate) struct Maker<'a> {
     /// The group.
     pub(crate) group: &'a str,

@@ -15,14 +15,15 @@ use std::time::{Duration, Instant};
 /// Half of the time that an admin token holds.
 const AGE_MAX: Duration = Duration::from_secs(1800);
 
-/// How the nodes of a group are spoken with.
+/// How the operator connects to a group's nodes.
 ///
-/// INVARIANT: nobody gets a token in the clear from a group that speaks HTTPS. Tested by `without_an_authority_nobody_is_asked`.
+/// INVARIANT: a token for an HTTPS group is never sent unencrypted. Tested by
+/// `without_an_authority_nobody_is_asked`.
 #[derive(Clone, Debug)]
 pub(super) enum Transport {
     /// In the clear.
     Http,
-    /// By HTTPS: who signed their certificate, as PEM.
+    /// HTTPS, with the CA certificate as PEM.
     Https(String, Trust),
     /// HTTPS, but the CA is currently unknown.
     Unknown,
@@ -36,7 +37,7 @@ impl Transport {
         }
     }
 
-    /// Who signed their certificate.
+    /// The CA certificate, as PEM.
     pub(super) fn authority(&self) -> Option<&str> {
         match self {
             Transport::Https(pem, _) => Some(pem),

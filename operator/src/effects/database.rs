@@ -27,7 +27,7 @@ use orion_crds::{Database, ReplicationGroup};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// Changes wake a database; this is for what nobody tells of.
+/// The periodic reconcile of a ready database, for changes that no watch reports.
 const AGAIN_READY: Duration = Duration::from_secs(600);
 
 /// While it waits for something that does not wake it.
@@ -252,10 +252,10 @@ impl<'a> Reconciler<'a> {
         reconciler.observed.rotation = reconciler.rotation();
         let keys = reconciler.keys.as_ref();
         reconciler.observed.token_keys = keys.and_then(|keys| keys.ring.token_keys());
-        // Nobody can sign until another key takes the place of the lost one.
+        // No token can be signed until a new key replaces the lost one.
         let is_lost = keys.is_some_and(|keys| keys.ring.is_lost());
         let are_right = reconciler.objects_are_right();
-        // Who has no Secret has no token that is still good, and waits for nobody.
+        // A Database with a missing Secret has no valid token, so it bypasses the rate limiter.
         let is_secret_missing = !are_right && reconciler.is_secret_missing();
         reconciler.waits = (!are_right && !is_lost && !is_secret_missing)
             .then(|| reconciler.signing_delay())
@@ -295,7 +295,8 @@ impl<'a> Reconciler<'a> {
         all.into_iter().map(|(_, other)| other).collect()
     }
 
-    /// From the group's list, which may be old; what is not in it, or is to be adopted or dropped, is asked for itself.
+    /// From the group's list, which may be old; what is not in it, or is to be adopted or dropped, is asked
+    /// for itself.
     async fn find(&self) -> Seen<Option<DatabaseInfo>> {
         let is_going = self.database.metadata.deletion_timestamp.is_some();
         let status = self.database.status.as_ref();
@@ -336,7 +337,7 @@ impl<'a> Reconciler<'a> {
         self.observed.actual.known().and_then(Option::as_ref)
     }
 
-    /// What signs its tokens; None where nobody needs any.
+    /// The key that signs the database's tokens. None if the group requires no tokens.
     fn signer(&self) -> Option<&Key> {
         self.keys.as_ref().map(|keys| &keys.ring.key)
     }
@@ -397,7 +398,8 @@ impl<'a> Reconciler<'a> {
                 let answer = node.create_database(&request).await;
                 self.take(answer).await
             }
-            // INVARIANT: by id. An object would take the database that answers for its own, and may drop that. Tested by
+            // INVARIANT: the change names the id. Otherwise the object would record whichever database has
+            // the name as its own, and might drop it. Tested by
             // `a_database_that_took_the_name_of_another_is_not_changed_for_it`.
             (DatabaseAction::Change(name, change), Some(node)) if let Some(actual) = self.actual() => {
                 writes.next()?;
@@ -493,7 +495,7 @@ impl<'a> Reconciler<'a> {
         let are_secrets_right = objects.service.is_some() && foreign.is_empty() && refused.is_none();
         foreign.extend(service_foreign);
         let mut refused = refused.or(service_refused);
-        // Where a name is somebody else's, applications still need what has the old one.
+        // If a new name is taken by another owner, applications still need the object with the old name.
         if foreign.is_empty()
             && refused.is_none()
             && let Err(error) = self.remove_unwanted().await
@@ -552,7 +554,7 @@ impl<'a> Reconciler<'a> {
     /// As they are to be, once the database is made.
     fn objects(&self) -> Option<DatabaseObjects> {
         let actual = self.actual()?;
-        // Nobody can sign, or two would write into one Secret: what there is stays as it is.
+        // Without a signing key, or with two tokens in one Secret, the existing objects are left unchanged.
         let is_lost = self.keys.as_ref().is_some_and(|keys| keys.ring.is_lost());
         if is_lost || shared_secret(self.database).is_some() {
             return None;
@@ -589,7 +591,8 @@ impl<'a> Reconciler<'a> {
     }
 }
 
-/// LIMIT: ten minutes at least. Each half of it costs a write for each Secret, and a kubelet takes a minute or two to show that to a pod.
+/// LIMIT: at least ten minutes. Each Secret is rewritten every half lifetime, and a kubelet takes a minute or
+/// two to deliver it to a pod.
 fn token_lifetime(group: &ReplicationGroup) -> Option<Duration> {
     let desired = group.spec.auth.token_lifetime.as_ref()?.std()?;
     Some(desired.max(Duration::from_secs(600)))

@@ -41,7 +41,7 @@ pub(super) struct OwnKeys {
     pub(super) ring: KeyRing,
     /// Version of their Secret; None: there is none yet.
     version: Option<u64>,
-    /// Its name, where a Secret of somebody else's is in the way.
+    /// The name of the key Secret, if a Secret with another owner has it.
     pub(super) foreign: Option<String>,
     seen: KeysSeen,
     times: KeyTimes,
@@ -69,7 +69,7 @@ fn knows_keys(group: &ReplicationGroup) -> bool {
 }
 
 impl Reconciler<'_> {
-    /// None where nobody needs a token, or there is no key yet.
+    /// None if the group requires no tokens, or has no key yet.
     pub(super) async fn see_keys(&self) -> Result<Option<OwnKeys>, Error> {
         let (Some(group), Some(key)) = (&self.group, &self.key) else {
             return Ok(None);

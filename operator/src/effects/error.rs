@@ -37,7 +37,8 @@ impl Error {
         }
     }
 
-    /// Whether the API server may well answer the same next time: it refuses, a webhook is away, or the answer cannot be read.
+    /// Whether the API server may well answer the same next time: it refuses, a webhook is away, or the
+    /// answer cannot be read.
     fn may_last(&self) -> bool {
         match self {
             Error::Kube(kube::Error::Api(status)) => ![409, 429, 503, 504].contains(&status.code),
@@ -68,7 +69,8 @@ impl Error {
         }
     }
 
-    /// The API server does not know the object, or its kind: then its answer is a page, which has a code and no reason.
+    /// The API server does not know the object, or its kind: then its answer is a page, which has a code and
+    /// no reason.
     pub(super) fn is_not_found(&self) -> bool {
         matches!(self, Error::Kube(kube::Error::Api(status)) if status.code == 404)
     }

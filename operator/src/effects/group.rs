@@ -266,8 +266,8 @@ impl<'a> Reconciler<'a> {
             .all(|action| self.observed.was_refused(action))
     }
 
-    /// Databases that still say that they are ready while the group has had no quorum for a while, or whose Secrets have the authority that was
-    /// there before. Others are woken by each change of the group.
+    /// Databases that still say that they are ready while the group has had no quorum for a while, or whose
+    /// Secrets have the authority that was there before. Others are woken by each change of the group.
     fn wake_databases(&self, plan: &Plan) {
         let key = ObjectKey::of(&self.group.metadata);
         let is_other = self.shared.kept.authorities.changes(&key, &self.transport);
@@ -320,15 +320,17 @@ impl<'a> Reconciler<'a> {
             || (kind == "NetworkPolicy" && is_open)
     }
 
-    /// Services, ConfigMap and the like. The ConfigMap comes before the pods that mount it.
+    /// Applies the Services, the ConfigMap and similar objects. The ConfigMap precedes the pods that mount
+    /// it.
     ///
-    /// INVARIANT: nothing is written while a Secret of the group's is somebody else's, damaged, or gone: nodes whose configuration has no keys
-    /// would let everybody in, and cert-manager would write over that Secret. Tested by `nothing_is_made_beside_a_foreign_secret`.
+    /// INVARIANT: nothing is written while one of the group's Secrets is missing, damaged or has another
+    /// owner. Nodes without keys would accept any client, and cert-manager would overwrite that Secret.
+    /// Tested by `nothing_is_made_beside_a_foreign_secret`.
     ///
-    /// INVARIANT: an object that fails keeps neither the others from being written, nor the status, nor members from being repaired where they
-    /// can do without it. Tested by `a_webhook_that_is_away_leaves_no_status_behind`.
+    /// INVARIANT: one failing object blocks neither the other objects, nor the status, nor the repair of
+    /// members that do not need it. Tested by `a_webhook_that_is_away_leaves_no_status_behind`.
     async fn apply_objects(&mut self, plan: &Plan) -> Result<(), Error> {
-        // The Secret of keys is not made anew for a group that goes.
+        // The key Secret is not recreated for a group that is being deleted.
         let has_keys = self.group.spec.auth.mode != AuthMode::Token || !self.public_keys.is_empty();
         if !self.observed.foreign.is_empty() || !self.has_secrets || !has_keys {
             return Ok(());
@@ -374,7 +376,7 @@ impl<'a> Reconciler<'a> {
     }
 }
 
-/// Why an object of a kind that others bring along cannot be made: nobody brought it.
+/// The message for an object whose third-party CRD is not installed.
 fn not_installed(object: &serde_json::Value, error: &Error) -> Option<String> {
     let is_theirs = ["Certificate", "ServiceMonitor"]
         .iter()
@@ -395,8 +397,9 @@ fn all_ready(members: &BTreeMap<MemberName, MemberSeen>) -> bool {
 
 /// Database objects that refer to the group, or that it still serves.
 ///
-/// INVARIANT: not those of namespaces that it never let in, whatever their status says. Its owner could not delete them, and so not the group.
-/// Tested by `a_database_that_was_never_let_in_does_not_keep_the_group`.
+/// INVARIANT: objects in namespaces that the group never admitted do not count, whatever their status says.
+/// The group's owner could not delete them, and so could never delete the group. Tested by
+/// `a_database_that_was_never_let_in_does_not_keep_the_group`.
 async fn referring(
     shared: &Shared,
     group: &ReplicationGroup,

@@ -15,7 +15,8 @@ use std::time::Duration;
 use tokio::time::{sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
-/// An idle node probes its object store when it is asked, and takes 5 s to notice a silent one: this says it within ten.
+/// An idle node probes its object store when it is asked, and takes 5 s to notice a silent one: this says it
+/// within ten.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Of the nodes that answer, in their members' order.

@@ -39,7 +39,7 @@ fn admits(group: &ReplicationGroup, name: &str, namespace: Option<&NamespaceSeen
         From::Same => is_same,
         From::All => true,
         From::Selector => {
-            // No labels select nobody: who takes the last one away does not mean all.
+            // An empty selector matches nothing, so removing the last label does not admit all namespaces.
             let selected = namespace.filter(|_| !allowed.match_labels.is_empty());
             let labels = selected.map(|namespace| &namespace.labels);
             is_same

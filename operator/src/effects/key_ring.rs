@@ -164,10 +164,10 @@ impl KeyRing {
         self.is_borrowed && self.old.is_some()
     }
 
-    /// Whose signature is to count under a Database's tokens; None: as it is, because it has no key of its own.
+    /// The keys to trust for a Database's tokens. None means no change, because it has no own key.
     ///
-    /// INVARIANT: who has keys of its own is never given back to its group's, whose tokens were revoked. Tested by
-    /// `a_database_whose_keys_are_lost_gets_another_one_and_is_not_given_back_to_its_group`.
+    /// INVARIANT: a Database with own keys never returns to its group's keys, whose tokens were revoked.
+    /// Tested by `a_database_whose_keys_are_lost_gets_another_one_and_is_not_given_back_to_its_group`.
     pub(super) fn token_keys(&self) -> Option<TokenKeys> {
         let key = (!self.is_borrowed).then(|| self.key.public());
         let next = self.next.as_ref().map(|(next, _)| next.public());

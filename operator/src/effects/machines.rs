@@ -17,7 +17,7 @@ const HOSTNAME: &str = "kubernetes.io/hostname";
 
 /// Marks members whose machines are gone, and notes the zones of the others.
 pub(super) async fn observe(shared: &Shared, members: &mut BTreeMap<MemberName, MemberSeen>) {
-    // Where nobody may read Nodes and volumes, people say it: `orion-db.dev/replace`.
+    // Without access to Nodes and volumes, users report a loss with `orion-db.dev/replace`.
     if shared.caches.scope != Scope::Cluster {
         return;
     }
@@ -35,8 +35,8 @@ pub(super) async fn observe(shared: &Shared, members: &mut BTreeMap<MemberName, 
     }
 }
 
-/// The machine without which a member might not run, and its volume: the pod's machine, or the one that the disk was made for where
-/// the pod finds no other. No claim says that of a volume that a person made.
+/// The machine without which a member might not run, and its volume: the pod's machine, or the one that the
+/// disk was made for where the pod finds no other. No claim says that of a volume that a person made.
 fn in_question(seen: &MemberSeen) -> Option<(Option<&str>, &str)> {
     let pod = seen.pod.as_ref().filter(|pod| !pod.is_ready)?;
     let is_unschedulable = pod
@@ -58,7 +58,8 @@ async fn is_tied(shared: &Shared, volume: &str, machine: &str) -> bool {
     host_of(shared, volume).await.as_deref() == Some(machine)
 }
 
-/// Whether it is tied to a host name that no Node in service has. By the label: a Node may be called otherwise.
+/// Whether it is tied to a host name that no Node in service has. By the label: a Node may be called
+/// otherwise.
 async fn has_lost_its_machine(shared: &Shared, volume: &str) -> bool {
     let Some(host) = host_of(shared, volume).await else {
         return false;
@@ -82,7 +83,7 @@ async fn host_of(shared: &Shared, volume: &str) -> Option<String> {
     only_host(&found.ok()??).map(str::to_owned)
 }
 
-/// LIMIT: by the label that all machines have. Of other volumes people say that they are lost.
+/// LIMIT: only the hostname label is recognized. Users must report the loss of other volumes.
 fn only_host(volume: &PersistentVolume) -> Option<&str> {
     fn host(term: &NodeSelectorTerm) -> Option<&str> {
         let mut expressions = term.match_expressions.iter().flatten();
@@ -98,8 +99,8 @@ fn only_host(volume: &PersistentVolume) -> Option<&str> {
     hosts.all(|other| other == Some(first)).then_some(first)
 }
 
-/// INVARIANT: a machine is gone only if the API server itself says that it has no such Node: the cache may not have a new
-/// one yet. Tested by `a_machine_that_the_cache_does_not_know_is_asked_for`.
+/// INVARIANT: a machine is gone only if the API server itself says that it has no such Node: the cache may
+/// not have a new one yet. Tested by `a_machine_that_the_cache_does_not_know_is_asked_for`.
 async fn is_gone(shared: &Shared, machine: &str) -> bool {
     if let Some(seen) = shared.caches.machines.get(&ObjectKey::new("", machine)) {
         return seen.is_out_of_service;

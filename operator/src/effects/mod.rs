@@ -173,7 +173,7 @@ pub struct Writes {
 }
 
 impl Writes {
-    /// After `most` nothing is written any more: as if the operator were dead. 0: no limit.
+    /// Stops all writes after `most`, which simulates a crash. 0 means no limit.
     pub fn limited(most: u64) -> Writes {
         Writes {
             made: AtomicU64::new(0),

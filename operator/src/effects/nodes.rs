@@ -21,7 +21,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// A node that does not answer holds nobody up for longer.
+/// The timeout for a query of one node.
 const ANSWER: Duration = Duration::from_secs(3);
 
 /// The timeout for a request that changes something. The machine of a silent node may be gone, and without a
@@ -76,7 +76,8 @@ impl NodeReports {
 }
 
 impl Nodes {
-    /// Of pods that have an address. `access` is the key that signs, where nodes want a token, and how they are spoken with.
+    /// Of pods that have an address. `access` is the key that signs, where nodes want a token, and how they
+    /// are spoken with.
     pub(super) fn new(
         name: GroupName,
         pods: &BTreeMap<MemberName, Arc<Pod>>,
@@ -122,8 +123,8 @@ impl Nodes {
         join_all(asked).await.into_iter().flatten().collect()
     }
 
-    /// The keys of its own that each node knows of a database. A node that does not know the database has the leader answer, as it
-    /// does for whoever asks the database itself; one that knows it answers for itself, also where it cannot catch up.
+    /// The database's own keys, as each node knows them. A node that does not know the database forwards the
+    /// query to the leader, as it does for clients. A node that knows it answers itself, even if it lags.
     pub(super) async fn keys_of(&self, database: &DatabaseName) -> BTreeMap<MemberName, Vec<String>> {
         let asked = self.clients.iter().map(|(member, client)| async move {
             let answer = tokio::time::timeout(ANSWER, client.get_database(database)).await;
@@ -234,7 +235,8 @@ pub(crate) fn wire_role(role: Role) -> WireRole {
     }
 }
 
-/// What a change of the membership answered. That it cannot be now is no error: it is planned anew.
+/// Interprets the response to a membership change. A temporary refusal is not an error, because the change is
+/// planned again.
 pub(super) fn settled<T>(answer: Result<T, orion_api::client::Error>) -> Result<Outcome, Error> {
     match answer {
         Err(error) if matches!(error.kind(), Kind::Conflict | Kind::NotLeader | Kind::Retry) => {

@@ -19,7 +19,7 @@ use serde_json::{Map, Value, json};
 pub(crate) enum Ensured {
     /// It is as it is to be.
     Right,
-    /// It belongs to somebody else and was left alone.
+    /// The object has another owner and was not changed.
     Foreign,
 }
 
@@ -87,7 +87,7 @@ impl<'a> Objects<'a> {
         Ok(self.api(object).get_opt(name(object)).await?)
     }
 
-    /// Whether it is known to be as it is to be, without asking anybody.
+    /// Whether the caches show that the object is up to date.
     pub(crate) fn is_right(&self, wanted: &Value) -> bool {
         match self.caches.lookup(text(&wanted["kind"]), &key(wanted)) {
             Owned::There(entry) => entry.owner.as_deref() == owner(wanted) && entry.holds(&content(wanted)),
@@ -127,7 +127,7 @@ impl<'a> Objects<'a> {
         Ok(Ensured::Right)
     }
 
-    /// An apply takes away nothing that a POST or somebody else wrote: merge patches do that first.
+    /// An apply does not remove fields that a POST or another writer set, so merge patches remove them first.
     async fn update(&self, found: &Value, wanted: &Value) -> Result<DynamicObject, Error> {
         let api = self.api(wanted);
         for patch in [left_behind(found, wanted), surplus(found, wanted)]
@@ -144,7 +144,7 @@ impl<'a> Objects<'a> {
             .await?)
     }
 
-    /// Makes it. Returns what is there where somebody was first.
+    /// Creates the object. If it already exists, returns the existing one.
     pub(super) async fn create(&self, wanted: &Value) -> Result<Option<DynamicObject>, Error> {
         let object: DynamicObject = serde_json::from_value(wanted.clone())?;
         let parameters = PostParams {
@@ -166,7 +166,8 @@ impl<'a> Objects<'a> {
         }
     }
 
-    /// Writes over the very version of a Secret that was read. False: another one is there by now, or none, and nothing was written.
+    /// Replaces a Secret at the version that was read. Returns false, without writing, if it has changed or
+    /// was deleted.
     pub(super) async fn replace(&self, wanted: &Value, version: u64) -> Result<bool, Error> {
         let Some(there) = self.caches.secrets.entry(&key(wanted)) else {
             return Ok(false);
@@ -254,7 +255,7 @@ impl<'a> Objects<'a> {
     }
 }
 
-/// Deletes this very object, not its successor.
+/// Options that delete only the object with this uid.
 pub(super) fn only(uid: &str) -> DeleteParams {
     DeleteParams {
         preconditions: Some(Preconditions {
@@ -273,7 +274,8 @@ pub(super) fn by_us() -> PatchParams {
     }
 }
 
-/// The merge patch (RFC 7396) that puts what is wanted in the place of what was found: what is not wanted any more goes.
+/// The merge patch (RFC 7396) that puts what is wanted in the place of what was found: what is not wanted any
+/// more goes.
 pub(super) fn instead(found: &Value, wanted: &Value) -> Value {
     let (Value::Object(found), Value::Object(wanted)) = (found, wanted) else {
         return wanted.clone();
@@ -288,7 +290,8 @@ pub(super) fn instead(found: &Value, wanted: &Value) -> Value {
     Value::Object(patch)
 }
 
-/// Whether all that is wanted is there. Lists must be of one length; what the server adds to maps does not count.
+/// Whether all that is wanted is there. Lists must be of one length; what the server adds to maps does not
+/// count.
 pub(super) fn holds(found: &Value, wanted: &Value) -> bool {
     match (found, wanted) {
         (Value::Object(found), Value::Object(wanted)) => {
@@ -308,8 +311,8 @@ pub(super) fn holds(found: &Value, wanted: &Value) -> bool {
     }
 }
 
-/// The merge patch that takes away labels and annotations that the operator wrote once and does not want any more, if there are any. Those
-/// of others stay: the server knows who wrote what.
+/// The merge patch that removes labels and annotations which the operator wrote earlier and no longer wants.
+/// Those of other field managers stay.
 fn left_behind(found: &Value, wanted: &Value) -> Option<Value> {
     let managers = found["metadata"]["managedFields"].as_array()?;
     let ours = managers.iter().filter(|entry| entry["manager"] == MANAGER);
@@ -328,8 +331,8 @@ fn left_behind(found: &Value, wanted: &Value) -> Option<Value> {
     (!patch.is_empty()).then(|| json!({ "metadata": patch }))
 }
 
-/// The merge patch for those parts of a spec in which more is as wrong as less, if they differ: a selector with another key may choose no
-/// pod, and a port with another number would be there twice after an apply.
+/// The merge patch for those parts of a spec in which more is as wrong as less, if they differ: a selector
+/// with another key may choose no pod, and a port with another number would be there twice after an apply.
 fn surplus(found: &Value, wanted: &Value) -> Option<Value> {
     let (kind, found, wanted) = (text(&wanted["kind"]), &found["spec"], &wanted["spec"]);
     let spec = match kind {

@@ -119,7 +119,7 @@ fn see_set(seen: &mut MemberSeen, set: &StatefulSet) {
     seen.is_leaving = annotation(names::LEAVING).is_some();
     seen.joins_as_voter = annotation(names::JOINS).as_deref() == Some("voter");
     seen.template = annotation(names::TEMPLATE);
-    // Operators before this one did not write it: nobody knows.
+    // A StatefulSet from an older operator has no such annotation.
     let written = annotation(names::GENERATION).and_then(|text| text.parse::<i64>().ok());
     seen.is_changed = written.is_some() && written != set.metadata.generation;
     let spec = set.spec.as_ref();
@@ -164,7 +164,7 @@ fn see_pod(seen: &mut MemberSeen, pod: &Pod) {
     });
 }
 
-/// Whether this very group has marked it.
+/// Whether this group, identified by its uid, has marked the claim for deletion.
 pub(super) fn is_to_go(claim: &PersistentVolumeClaim, group: &ReplicationGroup) -> bool {
     let removed_from = claim.annotations().get(names::REMOVED);
     removed_from.is_some() && removed_from == group.metadata.uid.as_ref()

@@ -30,7 +30,8 @@ fn is_recent(ended: &ContainerStateTerminated, now: Timestamp) -> bool {
     time.is_some_and(|time| now.duration_since(time) < RECENT)
 }
 
-/// The node's own container: others may be put beside it (a service mesh), and the kubelet sorts them by name.
+/// The node's own container: others may be put beside it (a service mesh), and the kubelet sorts them by
+/// name.
 pub(super) fn container_of(pod: &Pod) -> Option<&ContainerStatus> {
     let all = pod.status.as_ref()?.container_statuses.as_ref()?;
     all.iter().find(|container| container.name == names::CONTAINER)

@@ -7,7 +7,8 @@ use std::collections::HashMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-/// After each restart the disruption budget is behind for a moment. What it refuses for longer a person must hear.
+/// After each restart the disruption budget is behind for a moment. What it refuses for longer a person must
+/// hear.
 const BUDGET: Duration = Duration::from_secs(30);
 
 /// Of all groups.

@@ -53,7 +53,8 @@ pub(super) async fn certificates(
             .filter(|(_, seen)| seen.as_ref().is_some_and(|seen| seen.owner != group.metadata.uid))
             .map(|(key, _)| format!("Secret {}", key.name))
             .collect();
-        // A group that waits for its deletion goes on to serve; but in a namespace that goes too nothing can be made.
+        // A group that waits for its deletion goes on to serve; but in a namespace that goes too nothing can
+        // be made.
         let is_going = is_deleting && (authority.is_none() || peers.is_none());
         if !foreign.is_empty() || is_paused || is_going {
             return Ok(foreign);
@@ -89,9 +90,9 @@ pub(super) async fn certificates(
     Ok(Vec::new())
 }
 
-/// cert-manager writes over whatever Secret a Certificate names.
+/// cert-manager overwrites any Secret that a Certificate names.
 ///
-/// INVARIANT: no Certificate is made for a Secret that is somebody else's. Tested by
+/// INVARIANT: no Certificate is created for a Secret with another owner. Tested by
 /// `cert_manager_makes_the_certificate_and_the_operator_leaves_it_alone`.
 async fn foreign_to_cert_manager(shared: &Shared, group: &ReplicationGroup) -> Result<Vec<String>, Error> {
     let key = named(group, "peers");

@@ -30,7 +30,8 @@ pub(super) fn rotation_request(object: &impl ResourceExt) -> Option<String> {
     object.annotations().get(ROTATE_TOKEN).cloned()
 }
 
-/// What there is of keys, and of those that are to have them; None where nobody needs a token.
+/// The state of the keys, and of the nodes and Databases that need them. None if the group requires no
+/// tokens.
 pub(super) fn observe(
     shared: &Shared,
     group: &ReplicationGroup,
@@ -76,7 +77,7 @@ pub(super) fn unaware(
     behind
 }
 
-/// Databases that are there, and have tokens of the old key as far as their status says. Who has a key of its own has none.
+/// The existing Databases whose status shows tokens of the old key. This excludes those with an own key.
 fn unsigned(
     shared: &Shared,
     group: &ReplicationGroup,
@@ -101,9 +102,11 @@ fn is_waited_for(shared: &Shared, key: &ObjectKey, database: &Database, old: Opt
     serves(database, old) && !shared.kept.failing.has(&key.to_string(), Instant::now())
 }
 
-/// Whether it serves, or does not because of its group: then it gets its token as soon as the group is well, and is waited for.
+/// Whether a rotation waits for the Database: it serves, or only its group keeps it from serving. In that
+/// case it gets its token as soon as the group recovers.
 ///
-/// INVARIANT: not once the overlap runs. Who has an old token then is broken, and would begin the overlap anew with each election. Tested by
+/// INVARIANT: the second case does not apply once the overlap runs. A Database that still has an old token is
+/// then broken, and would restart the overlap with each election. Tested by
 /// `a_database_that_its_group_keeps_from_serving_is_waited_for`.
 pub(super) fn serves(database: &Database, old: Option<OldKey>) -> bool {
     let Some(status) = &database.status else {
@@ -132,10 +135,11 @@ pub(super) fn times(group: &ReplicationGroup) -> KeyTimes {
 }
 
 impl Reconciler<'_> {
-    /// Takes the next step, if it is time for one, and wakes Databases that are to get other tokens. Returns whether it goes on soon.
+    /// Takes the next rotation step if one is due, and queues the Databases that need new tokens. Returns
+    /// whether another step follows soon.
     ///
-    /// INVARIANT: the Secret is written over the very version that was read: of two operators one changes the keys. Tested by
-    /// `a_secret_is_replaced_only_as_it_was_read`.
+    /// INVARIANT: the Secret is replaced only at the version that was read, so only one of two operators
+    /// changes the keys. Tested by `a_secret_is_replaced_only_as_it_was_read`.
     pub(super) async fn rotate(&mut self) -> Result<bool, Error> {
         let Some(seen) = self.observed.keys.clone().filter(|_| self.may_write()) else {
             return Ok(false);

@@ -101,9 +101,10 @@ enum Once {
     Foreign(String),
 }
 
-/// Makes a Secret if there is none; what is there stays as it is.
+/// Creates a Secret unless it exists.
 ///
-/// INVARIANT: nothing is written over it here, whatever the caches have: another key would make all tokens worthless. Tested by `a_key_is_made_once_whatever_the_cache_says`.
+/// INVARIANT: an existing Secret is never overwritten here, even if the cache is stale. A different key would
+/// invalidate all tokens. Tested by `a_key_is_made_once_whatever_the_cache_says`.
 async fn once(
     shared: &Shared,
     group: &ReplicationGroup,
@@ -128,7 +129,7 @@ async fn once(
     })
 }
 
-/// The key that signs a group's tokens; None where nobody needs one, or there is none yet.
+/// The group's signing key. None if the group requires no tokens, or has no key yet.
 pub(super) async fn key_of(shared: &Shared, group: &ReplicationGroup) -> Result<Option<keys::Key>, Error> {
     if group.spec.auth.mode == AuthMode::None {
         return Ok(None);
@@ -149,7 +150,7 @@ pub(super) fn named(group: &ReplicationGroup, what: &str) -> ObjectKey {
 pub(super) struct Own {
     /// The keys, with the version of their Secret.
     pub(super) ring: Option<(KeyRing, u64)>,
-    /// Names that somebody else has.
+    /// The Secrets that have another owner.
     pub(super) foreign: Vec<String>,
     /// Why one cannot be made or used.
     pub(super) refused: Option<String>,
@@ -209,7 +210,8 @@ fn store_keys(url: &str) -> &'static [&'static str] {
     }
 }
 
-/// Whether the Secrets that the spec names are there and have what they must. Whether that is good the object store says.
+/// Whether the Secrets that the spec names are there and have what they must. Whether that is good the object
+/// store says.
 pub(super) async fn credentials(shared: &Shared, group: &ReplicationGroup) -> Credentials {
     let namespace = group.namespace().unwrap_or_default();
     let store = &group.spec.object_store;
@@ -229,10 +231,10 @@ pub(super) async fn credentials(shared: &Shared, group: &ReplicationGroup) -> Cr
     Credentials::Valid
 }
 
-/// Keys of others whose tokens count too, as nodes' configurations have them, and whether all that the spec names are to be had.
+/// The keys of `auth.trustedKeys` for the nodes' configuration, and whether all their Secrets are valid.
 ///
-/// INVARIANT: a key is forgotten when its Secret is gone or another, not when that cannot be read for a moment. Tested by
-/// `external_keys_are_trusted_while_their_secrets_exist`.
+/// INVARIANT: a key is dropped when its Secret is deleted or changed, but not when it is temporarily
+/// unreadable. Tested by `external_keys_are_trusted_while_their_secrets_exist`.
 pub(super) async fn trusted(
     shared: &Shared,
     group: &ReplicationGroup,

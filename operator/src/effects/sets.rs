@@ -16,7 +16,7 @@ use crate::names;
 use kube::api::{DynamicObject, Patch};
 use serde_json::{Map, Value, json};
 
-/// What the server lets nobody change. Claim templates stay as they were made, whatever the spec says by now.
+/// The immutable fields. Claim templates keep their original values, whatever the spec says now.
 const FIXED: [&str; 4] = [
     "podManagementPolicy",
     "selector",
@@ -76,7 +76,7 @@ fn with_generation(wanted: &Value, generation: i64) -> Value {
     object
 }
 
-/// What makes the wanted one of the very version that was found, and the generation that it is expected to have then.
+/// The patch that turns the found version into the desired object, and the generation that should result.
 fn change(found: &Value, wanted: &Value) -> (Value, i64) {
     let (before, after) = (changeable(&found["spec"]), changeable(&wanted["spec"]));
     let generation = found["metadata"]["generation"].as_i64().unwrap_or_default();

@@ -20,7 +20,7 @@ struct Given {
     next: Option<Instant>,
 }
 
-/// Who may sign when.
+/// Assigns each Database a time slot for signing.
 #[derive(Debug, Default)]
 pub(super) struct SigningLimiter {
     given: Mutex<Given>,

@@ -113,7 +113,8 @@ async fn run(
         idempotency_key: Some(load.idempotency_key.clone()),
         ..SqlOptions::default()
     };
-    // LIMIT: the reply is as small as any, though a script can make an error of 32 MiB: its result has no rows.
+    // LIMIT: the usual size limit for replies applies, although a script can produce an error of 32 MiB. A
+    // successful result has no rows.
     let client = node.with_database(actual.name.as_str()).within(RUN);
     match client.pipeline(&load.request, &options).await {
         Ok(reply) => Ok(load.ran(&reply.results, before)),
@@ -174,8 +175,8 @@ async fn read(
     })
 }
 
-/// INVARIANT: nothing else goes into a URL of the API server, where kube puts it as it is: `?` would ask for all Secrets of the namespace. Tested by
-/// `only_names_of_objects_are_asked_for`.
+/// INVARIANT: only a valid object name goes into an API URL. kube does not escape it, so `?` would request
+/// all Secrets of the namespace. Tested by `only_names_of_objects_are_asked_for`.
 fn is_name(name: &str) -> bool {
     let is_plain = |next: char| next.is_ascii_lowercase() || next.is_ascii_digit();
     name.starts_with(is_plain)

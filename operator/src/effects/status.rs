@@ -10,10 +10,12 @@ use serde::de::DeserializeOwned;
 use serde_json::json;
 use std::fmt::Debug;
 
-/// Writes the status of an object, if it is another one. Returns the object as the server has it then.
+/// Writes the status if it has changed, and returns the updated object.
 ///
-/// INVARIANT: never onto the next object of its name, which would take the group or the database for its own. The server ignores the uid in an
-/// apply to a status, and a version would lose what was just done to whoever changes a label. Tested by `no_write_hits_the_next_object_of_the_name`.
+/// INVARIANT: the status is never written to a new object with the same name, which would then claim the
+/// group or the database. A JSON patch tests the uid, because the API server ignores the uid in a status
+/// apply. A version precondition would lose the result of an action whenever another writer changes a label.
+/// Tested by `no_write_hits_the_next_object_of_the_name`.
 pub(crate) async fn write<K, S>(
     api: &Api<K>,
     writes: &Writes,
@@ -41,8 +43,8 @@ where
     Ok(Some(written))
 }
 
-/// Puts the finalizer on an object or takes it off; only of the very version that was seen. Returns the object as the
-/// server has it then, where anything was to be done.
+/// Adds or removes the finalizer, conditional on the observed version. Returns the updated object if it
+/// changed.
 pub(crate) async fn finalize<K>(
     api: &Api<K>,
     writes: &Writes,

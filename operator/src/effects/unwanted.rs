@@ -14,8 +14,8 @@ use kube::api::DeleteParams;
 use serde_json::Value;
 
 impl Reconciler<'_> {
-    /// INVARIANT: only what has both this Database's label and its uid as controller. Tested by
-    /// `what_a_database_names_no_more_goes_and_nothing_else`.
+    /// INVARIANT: an object is listed only if it has this Database's label, and this Database as its
+    /// controller. Tested by `what_a_database_names_no_more_goes_and_nothing_else`.
     pub(super) fn unwanted(&self) -> Vec<Value> {
         let database = self.database;
         let (own, namespace) = (database.name_any(), database.namespace().unwrap_or_default());

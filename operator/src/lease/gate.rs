@@ -19,7 +19,7 @@ pub struct Gate {
 }
 
 impl Gate {
-    /// One that is closed until somebody opens it.
+    /// A gate that is closed until the Lease is acquired.
     pub fn closed() -> Gate {
         Gate {
             begin: Instant::now(),

@@ -49,7 +49,7 @@ pub struct Election {
     pub api: Api<Lease>,
     /// Name of the Lease.
     pub name: String,
-    /// Who this is: the pod's name.
+    /// The identity of this replica, which is its pod's name.
     pub identity: String,
     /// How long things take.
     pub times: Times,
@@ -190,7 +190,8 @@ impl Held {
         }
     }
 
-    /// The stop may have cut off a renewal that arrived all the same. Tested by `a_lease_is_released_after_a_renewal_without_an_answer`.
+    /// The stop may have cut off a renewal that arrived all the same. Tested by
+    /// `a_lease_is_released_after_a_renewal_without_an_answer`.
     async fn give_up(&self) -> kube::Result<()> {
         let Election { api, name, .. } = &self.election;
         let write = async |seen| {
@@ -209,7 +210,7 @@ impl Held {
 /// What came of a renewal.
 enum Renewal {
     Done,
-    /// It changed in between: the next attempt sees by whom.
+    /// The Lease changed concurrently. The next attempt finds out who holds it.
     Raced,
     /// It is another one's, or was deleted.
     Taken,

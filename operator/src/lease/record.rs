@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 pub(super) enum Step {
     /// It is ours.
     Renew,
-    /// Nobody holds it, or who held it did not renew it in time.
+    /// The Lease is free, or its holder did not renew it in time.
     Take,
     /// Another one holds it.
     Wait,
@@ -24,7 +24,8 @@ pub(super) struct Watched {
 }
 
 impl Watched {
-    /// Whether a Lease that is not there may be made. One that was deleted may have a holder still, who renewed it after it was last seen.
+    /// Whether a missing Lease may be created. A deleted Lease may still have a holder that renewed it after
+    /// it was last seen.
     pub(super) fn may_make(&mut self, duration: Duration, now: Instant) -> bool {
         let Some((version, since)) = &mut self.seen else {
             return true;
@@ -88,7 +89,7 @@ pub(super) fn held(lease: &Lease, own: &str, duration: Duration) -> Lease {
     }
 }
 
-/// The Lease as nobody's: the next one takes it at once.
+/// The Lease without a holder, which another replica can take at once.
 pub(super) fn released(lease: &Lease) -> Lease {
     let mut released = lease.clone();
     let spec = released.spec.get_or_insert_default();

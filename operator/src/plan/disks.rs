@@ -14,8 +14,9 @@ pub(super) fn must_be_marked(entry: &Entry<'_>) -> bool {
 }
 
 impl Planner<'_> {
-    /// INVARIANT: a disk goes only if it was marked when this very group removed its member. What the spec says later, or a new group of
-    /// the same name, deletes nothing that was kept. Tested by `a_disk_that_was_kept_stays_whatever_is_said_later`.
+    /// INVARIANT: a disk is deleted only if this group marked it when it removed the member. A later spec, or
+    /// a new group with the same name, never deletes a retained disk. Tested by
+    /// `a_disk_that_was_kept_stays_whatever_is_said_later`.
     pub(super) fn delete_disks(&mut self) {
         let membership = self.observed.membership.known();
         for (member, seen) in &self.observed.members {
@@ -27,7 +28,7 @@ impl Planner<'_> {
                 .member_sets
                 .iter()
                 .find(|set| set.name == member.set);
-            // Who changed his mind meanwhile keeps it.
+            // A user who has changed the set to Retain in the meantime keeps the disk.
             let is_kept = set.is_some_and(|set| set.storage.on_scale_down == OnScaleDown::Retain);
             let is_unused = !seen.has_statefulset && seen.pod.is_none() && !is_in_raft;
             let claim = seen.claim.as_ref();
@@ -60,8 +61,8 @@ impl Planner<'_> {
                 && entry.seen.claim_template_size.is_some()
                 && is_smaller(&entry.seen.claim_template_size)
             {
-                // A claim template cannot be changed: the StatefulSet comes anew, under its pod. Only of who is in Raft, by which the
-                // member is known meanwhile.
+                // A claim template is immutable, so the StatefulSet is recreated while its pod runs. This
+                // requires the member to be in Raft, which is its only record in the meantime.
                 self.actions.push(Action::OrphanMember {
                     member: entry.name.clone(),
                 });

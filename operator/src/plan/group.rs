@@ -110,8 +110,8 @@ pub fn is_to_run(observed: &Observed, member: &MemberName) -> bool {
     !observed.group.spec.hibernated && !listed(observed, names::FENCE).contains(&member.pod(group))
 }
 
-/// INVARIANT: more than any number that a member has or had. The status says it; where that was lost, all that could
-/// still carry a number says it. Tested by `numbers_are_never_used_again`.
+/// INVARIANT: the result exceeds every number that a member has or had. It comes from the status or, if that
+/// was lost, from all objects and Raft nodes that carry a number. Tested by `numbers_are_never_used_again`.
 fn next_member(observed: &Observed) -> u32 {
     let written = observed
         .group
@@ -159,13 +159,14 @@ impl Planner<'_> {
         let membership = self.observed.membership.known();
         if let Some(membership) = membership {
             let has_begun = !membership.members.is_empty();
-            // Raft waits for the mark, which may be refused: a node that was removed without it would be taken for one that stays.
+            // Raft waits for the mark, which may be refused: a node that was removed without it would be
+            // taken for one that stays.
             let may_step = !self.choice_is_new;
             let step = membership::step(entries, membership, self.voters_wanted()).filter(|_| may_step);
             let joining: BTreeSet<NodeId> = joining(step.as_slice()).collect();
             let joins = |entry: &&Entry<'_>| entry.node.is_some_and(|(id, _)| joining.contains(&id));
-            // INVARIANT: they are labelled as voters before they vote: a disruption budget lets any number of others go. Tested by
-            // `nobody_votes_whom_the_budget_does_not_count`.
+            // INVARIANT: pods are labelled as voters before they vote, because the disruption budget does not
+            // protect other pods. Tested by `nobody_votes_whom_the_budget_does_not_count`.
             self.label(entries.iter().filter(joins), true);
             match step {
                 Some(step) => self.actions.push(step),
@@ -201,7 +202,7 @@ impl Planner<'_> {
             .sum()
     }
 
-    /// Whether Raft's membership was ever known: those who come later do not vote by themselves.
+    /// Whether the group ever had a leader. Members that are added afterwards do not join as voters.
     pub(super) fn has_begun(&self) -> bool {
         let is_known = |known: &super::Membership| known.leader.is_some();
         self.observed.group.has_begun() || self.observed.membership.known().is_some_and(is_known)
@@ -218,8 +219,9 @@ impl Planner<'_> {
                 .iter()
                 .filter(|entry| entry.name.set == set.name && entry.fate == Fate::Stays)
                 .collect();
-            // Its StatefulSet was deleted by somebody, but not its disk: the same member again. One that leaves too, as
-            // long as it votes: the others may be no majority without it; or has a pod, which nothing else takes down.
+            // Recreate a deleted StatefulSet whose disk remains. This includes a leaving member that still
+            // votes, since the majority may need it, or that has a pod, which only its StatefulSet can
+            // remove.
             let comes_back = |entry: &&Entry<'_>| {
                 let is_left = entry.node.is_some() && (entry.votes() || entry.has_pod());
                 let is_needed = entry.fate == Fate::Stays || (entry.fate == Fate::Leaves && is_left);
@@ -283,7 +285,8 @@ impl Planner<'_> {
                 continue;
             }
             let runs = is_to_run(self.observed, entry.name);
-            // The mark is taken off only where somebody leads: others may not know yet that it is out of Raft.
+            // The mark is removed only if there is a leader. Other nodes may not know yet that the member is
+            // out of Raft.
             let leads = self.observed.membership.known().and_then(|known| known.leader);
             let is_leaving = entry.fate != Fate::Stays || (entry.seen.is_leaving && leads.is_none());
             let wanted = self.wanted_template(entry);
@@ -322,10 +325,10 @@ impl Planner<'_> {
         entry.fate == Fate::Stays && is_remade && entry.seen.pod.as_ref().is_some_and(differs)
     }
 
-    /// Objects of members that are out of Raft.
+    /// Deletes the objects of members that are out of Raft.
     ///
-    /// INVARIANT: called only with the membership that a leader has, and for members that it does not name. Tested by
-    /// `nothing_is_deleted_while_nobody_knows`.
+    /// INVARIANT: this is called only with a leader's membership, and affects only members that it does not
+    /// contain. Tested by `nothing_is_deleted_while_nobody_knows`.
     fn take_down(&mut self, entries: &[Entry<'_>]) {
         for entry in entries.iter().filter(|entry| entry.node.is_none()) {
             // A lost member goes once another has its place.
@@ -421,7 +424,8 @@ impl Planner<'_> {
         }
     }
 
-    /// Blocked while databases refer to it, or are in it and Delete would lose them. Objects go with their owner.
+    /// Blocked while databases refer to it, or are in it and Delete would lose them. Objects go with their
+    /// owner.
     fn end(&mut self, is_paused: bool, forwarding: Forwarding) -> End {
         let is_abandoned = annotation(self.observed, names::ABANDON).is_some();
         if is_abandoned {
@@ -435,11 +439,12 @@ impl Planner<'_> {
             Seen::Unknown => false,
         };
         let keeps = self.observed.group.spec.deletion_policy == orion_crds::group::DeletionPolicy::Retain;
-        // Where the namespace goes its pods do, and nobody is left to delete the data.
-        // So it is with a group that did not get as far as having any.
+        // If the namespace is being deleted, so are the pods that would delete the data. A group that never
+        // started has no data.
         let has_no_data = self.must_recover() || store::is_refused(&self.observed.group);
         let keeps = keeps || self.observed.namespace_goes || has_no_data;
-        // Nor could anybody drop the databases of other namespaces' objects, which would wait for that as the group does for them.
+        // Without pods the databases of other namespaces cannot be dropped either. Their objects and the
+        // group would wait for each other.
         let is_free = self.observed.referring.is_empty() || self.observed.namespace_goes;
         match is_free && (keeps || is_empty) {
             true if keeps && awaits_store(self.observed) => End::Blocked,
@@ -474,8 +479,9 @@ impl Planner<'_> {
     }
 }
 
-/// INVARIANT: a group with databases does not go while a node says that the object store is away: its newest commits would be left
-/// on disks that nothing reads again. Tested by `a_group_that_keeps_its_data_waits_for_the_object_store`.
+/// INVARIANT: a group with databases is not deleted while a node reports an object store outage. Its newest
+/// commits would be left on disks that are never read again. Tested by
+/// `a_group_that_keeps_its_data_waits_for_the_object_store`.
 pub(super) fn awaits_store(observed: &Observed) -> bool {
     let is_away = observed.answers.values().flatten().any(is_of_store);
     let is_at_stake = match &observed.databases {
@@ -524,10 +530,12 @@ pub fn voters_now(observed: &Observed, actions: &[Action]) -> u32 {
     u32::try_from(in_raft.max(labelled)).unwrap_or(u32::MAX)
 }
 
-/// Members that have a StatefulSet after a plan, with whether their nodes ask to vote by themselves: what the ConfigMap holds.
+/// The members that the ConfigMap covers: those with a StatefulSet after the plan, each with whether it joins
+/// as a voter.
 ///
-/// INVARIANT: a member that leaves asks for no vote. If its disk is lost its pod starts once more, as a new node, which would become
-/// one voter too many just as its StatefulSet goes. Tested by `a_member_that_leaves_asks_for_no_vote`.
+/// INVARIANT: a leaving member does not join as a voter. If its disk is lost, its pod starts once more as a
+/// new node, which would become a surplus voter just as its StatefulSet is deleted. Tested by
+/// `a_member_that_leaves_asks_for_no_vote`.
 pub fn configured(observed: &Observed, actions: &[Action]) -> Vec<(MemberName, bool)> {
     let mut all: Vec<(MemberName, bool)> = observed
         .members

@@ -13,8 +13,8 @@ use orion_crds::group::{Issuer, condition, reason};
 use orion_plan::Finding;
 use std::collections::BTreeMap;
 
-/// The first that says one of these, in its own words: a node of itself, or the kubelet and the scheduler of a pod that is
-/// not ready.
+/// The first that says one of these, in its own words: a node of itself, or the kubelet and the scheduler of
+/// a pod that is not ready.
 fn first_report(report: &Report<'_>, nodes: &[TroubleKind], pods: &[PodProblemKind]) -> Option<String> {
     let of_node = |entry: &Entry<'_>| {
         let mut problems = report.observed.answers.get(entry.name)?.iter();

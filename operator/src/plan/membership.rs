@@ -10,9 +10,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// The next step, if there is one. None: all are what they are to be, or something must happen first.
 pub(super) fn step(entries: &[Entry<'_>], membership: &Membership, voters_wanted: u32) -> Option<Action> {
-    // Without a leader nobody can change anything, and nothing may be concluded.
+    // Without a leader no change is possible, and the membership is not reliable.
     membership.leader?;
-    // INVARIANT: a change needs a majority of the voters, and must leave one of the new ones. Tested by
+    // INVARIANT: a change needs a ready majority of both the current and the new voters. Tested by
     // `whatever_happens_it_converges`.
     if !has_majority(entries, &voters(membership)) {
         return None;
@@ -22,7 +22,7 @@ pub(super) fn step(entries: &[Entry<'_>], membership: &Membership, voters_wanted
         .or_else(|| remove(entries, membership))
 }
 
-/// Whether every member is in Raft what it is to be, and nobody else is.
+/// Whether Raft contains exactly the desired members, in their desired roles.
 pub(super) fn is_settled(entries: &[Entry<'_>], membership: &Membership) -> bool {
     let is_right = |entry: &Entry<'_>| match (entry.fate, entry.node) {
         (Fate::Stays, Some((_, node))) => {
@@ -40,8 +40,8 @@ fn voters(membership: &Membership) -> BTreeSet<NodeId> {
     voting.map(|(id, _)| *id).collect()
 }
 
-/// The voters that there should be now, by one change. All that are wanted at once, when all of them can; else one takes
-/// the place of one that is lost.
+/// The voters that there should be now, by one change. All that are wanted at once, when all of them can;
+/// else one takes the place of one that is lost.
 fn change_voters(entries: &[Entry<'_>], membership: &Membership, voters_wanted: u32) -> Option<Action> {
     let now = voters(membership);
     let wanted: Vec<&Entry<'_>> = entries
@@ -86,8 +86,8 @@ fn role_after(entries: &[Entry<'_>], node: NodeId) -> Role {
     }
 }
 
-/// The present voters with one lost one replaced by one that can vote: by its own member's new node, if there is one, which the data plane
-/// does not let vote beside it.
+/// The present voters with one lost one replaced by one that can vote: by its own member's new node, if there
+/// is one, which the data plane does not let vote beside it.
 fn exchanged(
     entries: &[Entry<'_>],
     membership: &Membership,
@@ -125,7 +125,8 @@ fn hand_over(entries: &[Entry<'_>], membership: &Membership, next: &BTreeSet<Nod
         return None;
     }
     let now = voters(membership);
-    // Who votes now and goes on. Where all change, any that votes now cannot stay: Raft's leader then leaves by the change.
+    // The successor must vote both before and after the change. If all voters are replaced there is none, and
+    // the change itself makes the leader step down.
     let successor = entries.iter().find(|entry| {
         let node = entry.node.map(|(id, _)| id);
         entry.is_ready() && node.is_some_and(|id| now.contains(&id) && next.contains(&id))
@@ -146,7 +147,7 @@ fn change_others(entries: &[Entry<'_>]) -> Option<Action> {
     (!roles.is_empty()).then_some(Action::ChangeRoles { roles })
 }
 
-/// Who is to go and does not vote any more.
+/// Removes a leaving node that no longer votes.
 fn remove(entries: &[Entry<'_>], membership: &Membership) -> Option<Action> {
     let goes = |id: &NodeId| {
         let entry = entries

@@ -45,8 +45,9 @@ pub(super) fn warning(reason: impl Into<String>, action: &'static str, note: imp
     }
 }
 
-/// Conditions of a group that are told of when they turn, with what they are when all is well, and what is said when they
-/// are well again. Ready has rules of its own; Progressing and UpdateFinalized are told of as rolls.
+/// Conditions of a group that are told of when they turn, with what they are when all is well, and what is
+/// said when they are well again. Ready has rules of its own; Progressing and UpdateFinalized are told of as
+/// rolls.
 const REPORTED_CONDITIONS: [(&str, Status, &str); 8] = [
     (condition::QUORUM_HEALTHY, Status::True, "QuorumHealthy"),
     (
@@ -102,7 +103,7 @@ fn turned(
     }
 }
 
-/// What nobody knows is not bad, nor is a beginning.
+/// An Unknown status is not a problem, and neither is waiting for the first members.
 fn is_bad(condition: &Condition, good: Status) -> bool {
     condition.status != good
         && condition.status != Status::Unknown
@@ -281,8 +282,8 @@ pub fn key_notice(step: KeyStep) -> Option<Notice> {
     Some(normal(reason, "RotateTokens", note))
 }
 
-/// Reasons of a database's Ready that a person has to do something about. That its group does not serve is told of the
-/// group, once, and not of each of its databases.
+/// Reasons of a database's Ready that a person has to do something about. That its group does not serve is
+/// told of the group, once, and not of each of its databases.
 const DATABASE_PROBLEMS: [&str; 8] = [
     of_database::NAME_TAKEN,
     of_database::REFUSED,

@@ -28,7 +28,7 @@ pub struct Observed {
     pub credentials: Credentials,
     /// The peers' certificates.
     pub certificates: Certificates,
-    /// The keys of tokens; None where nobody needs one, or there are none yet.
+    /// The token keys. None if the group requires no tokens, or has no keys yet.
     pub keys: Option<KeysSeen>,
     /// The pod that recovers the group, where the spec asks for that.
     pub recovery: Option<RecoverySeen>,
@@ -43,11 +43,11 @@ pub struct Observed {
     pub referring: Vec<String>,
     /// Whether it is being deleted, and its namespace too: then nothing new can be made there.
     pub namespace_goes: bool,
-    /// Names of objects that are in the way and somebody else's.
+    /// The names of conflicting objects that have another owner.
     pub foreign: Vec<String>,
     /// Why the objects beside its members cannot be as the spec says, as a sentence.
     pub refused: Option<String>,
-    /// Whether that, or what is somebody else's, is something that members need: then none is made or changed.
+    /// Whether members need a refused or conflicting object. If so, no member is created or changed.
     pub is_held: bool,
     /// The actions that the API server refused in the last reconcile.
     pub refusals: Vec<Refusal>,
@@ -92,7 +92,7 @@ pub struct MemberSeen {
     pub is_leaving: bool,
     /// Hash of the StatefulSet's template.
     pub template: Option<String>,
-    /// Whether somebody else changed the StatefulSet since the operator wrote it.
+    /// Whether another writer changed the StatefulSet after the operator wrote it.
     pub is_changed: bool,
     /// Size that the StatefulSet asks for new disks.
     pub claim_template_size: Option<String>,
@@ -100,8 +100,8 @@ pub struct MemberSeen {
     pub pod: Option<PodSeen>,
     /// The disk.
     pub claim: Option<ClaimSeen>,
-    /// Whether its machine is gone for good: its Node is deleted, or tainted as out of service. Only of a member that does not
-    /// run elsewhere by now.
+    /// Whether its machine is gone for good: its Node is deleted, or tainted as out of service. Only of a
+    /// member that does not run elsewhere by now.
     pub machine_is_gone: bool,
 }
 
@@ -175,9 +175,9 @@ pub struct ClaimSeen {
     pub machine: Option<String>,
     /// Its volume, once it has one.
     pub volume: Option<String>,
-    /// Whether its member was removed from this very group while the set said Delete.
+    /// Whether this group removed the disk's member while the set said Delete.
     pub is_to_go: bool,
-    /// Whether it goes with this very group.
+    /// Whether this group owns the disk, so that it is deleted with the group.
     pub is_bound: bool,
 }
 
@@ -190,7 +190,7 @@ pub struct Membership {
     pub leader: Option<NodeId>,
     /// All members.
     pub members: BTreeMap<NodeId, RaftMember>,
-    /// A change of who votes is half-way: the old voters must agree too.
+    /// A joint-consensus change is in progress, so the old voters must agree too.
     pub is_changing: bool,
     /// The format that is written.
     pub format_level: u32,
@@ -209,9 +209,9 @@ pub struct RaftMember {
     pub role: Role,
     /// Whether it votes.
     pub votes: bool,
-    /// Whether it has nearly all that is committed. None: nobody knows.
+    /// Whether it has nearly all committed entries. None if unknown.
     pub is_caught_up: Option<bool>,
-    /// Whether it answers the leader. None: nobody knows.
+    /// Whether it answers the leader. None if unknown.
     pub is_reachable: Option<bool>,
     /// Its member says that it is another node by now: the disk of this one is lost, and its vote with it.
     pub is_gone: bool,
@@ -247,7 +247,7 @@ pub enum Credentials {
 /// The peers' certificates, as the nodes find them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Certificates {
-    /// Nobody wants any.
+    /// The group does not use TLS between peers.
     Unwanted,
     /// There are none yet.
     Missing(String),

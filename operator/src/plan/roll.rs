@@ -24,12 +24,14 @@ pub(super) enum Roll {
 
 /// The next restart.
 ///
-/// INVARIANT: a pod that runs is restarted only when all others are ready, Raft's membership is known and settled, and
-/// somebody leads; one that is not ready itself and does not vote, also where others are like it. One that does not run may be
-/// deleted at any time, unless it [is better off](is_better_off): so a bad image is always taken back. Tested by `a_bad_image_halts_the_roll_and_can_be_taken_back` and
-/// `those_that_cannot_join_get_the_mended_template`.
+/// INVARIANT: a running pod is restarted only when all others are ready, the Raft membership is known and
+/// settled, and there is a leader. An unready non-voter may also be restarted while others are in the same
+/// state. A pod that is not running may be deleted at any time, unless it [keeps its
+/// template](keeps_old_template), so a bad image can always be reverted. Tested by
+/// `a_bad_image_halts_the_roll_and_can_be_taken_back` and `those_that_cannot_join_get_the_mended_template`.
 pub(super) fn step(entries: &[Entry<'_>], membership: Option<&Membership>, is_settled: bool) -> Roll {
-    // Broken and outdated: nothing is taken away. Those that leave too: the others may need its vote to let it go.
+    // Broken and outdated: nothing is taken away. Those that leave too: the others may need its vote to let
+    // it go.
     let broken = entries
         .iter()
         .filter(|entry| entry.fate != Fate::Lost && is_outdated(entry))
@@ -83,9 +85,11 @@ pub(super) fn step(entries: &[Entry<'_>], membership: Option<&Membership>, is_se
     next(&staying, &candidates, membership)
 }
 
-/// Whether an outdated pod that does not run is to keep its template: that one works, as far as is known, and the newest has only failed.
+/// Whether an outdated pod that is not running keeps its template, because that one is known to work and the
+/// newest has only failed.
 ///
-/// INVARIANT: a roll that is halted takes no second voter, also when its container ends once. Tested by `a_halted_roll_leaves_a_pod_that_restarts_alone`.
+/// INVARIANT: a halted roll does not take down a second voter, even if that voter's container exits once.
+/// Tested by `a_halted_roll_leaves_a_pod_that_restarts_alone`.
 fn keeps_old_template(pod: &super::PodSeen, entries: &[Entry<'_>]) -> bool {
     let ready = || entries.iter().filter(|entry| entry.is_ready());
     let only_fails =
@@ -117,7 +121,7 @@ fn next(staying: &[&Entry<'_>], candidates: &[&&Entry<'_>], membership: &Members
         .min_by_key(|entry| entry.problems.len());
     match successor.and_then(|entry| entry.node) {
         Some((node, _)) => Roll::Next(Action::ChangeLeader { node }),
-        // Alone: there is nobody to hand over to.
+        // The only voter has no successor.
         None if membership.members.values().filter(|node| node.votes).count() == 1 => {
             restart(leader, Restart::Evict)
         }
@@ -125,14 +129,15 @@ fn next(staying: &[&Entry<'_>], candidates: &[&&Entry<'_>], membership: &Members
     }
 }
 
-/// Whether the voters that are ready are a majority without this one too, and will be: half-way through a change it is not said who the
-/// old voters are. A group of one has no choice.
+/// Whether the ready voters are still a majority without this member. During a joint change the answer is no,
+/// because the old voters are not reported. A group of one is always allowed.
 fn leaves_majority(entry: &Entry<'_>, staying: &[&Entry<'_>], membership: &Membership) -> bool {
     let voters = membership.members.values().filter(|node| node.votes).count();
     let others = staying
         .iter()
         .filter(|other| other.name != entry.name && other.votes() && other.is_ready());
-    // One that is not ready counts too: if the ready ones are no majority without it and somebody leads, it is needed.
+    // This applies to an unready voter too. If there is a leader although the ready voters are no majority,
+    // that voter is needed.
     !entry.votes() || voters == 1 || (!membership.is_changing && 2 * others.count() > voters)
 }
 

@@ -94,7 +94,7 @@ pub(super) fn members(report: &Report<'_>, context: &Context<'_>) -> Vec<Member>
     let before = report.observed.group.status.as_ref();
     let member = |entry: &Entry<'_>| {
         let pod = entry.name.pod(context.name());
-        // What was known of it last, while nobody can say anything.
+        // While no node answers, the member keeps its last known values.
         let old = before
             .and_then(|status| status.members.iter().find(|old| old.pod == pod))
             .filter(|_| !is_known);

@@ -30,7 +30,7 @@ pub(super) struct Report<'a> {
     pub(super) observed: &'a Observed,
     pub(super) entries: &'a [Entry<'a>],
     pub(super) roll: &'a Roll,
-    /// Whether nobody comes or goes any more: in Raft, nor by a StatefulSet that is left.
+    /// Whether no member is joining or leaving, in Raft or through a remaining StatefulSet.
     pub(super) is_settled: bool,
     pub(super) is_paused: bool,
     /// Whether members wait for a recovery.
@@ -262,7 +262,7 @@ fn is_ready(report: &Report<'_>, has_begun: bool) -> Finding {
     })
 }
 
-/// Who is held stopped, if anybody is.
+/// The message that names the fenced pods, if there are any.
 fn fenced(report: &Report<'_>) -> Option<String> {
     let (group, named) = (
         report.observed.group.name_any(),

@@ -14,7 +14,8 @@ pub(super) fn is_private(group: &ReplicationGroup) -> bool {
     group.spec.object_store.url.starts_with("file:")
 }
 
-/// Whether the group is not started at all. One that has begun goes on serving, so that its data can be exported.
+/// Whether the group is not started at all. One that has begun goes on serving, so that its data can be
+/// exported.
 pub(super) fn is_refused(group: &ReplicationGroup) -> bool {
     is_private(group) && !group.has_begun()
 }

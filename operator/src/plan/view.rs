@@ -35,7 +35,8 @@ pub(super) enum Fate {
 }
 
 impl Entry<'_> {
-    /// The kubelet says so, and the leader nothing else: it misses a member that is cut off well before three probes have failed.
+    /// The kubelet says so, and the leader nothing else: it misses a member that is cut off well before three
+    /// probes have failed.
     pub(super) fn is_ready(&self) -> bool {
         let is_ready = |pod: &PodSeen| pod.is_ready && !pod.is_terminating;
         self.seen.pod.as_ref().is_some_and(is_ready) && self.is_reachable() != Some(false)
@@ -124,8 +125,8 @@ pub(super) fn entries(observed: &Observed) -> Vec<Entry<'_>> {
     entries
 }
 
-/// What has no StatefulSet is a member only if Raft says so, or said so last: a disk that was kept on purpose is none, nor
-/// a pod that is about to end. A node that was taken out of Raft never comes back in.
+/// What has no StatefulSet is a member only if Raft says so, or said so last: a disk that was kept on purpose
+/// is none, nor a pod that is about to end. A node that was taken out of Raft never comes back in.
 fn is_member(observed: &Observed, entry: &Entry<'_>) -> bool {
     if entry.seen.has_statefulset {
         return true;
@@ -139,8 +140,9 @@ fn is_member(observed: &Observed, entry: &Entry<'_>) -> bool {
             let was_in: Vec<&Member> = written.filter(|member| member.node_id.is_some()).collect();
             let stays =
                 |member: &&&Member| !matches!(member.state, Some(MemberState::Leaving | MemberState::Lost));
-            // One that was leaving may be out by now. Those that stay come first; the first that answers says who votes. Where none of
-            // these was ever in, it is the last that has the data.
+            // A leaving member may be out of Raft by now. Members that stay are restored first, and the first
+            // to answer reports the voters. If none of them was ever in Raft, the leaving member holds the
+            // only copy of the data.
             let has_others = was_in.iter().any(|member| stays(&member));
             let is_back = |member: &&Member| {
                 member.pod == pod
@@ -151,9 +153,9 @@ fn is_member(observed: &Observed, entry: &Entry<'_>) -> bool {
     }
 }
 
-/// The StatefulSet's controller makes the disk before the pod: a running pod without a disk is one whose disk is deleted
-/// under it, and goes on until it ends. A member of Raft whose disk is not there any more is gone, and one whose disk is being deleted
-/// will be with its pod: another one takes its place before.
+/// The StatefulSet's controller makes the disk before the pod: a running pod without a disk is one whose disk
+/// is deleted under it, and goes on until it ends. A member of Raft whose disk is not there any more is gone,
+/// and one whose disk is being deleted will be with its pod: another one takes its place before.
 fn has_lost_its_disk(seen: &MemberSeen, is_in_raft: bool) -> bool {
     match &seen.claim {
         Some(claim) => claim.is_lost || (claim.is_terminating && is_in_raft),
@@ -161,8 +163,9 @@ fn has_lost_its_disk(seen: &MemberSeen, is_in_raft: bool) -> bool {
     }
 }
 
-/// Marks those that are too many. Who was chosen before stays chosen, unless it is wanted again and still in Raft; else
-/// those go first that are of least use, then those that share a zone or a machine with one that stays, and the leader last.
+/// Marks the surplus members. An earlier choice stands, unless the member is wanted again and still in Raft.
+/// Otherwise the least useful members leave first, then those that share a zone or a machine with one that
+/// stays, and the leader last.
 fn choose_who_leaves(entries: &mut [Entry<'_>], membership: Option<&Membership>, sets: &[MemberSet]) {
     for entry in entries.iter_mut() {
         if entry.set.is_none() && entry.fate == Fate::Stays {
@@ -212,14 +215,14 @@ fn neighbours(member: &MemberSeen, others: &[&MemberSeen], place: fn(&PodSeen) -
     pods.filter(|pod| place(pod) == its).count()
 }
 
-/// Its StatefulSet is being deleted, and not to be remade: that of a node in Raft goes only to come back with another claim
-/// template, or by a person's hand, and then it is made anew.
+/// Whether the member's StatefulSet is being deleted permanently. That of a node in Raft is always recreated,
+/// whether it was deleted for a new claim template or by a user.
 fn is_removed(entry: &Entry<'_>, membership: Option<&Membership>) -> bool {
     entry.seen.is_terminating && membership.is_some() && entry.node.is_none()
 }
 
-/// A node that was taken out of Raft never comes back in, so one that was to leave is wanted again only while it is
-/// certainly in. Nobody knows is not in.
+/// A node that was removed from Raft never rejoins, so a leaving member can stay only while it is certainly
+/// in Raft. An unknown membership counts as removed.
 fn may_have_left(entry: &Entry<'_>) -> bool {
     entry.seen.is_leaving && entry.node.is_none()
 }

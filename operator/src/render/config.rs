@@ -25,8 +25,8 @@ pub(super) const PEERS: &str = "/var/run/secrets/orion-db.dev/peers";
 pub struct NodeConfig<'a> {
     /// Which member.
     pub member: &'a MemberName,
-    /// Whether its node asks to vote by itself: only those of the first hour do. Later ones begin to vote when the
-    /// operator says so, several at once, by one joint change.
+    /// Whether its node asks to vote by itself: only those of the first hour do. Later ones begin to vote
+    /// when the operator says so, several at once, by one joint change.
     pub joins_as_voter: bool,
 }
 
@@ -42,10 +42,10 @@ pub fn config_text(context: &Context<'_>, node: NodeConfig<'_>, peers: &[MemberN
     yaml::to_text(&config)
 }
 
-/// The limit of databases, where it is not the default. Nodes read it again while they run.
+/// The database limit, if it is not the default. Nodes reload it while they run.
 ///
-/// INVARIANT: no node gets a configuration that it may not know: it would not start with it, and not read its keys again. Tested by
-/// `a_limit_that_older_nodes_do_not_know_waits_for_the_format`.
+/// INVARIANT: a node never gets a setting that it may not know. It would fail to start, and would stop
+/// reloading its keys. Tested by `a_limit_that_older_nodes_do_not_know_waits_for_the_format`.
 fn databases(context: &Context<'_>) -> Option<u32> {
     let status = context.group.status.as_ref()?;
     let most = context.group.spec.limits.databases;
@@ -53,8 +53,9 @@ fn databases(context: &Context<'_>) -> Option<u32> {
     (is_known && most != GroupLimits::default().databases).then_some(most)
 }
 
-/// Hash of what a node reads at its start only. The peers' addresses are not in it: a node that was in the group knows
-/// them from its membership. Nor are the keys of tokens and the limit of databases, which it reads again while it runs.
+/// Hash of what a node reads at its start only. The peers' addresses are not in it: a node that was in the
+/// group knows them from its membership. Nor are the keys of tokens and the limit of databases, which it
+/// reads again while it runs.
 pub fn restart_hash(context: &Context<'_>, node: NodeConfig<'_>) -> String {
     let keyless = Context {
         public_keys: &[],

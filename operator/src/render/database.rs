@@ -34,7 +34,7 @@ pub struct Home<'a> {
     pub namespace: &'a str,
     /// The cluster's domain in DNS.
     pub domain: &'a str,
-    /// Who signed the certificate of its nodes, as PEM, where they speak HTTPS.
+    /// The CA certificate of the nodes as PEM, if they use HTTPS.
     pub authority: Option<&'a str>,
     /// The Database's own Service, if that exists and belongs to the Database.
     pub own_service: Option<&'a str>,
@@ -127,7 +127,7 @@ pub fn database_object(database: &Database, kind: &str, name: &str) -> Value {
     object(database, kind, name, json!({}))
 }
 
-/// The Secret with the keys that sign a database's tokens where it has keys of its own. Nobody mounts it.
+/// The Secret with a database's own signing keys. No pod mounts it.
 pub fn database_keys_secret(database: &Database, files: &[(&str, String)]) -> Value {
     let data = encoded(files.iter().map(|(name, text)| (*name, text.as_str())));
     let body = json!({ "type": "Opaque", "data": data });

@@ -42,7 +42,7 @@ pub struct Context<'a> {
     pub group: &'a ReplicationGroup,
     /// Its image: the spec's, or the one chosen once.
     pub image: &'a str,
-    /// The keys that check tokens; none where nobody needs one.
+    /// The public keys that verify tokens. Empty if the group requires no tokens.
     pub public_keys: &'a [String],
     /// The cluster's domain in DNS.
     pub domain: &'a str,

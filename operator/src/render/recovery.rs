@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 /// Its configuration in the group's ConfigMap.
 const FILE: &str = "recovery.yaml";
 
-/// The file, while it may be needed: that of a voter whom nobody knows.
+/// The recovery's configuration, while it may be needed. It is that of a voter which is not a member.
 pub(super) fn config_file(context: &Context<'_>) -> Option<(String, Value)> {
     let group = context.group;
     let is_requested = group.spec.bootstrap.policy == BootstrapPolicy::Recover && !group.has_begun();

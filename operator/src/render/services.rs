@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 pub(super) fn services(context: &Context<'_>, has_followers: bool) -> Vec<Value> {
     let name = context.name();
     let leads = |leads: &str| json!({ (names::LEADER): leads });
-    // A group of one has nobody else to read from.
+    // A group of one has no follower to read from.
     let readers = if has_followers { leads("false") } else { json!({}) };
     let spec = &context.group.spec.services;
     let main = ServiceSettings {
@@ -65,7 +65,8 @@ fn for_peers(context: &Context<'_>) -> Value {
     context.object("v1", "Service", &format!("{}-peers", context.name()), body)
 }
 
-/// Whoever reaches the peers' port could speak for a node: only nodes do. Clients come from anywhere, with tokens.
+/// Restricts the peer port to the group's nodes, because any client of it could impersonate a node. The HTTP
+/// port is open, since its clients have tokens.
 pub(super) fn network_policy(context: &Context<'_>) -> Value {
     let body = json!({"spec": {
         "podSelector": { "matchLabels": context.selector() },
@@ -81,7 +82,8 @@ pub(super) fn network_policy(context: &Context<'_>) -> Value {
     context.object("networking.k8s.io/v1", "NetworkPolicy", context.name(), body)
 }
 
-/// Evictions stop at one voter of so many. By what a pod is in Raft, not by its set: a voter that is to come does not count yet.
+/// Evictions stop at one voter of so many. By what a pod is in Raft, not by its set: a voter that is to come
+/// does not count yet.
 pub(super) fn disruption_budget(context: &Context<'_>, voters: u32) -> Value {
     let mut selector = context.selector();
     selector[names::ROLE] = json!("voter");
@@ -89,8 +91,9 @@ pub(super) fn disruption_budget(context: &Context<'_>, voters: u32) -> Value {
         "unhealthyPodEvictionPolicy": "IfHealthyBudget",
         "selector": { "matchLabels": selector }
     }});
-    // `maxUnavailable` counts only pods that have the label now: a voter whose pod is stopped, or was made anew, would not be missed. Of one
-    // or two voters none can be done without; there it lets machines be drained all the same.
+    // `maxUnavailable` counts only pods that have the label now, so it would overlook a voter whose pod is
+    // stopped or was just recreated. A group with one or two voters can spare none, but the budget still
+    // allows Nodes to be drained.
     match voters {
         0..=2 => body["spec"]["maxUnavailable"] = json!(1),
         _ => body["spec"]["minAvailable"] = json!(voters - 1),
@@ -98,8 +101,8 @@ pub(super) fn disruption_budget(context: &Context<'_>, voters: u32) -> Value {
     context.object("policy/v1", "PodDisruptionBudget", context.name(), body)
 }
 
-/// What the nodes' certificate must be good for: their own name, and where clients find them those of the Services. `localhost` is whoever
-/// forwards a port.
+/// The names that the nodes' certificate must cover: the peer name and, with client TLS, the Services' names.
+/// `localhost` is for port forwarding.
 pub fn certificate_names(group: &ReplicationGroup, domain: &str) -> Vec<String> {
     let mut all = vec![names::PEER.to_owned()];
     if group.spec.tls.clients == TlsPolicy::Required {
@@ -120,8 +123,8 @@ pub fn certificate_names(group: &ReplicationGroup, domain: &str) -> Vec<String> 
     all
 }
 
-/// The certificate that cert-manager makes for the peers and renews, in the Secret that nodes mount; None where somebody else
-/// does. Fields: <https://cert-manager.io/docs/reference/api-docs/#cert-manager.io/v1.CertificateSpec>.
+/// The cert-manager Certificate for the Secret that the nodes mount. None with any other issuer. Fields:
+/// <https://cert-manager.io/docs/reference/api-docs/#cert-manager.io/v1.CertificateSpec>.
 pub(super) fn peers_certificate(context: &Context<'_>) -> Option<Value> {
     let tls = &context.group.spec.tls;
     let issuer = tls

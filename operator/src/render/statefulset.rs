@@ -38,7 +38,8 @@ pub(super) fn hash_of(value: &Value) -> String {
     blake3::hash(value.to_string().as_bytes()).to_hex()[..32].to_owned()
 }
 
-/// Hash of what makes a running pod outdated: its template as this revision renders it, and its configuration.
+/// Hash of what makes a running pod outdated: its template as this revision renders it, and its
+/// configuration.
 pub fn template_hash(context: &Context<'_>, member: MemberTemplate<'_>) -> String {
     hash_of(&pod_template(context, member))
 }
@@ -111,7 +112,8 @@ fn claim_template(context: &Context<'_>, member: MemberTemplate<'_>) -> Value {
 }
 
 pub(super) fn pod_template(context: &Context<'_>, member: MemberTemplate<'_>) -> Value {
-    // The first revision is the only one yet. A second one is chosen here by `context.revision`; the first stays as it is.
+    // The first revision is the only one yet. A second one is chosen here by `context.revision`; the first
+    // stays as it is.
     debug_assert_eq!(context.revision, super::TEMPLATE_REVISION);
     revision_1(context, member)
 }
@@ -128,7 +130,7 @@ fn revision_1(context: &Context<'_>, member: MemberTemplate<'_>) -> Value {
     labels[names::MEMBER] = json!(member.member.statefulset(context.name()));
     let mut annotations = json!(set.pod.annotations);
     annotations["orion-db.dev/config"] = json!(restart_hash(context, node));
-    // Here too: a pod can be all that is left while its StatefulSet is made anew.
+    // The pod has the annotation too, because it is all that remains while its StatefulSet is recreated.
     annotations[names::JOINS] = json!(if member.joins_as_voter {
         "voter"
     } else {
@@ -226,7 +228,8 @@ fn container(context: &Context<'_>, member: MemberTemplate<'_>) -> Value {
         "readinessProbe": probe("/readyz", 2, 3),
         // Reading back a long log is no reason to be killed.
         "startupProbe": probe("/livez", 2, 150),
-        // Services forget the pod while its node still serves: a connection that is sent here meanwhile is not refused.
+        // Services forget the pod while its node still serves: a connection that is sent here meanwhile is
+        // not refused.
         "lifecycle": { "preStop": { "sleep": { "seconds": FORGOTTEN_SECONDS } } },
         "securityContext": {
             "allowPrivilegeEscalation": false, "readOnlyRootFilesystem": true,

@@ -33,7 +33,8 @@ fn listed(text: &str) -> Vec<String> {
     keys.map(|key| key.trim_matches('"').to_owned()).collect()
 }
 
-/// What kubelets and nodes do: each node has the keys of its file in the ConfigMap, except those that are held.
+/// What kubelets and nodes do: each node has the keys of its file in the ConfigMap, except those that are
+/// held.
 fn nodes_read(stage: &Stage, held: &Held) -> JoinHandle<()> {
     let maps: Api<ConfigMap> = Api::namespaced(stage.client.clone(), &stage.namespace);
     let (cluster, held): (Cluster, Held) = (Arc::clone(&stage.cluster), Arc::clone(held));

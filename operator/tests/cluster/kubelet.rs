@@ -22,7 +22,8 @@ struct Running {
     server: JoinHandle<()>,
 }
 
-/// Addresses that pods get: each its own, of this machine, so that the operator's program finds them at their usual port.
+/// Addresses that pods get: each its own, of this machine, so that the operator's program finds them at their
+/// usual port.
 #[derive(Default)]
 pub struct Network;
 

@@ -1,4 +1,5 @@
-//! A paused group. Its Services and certificates are written outside the plan, so tests of the planner do not cover them.
+//! A paused group. Its Services and certificates are written outside the plan, so tests of the planner do not
+//! cover them.
 
 use crate::stage::{Stage, until};
 use k8s_openapi::api::core::v1::{Secret, Service};

@@ -172,7 +172,8 @@ impl World {
         Ok(())
     }
 
-    /// INVARIANT: nothing is dropped that nobody asked to be dropped, nor before it is known for how long its objects are to stay.
+    /// INVARIANT: nothing is dropped that nobody asked to be dropped, nor before it is known for how long its
+    /// objects are to stay.
     fn drop_it(&mut self, object: &Database) {
         let actual = self.actual.take().expect("it is there");
         assert_eq!(Some(actual.id), self.own, "another one's database was dropped");

@@ -132,7 +132,8 @@ fn groups_are_rendered_as_before() {
     }
 }
 
-/// Pods restart when their hash changes. These are not in a golden file, which `ORION_BLESS` would write over.
+/// Pods restart when their hash changes. These are not in a golden file, which `ORION_BLESS` would write
+/// over.
 #[test]
 fn the_template_of_a_released_revision_never_changes() {
     const RELEASED: [[&str; 2]; TEMPLATE_REVISION as usize] = [[
@@ -152,7 +153,8 @@ fn the_template_of_a_released_revision_never_changes() {
     }
 }
 
-/// Nothing may choose it that chooses members: a Service would send it requests, a StatefulSet would take it for its own.
+/// Nothing may choose it that chooses members: a Service would send it requests, a StatefulSet would take it
+/// for its own.
 #[test]
 fn a_recovery_is_a_members_pod_that_nobody_takes_for_one() {
     let mut group = small();

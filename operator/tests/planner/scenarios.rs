@@ -613,7 +613,8 @@ fn a_lost_disk_is_replaced_by_another_member() {
     assert_eq!(exchanges, 1, "one votes for the other at once");
 }
 
-/// Who waits for Ready, and then drains a machine, must meet no pod that the old member's StatefulSet has made meanwhile.
+/// Who waits for Ready, and then drains a machine, must meet no pod that the old member's StatefulSet has
+/// made meanwhile.
 #[test]
 fn a_group_is_ready_only_when_who_left_can_get_no_pod() {
     let mut world = settled(3);

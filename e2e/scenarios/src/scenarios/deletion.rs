@@ -23,7 +23,8 @@ async fn unmanaged(stage: &Stage) -> Result<u32> {
         .map_or(0, |databases| databases.unmanaged.unwrap_or(0)))
 }
 
-/// Delete drops the database; Retain leaves it in the group, where the status counts it. A group with databases stays.
+/// Delete drops the database; Retain leaves it in the group, where the status counts it. A group with
+/// databases stays.
 pub async fn databases_go_or_stay_as_they_say(stage: &Stage) -> Result<String> {
     stage.kubectl("-n application delete db notes --timeout=60s")?;
     let secrets: Api<Secret> = Api::namespaced(stage.client.clone(), "application");
@@ -78,8 +79,8 @@ pub async fn databases_go_or_stay_as_they_say(stage: &Stage) -> Result<String> {
     ))
 }
 
-/// What Retain left in the object store is not written over by the next group of its name, and is back when that says Recover: up to the
-/// last write, because the group was stopped in order.
+/// What Retain left in the object store is not written over by the next group of its name, and is back when
+/// that says Recover: up to the last write, because the group was stopped in order.
 pub async fn a_group_comes_back_from_its_object_store(stage: &Stage) -> Result<String> {
     stage.kubectl("-n data delete pvc --all --timeout=60s")?;
     stage.apply("group")?;
@@ -146,8 +147,8 @@ async fn another_group(stage: &Stage) -> Result<Duration> {
     Ok(took)
 }
 
-/// Delete takes along what a group has in the object store, and its disks: another one of its name begins in its place, which is
-/// refused where anything of the old one is left.
+/// Delete takes along what a group has in the object store, and its disks: another one of its name begins in
+/// its place, which is refused where anything of the old one is left.
 pub async fn a_group_takes_its_data_along(stage: &Stage) -> Result<String> {
     stage.kubectl("-n data delete pvc --all --timeout=60s")?;
     another_group(stage).await?;

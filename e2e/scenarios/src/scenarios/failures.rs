@@ -169,7 +169,8 @@ pub async fn a_lost_disk_is_replaced(stage: &Stage) -> Result<String> {
     Ok(format!("replaced in {:.1} s; {seen}", took.as_secs_f32()))
 }
 
-/// A disk is destroyed with all that was on it, and nobody says anything: its member begins with nothing, and is made up for.
+/// A disk is destroyed with all that was on it, and nobody says anything: its member begins with nothing, and
+/// is made up for.
 pub async fn a_destroyed_disk_is_made_up_for(stage: &Stage) -> Result<String> {
     let leads = stage.pods("data", "orion-db.dev/leader=true").await?;
     let lost = leads.first().context("nobody leads")?.name_any();
@@ -195,8 +196,8 @@ pub async fn a_destroyed_disk_is_made_up_for(stage: &Stage) -> Result<String> {
     ))
 }
 
-/// While the drained machine is cordoned its member cannot run, and no second one may be evicted. A dry run, which is refused in
-/// the same way and does no harm where it is not.
+/// While the drained machine is cordoned its member cannot run, and no second one may be evicted. A dry run,
+/// which is refused in the same way and does no harm where it is not.
 async fn the_budget_keeps(pod: &str) -> Result<()> {
     let mut config = kube::Config::infer().await?;
     // The expected answer is one that clients retry.
@@ -211,8 +212,9 @@ async fn the_budget_keeps(pod: &str) -> Result<()> {
     }
 }
 
-/// `kubectl drain` of a machine after the other goes on only when the group can do without. Of machines with one member:
-/// where two are, the budget keeps the second one while the first one's disk, which is local, keeps it from running elsewhere.
+/// `kubectl drain` of a machine after the other goes on only when the group can do without. Of machines with
+/// one member: where two are, the budget keeps the second one while the first one's disk, which is local,
+/// keeps it from running elsewhere.
 pub async fn a_drain_waits_for_the_group(stage: &Stage) -> Result<String> {
     let mut members: BTreeMap<String, u32> = BTreeMap::new();
     let pods = stage.named_members().await?;

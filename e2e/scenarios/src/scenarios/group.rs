@@ -49,7 +49,8 @@ pub async fn columns_tell_what_there_is(stage: &Stage) -> Result<String> {
     Ok(format!("{} · {}", group[..4].join(" "), database[..4].join(" ")))
 }
 
-/// What is written through `-rw` is read through `-ro`. Any node would answer either, so the pods behind them are checked too.
+/// What is written through `-rw` is read through `-ro`. Any node would answer either, so the pods behind them
+/// are checked too.
 pub async fn rw_leads_to_the_leader_and_ro_to_the_others(stage: &Stage) -> Result<String> {
     // Labels, endpoints and kube-proxy each follow with a delay.
     const ROUTED: Duration = Duration::from_secs(60);
@@ -85,7 +86,8 @@ pub async fn rw_leads_to_the_leader_and_ro_to_the_others(stage: &Stage) -> Resul
     Ok("written through -rw, read through -ro".into())
 }
 
-/// A pod in another namespace has its database by the Secret and the Service that came with it, and nothing else.
+/// A pod in another namespace has its database by the Secret and the Service that came with it, and nothing
+/// else.
 pub async fn an_application_elsewhere_uses_secret_and_service(stage: &Stage) -> Result<String> {
     let began = Instant::now();
     stage.apply("application")?;
@@ -116,7 +118,8 @@ pub async fn an_application_elsewhere_uses_secret_and_service(stage: &Stage) -> 
     Ok(format!("database after {database:.1} s, all after {all:.1} s"))
 }
 
-/// The commands of the README, as they stand there, from `kubectl apply` to a group of three with another image.
+/// The commands of the README, as they stand there, from `kubectl apply` to a group of three with another
+/// image.
 pub async fn the_readme_holds(stage: &Stage) -> Result<String> {
     let began = Instant::now();
     stage.kubectl("apply -k e2e/scenarios/manifests/readme")?;

@@ -88,8 +88,8 @@ async fn nothing_changed(stage: &Stage, before: &str, pods: &[(String, String)])
     Ok(())
 }
 
-/// A new release of the operator brings the kinds up to itself, which Helm does not, and has a new default image; groups that are
-/// there keep theirs.
+/// A new release of the operator brings the kinds up to itself, which Helm does not, and has a new default
+/// image; groups that are there keep theirs.
 pub async fn another_operator_restarts_nothing(stage: &Stage) -> Result<String> {
     let before = stage.identities().await?;
     // Only a group that names no image could be given the new default.

@@ -52,7 +52,8 @@ async fn application(stage: &Stage, stop: &CancellationToken) -> Result<u64> {
     Ok(made)
 }
 
-/// Another key signs the tokens: who has the old token goes on until the overlap is over, who reads its Secret goes on for ever.
+/// Another key signs the tokens: who has the old token goes on until the overlap is over, who reads its
+/// Secret goes on for ever.
 pub async fn tokens_are_renewed_and_no_request_fails(stage: &Stage) -> Result<String> {
     let before = stage.identities().await?;
     let stop = CancellationToken::new();
@@ -113,7 +114,8 @@ async fn no_node_takes(url: &str, token: &str) -> Result<()> {
     .map(drop)
 }
 
-/// The tokens of one Database are revoked: its old one is refused, who reads its Secret goes on, and no other Database notices.
+/// The tokens of one Database are revoked: its old one is refused, who reads its Secret goes on, and no other
+/// Database notices.
 pub async fn the_tokens_of_one_database_are_revoked_alone(stage: &Stage) -> Result<String> {
     let (pods, before) = (stage.identities().await?, keys(stage).await?);
     let (url, old) = stage.access("ledger").await?;

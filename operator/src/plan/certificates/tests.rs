@@ -233,7 +233,8 @@ fn consecutive_versions_trust_each_other() {
     };
     let mut away_until = 0;
     for now in 0..9_000 {
-        // Nodes suffer for a while, again and again; and the operator is away after half of the new authorities.
+        // Nodes suffer for a while, again and again; and the operator is away after half of the new
+        // authorities.
         let all_ready = now % 100 > 7;
         while now >= away_until
             && let Some(step) = plan_certificates(&world.seen(all_ready), &LIFETIMES, now)

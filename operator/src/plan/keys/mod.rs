@@ -39,7 +39,7 @@ pub const WAIT_MAX: i64 = 600;
 /// Times of a group's keys, in seconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct KeyTimes {
-    /// How long a key signs; None: until somebody asks for another one.
+    /// How long a key signs. None means until a user requests a rotation.
     pub lifetime: Option<i64>,
     /// How long its tokens are good when all have others.
     pub overlap: i64,
@@ -63,7 +63,7 @@ impl Behind {
             true => self.serving += 1,
             false => self.others += 1,
         }
-        // Who serves is the better example: it is waited for without end.
+        // A serving one is the better example, because the rotation waits for it without limit.
         if self.first.is_none() || (is_serving && self.serving == 1) {
             self.first = Some(name.to_string());
         }
