@@ -417,7 +417,7 @@ async fn the_tokens_of_one_database_are_revoked_and_no_others() {
     .await;
     assert!(counted(&stage, "app").with_group, "a day is not over");
     overlap(&stage, "1s").await;
-    rotation_is(&stage, Status::True, of_databases::AS_WISHED, "refused").await;
+    rotation_is(&stage, Status::True, of_databases::AS_WISHED, "rejected").await;
     assert_eq!(counted(&stage, "app"), only(&first));
     let once = ["Announced", "Changed", "Forgotten"].map(|what| format!("Database/TokenKey{what}"));
     are_published(&stage, &once.each_ref().map(|of| (of.as_str(), 1))).await;
@@ -429,7 +429,7 @@ async fn the_tokens_of_one_database_are_revoked_and_no_others() {
     })
     .await;
     let second = left["token.pub"].clone();
-    rotation_is(&stage, Status::True, of_databases::AS_WISHED, "refused").await;
+    rotation_is(&stage, Status::True, of_databases::AS_WISHED, "rejected").await;
     is_signed(&stage, "app", &second).await;
     assert_eq!(counted(&stage, "app"), only(&second));
     let names: Vec<&str> = left.keys().map(String::as_str).collect();
@@ -463,7 +463,7 @@ async fn what_was_revoked_stays_so_when_its_object_goes_and_another_one_adopts_t
     make_databases(&stage, &["app"]).await;
     stage.group_is_ready(1).await;
     ask_one(&stage, "1").await;
-    rotation_is(&stage, Status::True, of_databases::AS_WISHED, "refused").await;
+    rotation_is(&stage, Status::True, of_databases::AS_WISHED, "rejected").await;
     let first = counted(&stage, "app");
     assert!(first.own.len() == 1 && !first.with_group);
     let id = stage.databases().get("app").await.expect("there").status;
@@ -569,7 +569,7 @@ async fn an_operator_that_dies_at_each_step_gives_one_database_one_key() {
     }
     assert!(lifetimes > 2, "it died on its way");
     let _operator = stage.operator(Writes::limited(0));
-    rotation_is(&stage, Status::True, of_databases::AS_WISHED, "refused").await;
+    rotation_is(&stage, Status::True, of_databases::AS_WISHED, "rejected").await;
     is_signed(&stage, "app", &counted(&stage, "app").own[0]).await;
     is_signed(&stage, "other", &group).await;
 }
