@@ -35,7 +35,7 @@ pub struct MissingCapability(pub &'static str);
 
 impl fmt::Display for MissingCapability {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "this cluster lacks {}", self.0)
+        write!(f, "this cluster does not provide {}", self.0)
     }
 }
 

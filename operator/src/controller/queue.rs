@@ -248,7 +248,7 @@ mod tests {
         assert_eq!(queue.take(now), Ok(("a", Duration::ZERO)));
         assert_eq!(queue.take(now), Err(Some(now + SECOND)));
         assert_eq!(queue.take(now + 3 * SECOND), Ok(("b", 2 * SECOND)));
-        assert_eq!(queue.take(now + 3 * SECOND), Err(None), "both are looked at");
+        assert_eq!(queue.take(now + 3 * SECOND), Err(None), "both are reconciled");
     }
 
     #[test]

@@ -117,7 +117,7 @@ async fn nothing_is_made_beside_a_foreign_secret() {
         let operator = stage.operator(Writes::limited(0));
         stage.group_reports(reason::NAME_TAKEN).await;
         let reconciles = operator.reconciles();
-        until("another look", || async {
+        until("another reconcile", || async {
             if operator.reconciles() > reconciles {
                 Ok(())
             } else {

@@ -209,7 +209,7 @@ async fn a_certificate_is_renewed_in_time_by_the_same_authority() {
     let status = stage.groups().get("main").await.expect("it is there").status;
     let until = status
         .and_then(|status| status.certificate_expires)
-        .expect("it is said");
+        .expect("it is reported");
     assert!(message.contains(&until), "{message}");
     let until: Timestamp = until.parse().expect("a time");
     let days = (until.as_second() - Timestamp::now().as_second()) / DAY;
@@ -227,13 +227,13 @@ async fn changes_the_authority(stage: &Stage) {
         panic!("{} versions", versions.len());
     };
     assert_eq!(trusted.certificate, first.certificate);
-    assert_eq!(trusted.roots, signed.roots, "both are believed");
+    assert_eq!(trusted.roots, signed.roots, "both are trusted");
     assert_eq!(trusted.roots.len(), 2);
     assert_ne!(signed.certificate, first.certificate);
     assert_eq!(last.certificate, signed.certificate);
     for pair in versions.windows(2) {
-        assert!(pair[0].trusts(&pair[1]), "who is late believes the others");
-        assert!(pair[1].trusts(&pair[0]), "the others believe who is late");
+        assert!(pair[0].trusts(&pair[1]), "a late node trusts the others");
+        assert!(pair[1].trusts(&pair[0]), "the others trust a late node");
     }
     assert!(!last.trusts(first), "the old authority is over");
     assert_eq!(pods(stage).await, before, "no pod was restarted");

@@ -49,7 +49,7 @@ async fn a_group_that_keeps_its_data_waits_for_the_object_store() {
         std::mem::take(&mut cluster.up)
     };
     let reconciles = operator.reconciles();
-    until("some more looks", || async {
+    until("more reconciles", || async {
         assert!(stage.get("ReplicationGroup", "main").await.is_some(), "it went");
         if operator.reconciles() > reconciles + 2 {
             Ok(())
@@ -119,7 +119,7 @@ async fn a_new_group_does_not_trust_the_pods_of_its_predecessor() {
     .await;
     stage.make_group_with(1, json!({"auth": {"mode": "None"}})).await;
     let operator = stage.operator(Writes::limited(0));
-    until("some looks", || async {
+    until("some reconciles", || async {
         (operator.reconciles() > 3).then_some(()).ok_or(())
     })
     .await;

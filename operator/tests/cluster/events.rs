@@ -29,7 +29,7 @@ async fn published(stage: &Stage) -> BTreeMap<String, i32> {
 
 /// Waits until all these were told, as often as it says.
 pub async fn are_published(stage: &Stage, wanted: &[(&str, i32)]) {
-    until("Events are told", || async {
+    until("Events are published", || async {
         let published = published(stage).await;
         let is_published = |(of, count): &(&str, i32)| published.get(*of) == Some(count);
         if wanted.iter().all(is_published) {
@@ -79,7 +79,7 @@ async fn each_event_is_published_once() {
         stage
             .change_group(json!({"metadata": {"annotations": {"touched": touch.to_string()}}}))
             .await;
-        until("it was looked at", || async {
+        until("it was reconciled", || async {
             let now = operator.reconciles();
             if now > reconciles { Ok(()) } else { Err(now) }
         })
@@ -90,7 +90,7 @@ async fn each_event_is_published_once() {
     are_published(&stage, &[("ReplicationGroup/DatabasesRefer", 1)]).await;
     let mut after = published(&stage).await;
     after.remove("ReplicationGroup/DatabasesRefer");
-    assert_eq!(before, after, "looks that found nothing told something");
+    assert_eq!(before, after, "idle reconciles published Events");
     stage.delete_database("app").await;
     are_published(&stage, &[("Database/DatabaseDropped", 1)]).await;
 }

@@ -24,7 +24,7 @@ async fn is_reported(stage: &Stage, type_: &str, status: Status, reason: &str, w
     let begun = Instant::now();
     let message = stage.group_has(type_, status, reason).await;
     let took = begun.elapsed();
-    assert!(took <= REPORT_TIMEOUT, "{reason} was said after {took:?}");
+    assert!(took <= REPORT_TIMEOUT, "{reason} was reported after {took:?}");
     assert!(message.contains(words), "{message}");
 }
 
@@ -270,7 +270,7 @@ async fn database_reports(stage: &Stage, name: &str, reason: &str) {
     })
     .await;
     let took = begun.elapsed();
-    assert!(took <= REPORT_TIMEOUT, "{reason} was said after {took:?}");
+    assert!(took <= REPORT_TIMEOUT, "{reason} was reported after {took:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -431,7 +431,7 @@ async fn a_webhook_that_is_away_leaves_no_status_behind() {
 
     database_reports(&stage, "app", "Refused").await;
     stage.scale(3).await;
-    until("three are as wished, but for the Service", || async {
+    until("three match the spec except for the Service", || async {
         let status = stage.groups().get("main").await.expect("it is there").status;
         let status = status.unwrap_or_default();
         let is_reported = status.conditions[0]

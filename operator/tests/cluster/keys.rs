@@ -119,7 +119,7 @@ async fn make_databases(stage: &Stage, names: &[&str]) {
 /// Waits until the operator has reconciled the group this many times.
 async fn reconciles(operator: &Operator, more: u64) {
     let before = operator.reconciles();
-    until_within(Duration::from_secs(90), "it looks again", || async {
+    until_within(Duration::from_secs(90), "it reconciles again", || async {
         let reconciles = operator.reconciles();
         if reconciles >= before + more {
             Ok(())
@@ -185,7 +185,7 @@ async fn a_new_key_signs_once_all_nodes_trust_it_and_the_old_one_expires_after_t
     assert_eq!(
         secret(&stage, "main-keys").await["token.pub"],
         old,
-        "a node lacks it"
+        "a node does not have the key"
     );
 
     held.lock().expect("no panic").clear();
@@ -212,7 +212,7 @@ async fn a_new_key_signs_once_all_nodes_trust_it_and_the_old_one_expires_after_t
         !keys.contains_key("old.pub")
     })
     .await;
-    until("the nodes believe one key", || async {
+    until("the nodes trust one key", || async {
         let trusted = stage.cluster.lock().expect("no panic").token_keys.clone();
         let are_so = trusted.len() == 3 && trusted.values().all(|keys| *keys == [new.clone()]);
         if are_so { Ok(()) } else { Err(trusted) }
@@ -222,11 +222,7 @@ async fn a_new_key_signs_once_all_nodes_trust_it_and_the_old_one_expires_after_t
     let names: Vec<&str> = left.keys().map(String::as_str).collect();
     assert_eq!(names, ["asked", "token.key", "token.pub", "token.since"]);
     reconciles(&operator, 3).await;
-    assert_eq!(
-        secret(&stage, "main-keys").await,
-        left,
-        "a wish is carried out once"
-    );
+    assert_eq!(secret(&stage, "main-keys").await, left, "a request rotates once");
     assert_eq!(pods(&stage).await, before, "no pod was restarted");
     stage.group_is_ready(3).await;
     let once = ["Announced", "Changed", "Forgotten"].map(|what| format!("ReplicationGroup/TokenKey{what}"));
@@ -479,7 +475,7 @@ async fn what_was_revoked_stays_so_when_its_object_goes_and_another_one_adopts_t
     assert_eq!(
         counted(&stage, "app"),
         first,
-        "the database is there and believes no more than before"
+        "the database exists and trusts no additional key"
     );
 
     let tokens = json!([{"name": "ro", "secretName": "app-ro"}]);
@@ -616,7 +612,7 @@ async fn external_keys_are_trusted_while_their_secrets_exist() {
     // As `orion token keys` writes it.
     let theirs = PublicKey::from_bytes(&[7; 32]).expect("32 bytes");
     put(&theirs.to_pem()).await;
-    until("both are believed", || async {
+    until("both are trusted", || async {
         let keys = configured(&stage).await;
         let expected = [own.clone(), theirs.to_base64()];
         if keys == expected { Ok(()) } else { Err(keys) }

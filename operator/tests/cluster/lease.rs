@@ -24,7 +24,7 @@ async fn of_two_replicas_one_acts_and_the_other_takes_over() {
     ground.is_served("one").await;
     assert_eq!(first.metric("orion_operator_leader", "").await, 1.0);
     // A reconcile is counted when it ends, which is after its writes are visible.
-    until("the look ends", || async {
+    until("the reconcile ends", || async {
         let reconciles = first
             .metric("orion_operator_reconciles_total", "ReplicationGroup")
             .await;
@@ -54,7 +54,7 @@ async fn of_two_replicas_one_acts_and_the_other_takes_over() {
     third.is_ready().await;
     second.signal("-TERM");
     let asked = Instant::now();
-    assert!(second.end().await.success(), "a stop by wish is no failure");
+    assert!(second.end().await.success(), "a requested stop is not a failure");
     ground.is_held_by("third").await;
     // The next attempt of who waits takes it: not after its duration.
     assert!(asked.elapsed() <= Duration::from_secs(6), "{:?}", asked.elapsed());
@@ -128,7 +128,7 @@ async fn a_holder_without_the_server_stops_before_another_begins() {
 async fn an_operator_waits_for_the_kinds_and_says_so() {
     let ground = Ground::without_kinds(orion_apiserver::Controllers::Off).await;
     let program = ground.program("first", ground.server.kubeconfig());
-    until("it has looked", || async {
+    until("it has reconciled", || async {
         let reconciled = program.metric("orion_operator_api_requests_total", "404").await;
         if reconciled > 0.0 { Ok(()) } else { Err(reconciled) }
     })

@@ -72,7 +72,7 @@ async fn a_machine_ends(stage: &Stage, operator: &Operator, machine: &str) {
         .insert(machine.into());
     stage.group_reports(reason::MEMBERS_NOT_READY).await;
     let reconciles = operator.reconciles();
-    until("some more looks", || async {
+    until("more reconciles", || async {
         let now = operator.reconciles();
         if now > reconciles + 3 { Ok(()) } else { Err(now) }
     })

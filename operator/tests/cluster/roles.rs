@@ -20,7 +20,7 @@ fn root() -> PathBuf {
     PathBuf::from(concat!(env!("CARGO_MANIFEST_DIR"), "/.."))
 }
 
-fn reported(command: &mut Command) -> Vec<u8> {
+fn stdout_of(command: &mut Command) -> Vec<u8> {
     let output = command.stderr(Stdio::inherit()).output().expect("it runs");
     assert!(output.status.success(), "{command:?}");
     output.stdout
@@ -35,7 +35,7 @@ fn install_roles(ground: &Ground, namespaces: &[&str]) {
     } else {
         &["--set", &chosen]
     };
-    let rendered = reported(
+    let rendered = stdout_of(
         Command::new(helm)
             .args([
                 "template",
@@ -105,7 +105,10 @@ async fn was_refused_nothing(program: &Program) {
     let refused = program
         .metric("orion_operator_api_requests_total", "code=\"403\"")
         .await;
-    assert_eq!(refused, 0.0, "the role lacks something: look for 403 in the log");
+    assert_eq!(
+        refused, 0.0,
+        "the role is missing a permission: search the log for 403"
+    );
 }
 
 /// A life of a group and a database in a namespace.
@@ -159,7 +162,7 @@ async fn the_role_of_a_namespace_is_enough_for_it_and_others_are_left_alone() {
     a_group_comes_and_goes(&ground, &program, &served).await;
     let groups: Api<ReplicationGroup> = Api::namespaced(ground.client.clone(), &other);
     let status = groups.get("main").await.expect("it is there").status;
-    assert_eq!(status, None, "nobody looks at this namespace");
+    assert_eq!(status, None, "this namespace is not watched");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -206,7 +209,7 @@ async fn the_role_of_the_upgrade_makes_our_kinds_and_no_others() {
     .await;
     may_create("others.example.com").expect_err("not ours");
     let mut apply = Command::new(env!("CARGO_BIN_EXE_orion-operator"));
-    reported(apply.args(["crds", "apply"]).env("KUBECONFIG", &kubeconfig));
+    stdout_of(apply.args(["crds", "apply"]).env("KUBECONFIG", &kubeconfig));
     // As a newer release leaves them.
     let field = "/spec/versions/0/schema/openAPIV3Schema/properties/spec/properties/fresh";
     let patch = |change: serde_json::Value| {
@@ -222,7 +225,7 @@ async fn the_role_of_the_upgrade_makes_our_kinds_and_no_others() {
         kubectl(&ground, &line, b"")
     };
     patch(serde_json::json!({"op": "add", "path": field, "value": {"type": "string"}})).expect("added");
-    reported(&mut apply);
+    stdout_of(&mut apply);
     patch(serde_json::json!({"op": "remove", "path": field})).expect("it is still there");
 }
 

@@ -129,10 +129,7 @@ async fn run(scale: &Scale) -> Figures {
     let before = asked(&program).await;
     all_are_reconciled(&ground, &program, &namespaces, "second").await;
     let after = asked(&program).await;
-    assert_eq!(
-        after, before,
-        "looks that found nothing to do asked for something"
-    );
+    assert_eq!(after, before, "idle reconciles sent requests");
     let (cpu, begun) = (cpu_seconds(&program), Instant::now());
     tokio::time::sleep(scale.rest).await;
     let cpu_of_a_core = (cpu_seconds(&program) - cpu) / begun.elapsed().as_secs_f64().max(0.001);
@@ -250,7 +247,7 @@ async fn all_are_reconciled(ground: &Ground, program: &Program, namespaces: &[St
         }
     }
     let groups = namespaces.len() as f64;
-    until_within(WAIT_MAX, "all were looked at", || async {
+    until_within(WAIT_MAX, "all were reconciled", || async {
         let now = (
             reconciles("ReplicationGroup").await - before.0,
             reconciles("Database").await - before.1,
@@ -286,7 +283,7 @@ fn resident_mib(program: &Program) -> f64 {
     let line = status
         .lines()
         .find_map(|line| line.strip_prefix("VmRSS:"))
-        .expect("it is said");
+        .expect("it is reported");
     let kib: f64 = line.trim().trim_end_matches(" kB").parse().expect("a number");
     kib / 1024.0
 }

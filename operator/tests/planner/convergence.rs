@@ -157,7 +157,7 @@ proptest! {
         for _ in 0..5 {
             world.reconcile(usize::MAX);
         }
-        prop_assert!(world.published.is_empty(), "told although nothing happened: {:?}", world.published);
+        prop_assert!(world.published.is_empty(), "Events without a change: {:?}", world.published);
         let says_delete = |event: &Event| matches!(event, Event::Disks("Delete"));
         let is_asked = events.iter().any(says_delete);
         prop_assert!(is_asked || !world.done.iter().any(deletes_a_disk), "nobody said Delete");

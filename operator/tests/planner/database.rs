@@ -631,7 +631,7 @@ fn policies_are_changed_where_they_differ_and_apart_from_limits() {
     seen.refused = Some("later".into());
     let refused = plan(&seen).status;
     assert_eq!(refused.phase, Some(Phase::Ready));
-    let reported = find(&refused.conditions, condition::SPEC_SUPPORTED).expect("it is said");
+    let reported = find(&refused.conditions, condition::SPEC_SUPPORTED).expect("it is reported");
     assert!(reported.message.contains("later"), "{}", reported.message);
     let mut there = actual(ID);
     (there.read_policy, there.dropped_retention_ms) = (ReadPolicy::BoundedStaleness, Some(3_600_000));
@@ -743,7 +743,7 @@ fn a_rotation_request_is_reported_on_its_database() {
     ] {
         seen.rotation = rotation.clone();
         let plan = plan(&seen);
-        let condition = reported(&plan).expect("it is said");
+        let condition = reported(&plan).expect("it is reported");
         assert_eq!((condition.status, condition.reason.as_str()), (status, reason));
         assert_eq!(plan.status.phase, Some(Phase::Ready), "it serves as before");
         let published = database_notices(&DatabaseStatus::default(), &plan.status);
@@ -770,7 +770,7 @@ fn a_database_counts_the_keys_that_it_is_to_and_keeps_them_otherwise() {
     let mut there = actual(ID);
     there.token_keys = keys(&["before"]);
     let mut seen = observed(with_id(database(json!({})), ID), Seen::Known(Some(there)));
-    assert!(plan(&seen).actions.is_empty(), "nothing is wished");
+    assert!(plan(&seen).actions.is_empty(), "nothing is requested");
     seen.token_keys = Some(keys(&["before"]));
     assert!(plan(&seen).actions.is_empty(), "it is so");
     seen.token_keys = Some(keys(&["now", "before"]));

@@ -49,7 +49,7 @@ impl World {
     }
 
     /// A person changes the spec.
-    pub fn desired(&mut self, change: Value) {
+    pub fn set_spec(&mut self, change: Value) {
         let Some(object) = self.object.take() else { return };
         let mut object = serde_json::to_value(object).expect("JSON");
         for (field, value) in change.as_object().expect("a map") {
@@ -233,7 +233,7 @@ fn event() -> impl Strategy<Value = Event> {
 fn happen(world: &mut World, event: Event) {
     match event {
         Event::Reconciler(most) => drop(world.reconcile(most)),
-        Event::DesiredSpec(change) => world.desired(change),
+        Event::DesiredSpec(change) => world.set_spec(change),
         Event::Delete => world.delete(),
         Event::Answers(answers) => world.answers = answers,
         Event::KnowsPolicies(knows) => world.knows_policies = knows,
@@ -260,7 +260,7 @@ proptest! {
         prop_assert!(is_settled || is_refused, "{:?}", world.status());
         let Some(object) = &world.object else { return Ok(()) };
         prop_assert!(object.metadata.deletion_timestamp.is_none(), "it does not go: {:?}", world.status());
-        let status = object.status.as_ref().expect("it was looked at");
+        let status = object.status.as_ref().expect("it was reconciled");
         match &world.actual {
             Some(actual) if Some(actual.id) == world.own => {
                 prop_assert_eq!(status.phase, Some(Phase::Ready));

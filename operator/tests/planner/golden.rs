@@ -204,10 +204,10 @@ fn archive_settings_reach_the_nodes_and_defaults_change_nothing() {
     };
     let mut group = small();
     let before = restart_hash(&context(&group), node);
-    group.spec.log = serde_json::from_value(json!({"archiveRetention": "10080m"})).expect("a wish");
+    group.spec.log = serde_json::from_value(json!({"archiveRetention": "10080m"})).expect("a valid setting");
     assert_eq!(restart_hash(&context(&group), node), before, "a week, as ever");
-    group.spec.log =
-        serde_json::from_value(json!({"archiveInterval": "2s", "archiveRetention": "90m"})).expect("a wish");
+    group.spec.log = serde_json::from_value(json!({"archiveInterval": "2s", "archiveRetention": "90m"}))
+        .expect("a valid setting");
     let text = config_text(&context(&group), node, &[]);
     let wanted = "archive:\n  interval_ms: 2000\n  retention_hours: 2\n";
     assert!(text.starts_with(wanted), "{text}");
@@ -223,11 +223,15 @@ fn cache_and_peer_settings_reach_the_nodes_by_a_restart() {
     let mut group = small();
     let before = restart_hash(&context(&group), node);
     (group.spec.cache, group.spec.peers) = (Some(Default::default()), Some(Default::default()));
-    assert_eq!(restart_hash(&context(&group), node), before, "nothing is wished");
+    assert_eq!(
+        restart_hash(&context(&group), node),
+        before,
+        "nothing is requested"
+    );
     group.spec.cache =
         serde_json::from_value(json!({"pageBytes": "1Gi", "diskBytes": "16Gi", "wakingBytes": 0}))
-            .expect("a wish");
-    group.spec.peers = serde_json::from_value(json!({"timeout": "3s"})).expect("a wish");
+            .expect("a valid setting");
+    group.spec.peers = serde_json::from_value(json!({"timeout": "3s"})).expect("a valid setting");
     assert_ne!(restart_hash(&context(&group), node), before);
     let text = config_text(&context(&group), node, &[]);
     for wanted in [
@@ -246,7 +250,7 @@ fn certificates_of_cert_manager_are_rendered_as_before() {
     group.spec.tls = serde_json::from_value(json!({
         "peers": "Required", "issuer": "CertManager", "issuerRef": {"name": "ours"}
     }))
-    .expect("a wish");
+    .expect("a valid setting");
     let wanted = |group: &ReplicationGroup| -> Vec<Value> {
         let wanted = group_objects(&context(group), &[], 3).wanted.into_iter();
         wanted.filter(|object| object["kind"] == "Certificate").collect()

@@ -10,7 +10,7 @@ use orion_operator::plan::{Action, DatabaseAction};
 use serde_json::json;
 
 /// An action, with members as people call them.
-fn published(world: &World, action: &Action) -> String {
+fn describe(world: &World, action: &Action) -> String {
     let text = format!("{action:?}");
     world.members().into_iter().fold(text, |text, member| {
         text.replace(&format!("{member:?}"), &member.to_string())
@@ -30,7 +30,7 @@ fn fulfil(desired: &str, world: &mut World) -> String {
         let phase = plan.status.phase.expect("it has one");
         world.reconcile(usize::MAX);
         let actions = plan.actions.iter();
-        lines.extend(actions.map(|action| format!("  {phase:?}: {}", published(world, action))));
+        lines.extend(actions.map(|action| format!("  {phase:?}: {}", describe(world, action))));
         if plan.actions.is_empty() && (world.matches_spec() || world.group.spec.hibernated) {
             lines.push(format!("  {phase:?} {}", plan.status.ready.unwrap_or_default()));
             return lines.join("\n") + "\n";
@@ -91,11 +91,11 @@ fn fulfil_database(desired: &str, world: &mut Databases) -> String {
 fn databases_are_planned_as_before() {
     let mut world = Databases::new();
     let mut text = fulfil_database("a database", &mut world);
-    world.desired(json!({"limits": {"connections": 5}, "readPolicy": "Local", "tombstoneRetention": "1h"}));
+    world.set_spec(json!({"limits": {"connections": 5}, "readPolicy": "Local", "tombstoneRetention": "1h"}));
     text += &fulfil_database("limits and policies", &mut world);
-    world.desired(json!({"deletionPolicy": "Delete"}));
+    world.set_spec(json!({"deletionPolicy": "Delete"}));
     text += &fulfil_database("it is to be dropped with its object", &mut world);
-    world.desired(json!({"tombstoneRetention": "2h"}));
+    world.set_spec(json!({"tombstoneRetention": "2h"}));
     world.delete();
     text += &fulfil_database("it is deleted", &mut world);
     compare_text("database-plans.txt", &text);

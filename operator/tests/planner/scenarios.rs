@@ -53,7 +53,7 @@ fn with_followers(world: &World, many: usize, is_ready: bool, is_reachable: bool
         node.is_reachable = Some(is_reachable);
         let seen = observed
             .members
-            .get_mut(node.member.as_ref().expect("no stranger"));
+            .get_mut(node.member.as_ref().expect("a known member"));
         seen.and_then(|seen| seen.pod.as_mut()).expect("a pod").is_ready = is_ready;
     }
     observed
@@ -86,7 +86,7 @@ fn a_roll_waits_for_a_ready_pod_that_the_leader_does_not_reach() {
         for node in nodes.filter(|node| node.is_reachable.is_none()) {
             let seen = observed
                 .members
-                .get_mut(node.member.as_ref().expect("no stranger"));
+                .get_mut(node.member.as_ref().expect("a known member"));
             seen.and_then(|seen| seen.pod.as_mut()).expect("a pod").template = Some("older".into());
         }
         let actions = world.plan_of(&observed).actions;

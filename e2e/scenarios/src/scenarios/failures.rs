@@ -124,7 +124,7 @@ pub async fn a_cut_off_node_is_done_without(stage: &Stage) -> Result<String> {
     let written = until("a write is acknowledged during the cut", MENDED, || {
         attempt(stage, &write)
     });
-    let noticed = until("the group says that a member lacks", MENDED, || async {
+    let noticed = until("the group reports a missing member", MENDED, || async {
         let status = stage.group().await?.status.unwrap_or_default();
         ensure!(status.ready.as_deref() != Some("3/3"), "all are ready");
         Ok(())

@@ -151,6 +151,9 @@ pub async fn the_operator_was_refused_nothing(stage: &Stage) -> Result<String> {
         .as_ref()
         .ok_or(MissingCapability("an audit log to read"))?;
     let refused = machines.refused()?;
-    ensure!(refused.is_empty(), "the operator's role lacks: {refused:?}");
+    ensure!(
+        refused.is_empty(),
+        "the operator's role denied these requests: {refused:?}"
+    );
     Ok("no request was Forbidden".into())
 }

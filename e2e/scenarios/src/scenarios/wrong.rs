@@ -105,5 +105,7 @@ pub async fn a_name_that_is_taken_is_said_and_heals(stage: &Stage) -> Result<Str
     .await?;
     stage.kubectl("-n data delete db younger --timeout=60s")?;
     let (reported, healed) = (reported.as_secs_f32(), healed.as_secs_f32());
-    Ok(format!("said after {reported:.1} s, healed after {healed:.1} s"))
+    Ok(format!(
+        "reported after {reported:.1} s, recovered after {healed:.1} s"
+    ))
 }

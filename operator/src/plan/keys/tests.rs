@@ -59,9 +59,14 @@ fn each_step_has_its_time() {
         ("a key without an end", alone(0, false), never, None),
         ("somebody asks", alone(2999, true), TIMES, Some(KeyStep::Announce)),
         ("nobody has it", lost, TIMES, Some(KeyStep::Replace)),
-        ("a node lacks it", with_next(0, behind(1, 0)), TIMES, None),
         (
-            "no node lacks it",
+            "a node does not have the key",
+            with_next(0, behind(1, 0)),
+            TIMES,
+            None,
+        ),
+        (
+            "all nodes have the key",
             with_next(2999, behind(0, 0)),
             TIMES,
             Some(KeyStep::Sign),
