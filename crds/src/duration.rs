@@ -1,4 +1,4 @@
-//! Spans of time as people write them: `500ms`, `30s`, `1h30m`.
+//! Durations in a spec, such as `500ms`, `30s` or `1h30m`.
 
 use crate::schema::{Rule, rule, text_schema};
 use schemars::{JsonSchema, Schema, SchemaGenerator};
@@ -8,7 +8,7 @@ use std::borrow::Cow;
 /// What the schema admits; [`Duration::std`] reads exactly this.
 const RULE: Rule = rule(
     "self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$')",
-    "write a time as 500ms, 30s, 5m or 1h30m; a day is 24h",
+    "must be a duration such as 500ms, 30s, 5m or 1h30m; write a day as 24h",
 );
 
 /// Text such as `30s`. Kept as it was written, so that nothing changes what a person wrote.
@@ -17,7 +17,8 @@ const RULE: Rule = rule(
 pub struct Duration(pub String);
 
 impl Duration {
-    /// Its length. None where the text is none, or longer than 64 bits of milliseconds: the schema refuses the first.
+    /// Its length. None where the text is none, or longer than 64 bits of milliseconds: the schema refuses
+    /// the first.
     pub fn std(&self) -> Option<std::time::Duration> {
         let mut rest = self.0.as_str();
         let mut millis = 0.0;

@@ -1,18 +1,18 @@
-//! Amounts of bytes and of processors as Kubernetes writes them: `10Gi`, `500m`, `1024`.
+//! Kubernetes resource quantities for bytes and CPUs, such as `10Gi`, `500m` or `1024`.
 
 use crate::schema::{Rule, rule};
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Deserializer, Serialize};
 use std::borrow::Cow;
 
-/// The grammar is a `pattern` and not a CEL rule, because patterns have no cost. Before Kubernetes 1.34 the cost
-/// estimator ignores `maxLength` on an int-or-string field and assumes 3 MB of text.
+/// The grammar is a `pattern` and not a CEL rule, because patterns have no cost. Before Kubernetes 1.34 the
+/// cost estimator ignores `maxLength` on an int-or-string field and assumes 3 MB of text.
 const PATTERN: &str = "^[+]?([0-9]+([.][0-9]*)?|[.][0-9]+)(([KMGTPE]i)|[numkMGTPE]|([eE][-+]?[0-9]+))?$";
 
 /// Adds a readable message to that of the pattern.
 const RULE: Rule = rule(
     "isQuantity(string(self))",
-    "write an amount as 10Gi, 500Mi, 500m or 1024",
+    "must be a quantity such as 10Gi, 500Mi, 500m or 1024",
 );
 
 /// Text such as `10Gi`. A number in YAML is taken too, and is text from then on.

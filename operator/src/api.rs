@@ -1,6 +1,11 @@
-//! The way to the API server: every request is counted, and writes wait for their turn and for the [`Gate`].
+//! The client for the Kubernetes API server.
 //!
-//! INVARIANT: nothing but reads is sent while the Gate is closed. Tested by `a_closed_gate_lets_only_reads_through`.
+//! The operator must not overload the API server, and must stop writing when it loses the Lease. Every
+//! request is counted in the metrics. Every write also waits for the token [`Bucket`] and must pass the
+//! [`Gate`].
+//!
+//! INVARIANT: only reads are sent while the Gate is closed. Tested by
+//! `a_closed_gate_lets_only_reads_through`.
 
 use crate::lease::Gate;
 use crate::metrics::{Metrics, Requests};
@@ -15,10 +20,10 @@ use std::time::{Duration, Instant};
 use tower::{BoxError, Service};
 
 /// How long all writes rest when the server has too much to do and does not say how long.
-const REST: Duration = Duration::from_secs(1);
+const THROTTLE: Duration = Duration::from_secs(1);
 
 /// The longest rest that a server may ask for.
-const REST_MAX: Duration = Duration::from_secs(30);
+const THROTTLE_MAX: Duration = Duration::from_secs(30);
 
 /// A server that says nothing for so long is taken as gone.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(30);
@@ -53,7 +58,7 @@ impl Bucket {
     }
 
     /// Nothing for so long: the server said so.
-    fn rest(&self, now: Instant, time: Duration) {
+    fn throttle(&self, now: Instant, time: Duration) {
         let mut full = self.full.lock().unwrap_or_else(PoisonError::into_inner);
         *full = (*full).max(now + time + self.interval * self.burst);
     }
@@ -61,13 +66,14 @@ impl Bucket {
 
 /// Writes that must not go on.
 #[derive(Debug, thiserror::Error)]
-#[error("this replica does not lead any more: nothing is written")]
+#[error("this replica is no longer the leader; the write was not sent")]
 struct Closed;
 
-/// A client that repeats reads where the server is busy, as kube's does, and no writes.
+/// A client that retries reads when the server is busy, as kube's does, but never retries writes.
 ///
-/// INVARIANT: who writes hears each answer. kube would repeat a write for minutes, below the [`Gate`] and the [`Bucket`]; and an eviction that a budget
-/// refuses, on a plan that gets older. Tested by `only_reads_are_repeated`.
+/// INVARIANT: the caller of a write sees every response. kube would retry a write for minutes, bypassing the
+/// [`Gate`] and the [`Bucket`]. It would also retry an eviction that a budget refused, based on a stale plan.
+/// Tested by `only_reads_are_repeated`.
 pub fn connect(config: Config) -> kube::Result<Client> {
     let namespace = config.default_namespace.clone();
     let with = |default_retry| {
@@ -156,9 +162,9 @@ impl Measured {
         {
             let asked = answer.headers().get(header::RETRY_AFTER);
             let seconds = asked.and_then(|value| value.to_str().ok()?.parse().ok());
-            bucket.rest(
+            bucket.throttle(
                 Instant::now(),
-                seconds.map_or(REST, Duration::from_secs).min(REST_MAX),
+                seconds.map_or(THROTTLE, Duration::from_secs).min(THROTTLE_MAX),
             );
         }
         Ok(answer?)
@@ -178,7 +184,7 @@ impl Measured {
     }
 }
 
-/// Counted while it lives: who waits may be given up.
+/// Counts a waiting write until it is dropped, so that a cancelled write is uncounted too.
 struct Waiting<'a>(&'a Metrics);
 
 impl<'a> Waiting<'a> {
@@ -232,7 +238,7 @@ mod tests {
     fn a_server_that_has_too_much_to_do_is_left_alone() {
         let bucket = Bucket::new(100);
         let now = Instant::now();
-        bucket.rest(now, Duration::from_secs(3));
+        bucket.throttle(now, Duration::from_secs(3));
         let wait = bucket.take(now) - now;
         assert!(wait >= Duration::from_secs(3), "{wait:?}");
     }

@@ -1,5 +1,7 @@
-//! The program from its start to its end: kinds are there, caches are filled, the Lease is held, objects are looked at. A
-//! stop ends what is under way between two actions, and gives the Lease up.
+//! Startup and shutdown of the operator.
+//!
+//! [`operate`] waits for the CRDs, fills the caches, acquires the Lease and then reconciles. On shutdown it
+//! ends the running reconciles between two actions, and releases the Lease.
 
 use crate::api::{Bucket, counted, measured};
 use crate::cache::Scope;
@@ -8,7 +10,7 @@ use crate::effects::Writes;
 use crate::lease::{Election, Gate, Times};
 use crate::metrics::{Metrics, State};
 use crate::names;
-use crate::plan::Lives;
+use crate::plan::Lifetimes;
 use crate::probes::{Readiness, router};
 use crate::schema;
 use anyhow::{Context, Result};
@@ -20,7 +22,7 @@ use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 use url::Url;
 
-/// How often installed kinds are looked at until they are right.
+/// How often the installed CRDs are checked until they are compatible.
 const KINDS_AGAIN: Duration = Duration::from_secs(2);
 
 /// Most Events in a second; what is too much waits, and is left out in the end.
@@ -33,7 +35,7 @@ pub struct Options {
     pub image: String,
     /// Where the probes are.
     pub listen: SocketAddr,
-    /// Which namespaces are looked at.
+    /// The namespaces to watch.
     pub scope: Scope,
     /// The Lease; None: it is alone.
     pub election: Option<ElectionOptions>,
@@ -45,25 +47,27 @@ pub struct Options {
     pub domain: String,
 }
 
-/// The cluster's domain, as the pod's resolver has it: it looks for `svc.<domain>` (Kubernetes, "DNS for Services and Pods").
+/// The cluster's domain, from the `svc.<domain>` entry in the pod's DNS search list (Kubernetes, "DNS for
+/// Services and Pods").
 pub fn domain_of(resolver: &str) -> Option<&str> {
     let search = resolver.lines().filter_map(|line| line.strip_prefix("search"));
     let mut domains = search.flat_map(str::split_whitespace);
     domains.find_map(|domain| domain.strip_prefix("svc."))
 }
 
-/// Which Lease, and who wants it.
+/// The Lease, and this replica's identity.
 #[derive(Clone, Debug)]
 pub struct ElectionOptions {
     /// Namespace of the Lease; None: the client's own.
     pub namespace: Option<String>,
     /// Name of the Lease.
     pub name: String,
-    /// Who this is: no two replicas have the same.
+    /// The unique identity of this replica.
     pub identity: String,
 }
 
-/// Runs until `stop`. An error where it cannot go on, such as when the Lease is lost: then the process must end.
+/// Runs until `stop`. An error where it cannot go on, such as when the Lease is lost: then the process must
+/// end.
 pub async fn operate(client: Client, options: Options, stop: CancellationToken) -> Result<()> {
     let listener = TcpListener::bind(options.listen)
         .await
@@ -76,7 +80,7 @@ pub async fn operate(client: Client, options: Options, stop: CancellationToken) 
     registry.register_collector(Box::new(state.clone()));
     let routes = router(readiness.clone(), registry);
     let work = work(client, &options, metrics, (readiness, state), &stop);
-    // Until the very end: who stops is alive.
+    // The probes are served until the end, so that a stopping replica still counts as alive.
     tokio::select! {
         worked = work => worked,
         ended = axum::serve(listener, routes).into_future() => Ok(ended?),
@@ -114,29 +118,32 @@ async fn work(
         metrics: Arc::clone(&metrics),
         events,
         identity: identity.unwrap_or_else(|| names::MANAGER.to_owned()),
-        lives: Lives::default(),
+        lifetimes: Lifetimes::default(),
         source_urls: options.source_urls.clone(),
         domain: options.domain.clone(),
     };
     let controller = Controller::start(measured, settings);
     state.shows(controller.caches(), controller.queues());
     readiness.set(Some(
-        "the first lists have not ended yet; the log says which are refused".into(),
+        "the caches have not synced yet; the log names any list request that is refused".into(),
     ));
     tokio::select! {
         () = stop.cancelled() => return Ok(()),
         () = controller.synced() => readiness.set(None),
     }
-    let Some(wish) = &options.election else {
+    let Some(election_options) = &options.election else {
         metrics.leader.set(1);
         controller.work(stop).await;
         return Ok(());
     };
-    let namespace = wish.namespace.as_deref().unwrap_or(client.default_namespace());
+    let namespace = election_options
+        .namespace
+        .as_deref()
+        .unwrap_or(client.default_namespace());
     let election = Election {
         api: Api::namespaced(counted, namespace),
-        name: wish.name.clone(),
-        identity: wish.identity.clone(),
+        name: election_options.name.clone(),
+        identity: election_options.identity.clone(),
         times: Times::default(),
         gate,
     };
@@ -157,15 +164,15 @@ async fn work(
 /// Waits until the installed kinds are those of this release. False: stopped before.
 async fn kinds_are_right(client: &Client, readiness: &Readiness, stop: &CancellationToken) -> bool {
     loop {
-        match schema::trouble(client).await {
+        match schema::problem(client).await {
             Ok(None) => return true,
-            Ok(Some(trouble)) => {
-                tracing::warn!(trouble, "waiting for the kinds");
-                readiness.set(Some(trouble));
+            Ok(Some(problem)) => {
+                tracing::warn!(trouble = problem, "waiting for the CRDs");
+                readiness.set(Some(problem));
             }
             Err(error) => {
-                tracing::warn!(%error, "the installed kinds could not be looked at");
-                readiness.set(Some(format!("the API server: {error}")));
+                tracing::warn!(%error, "failed to check the installed CRDs");
+                readiness.set(Some(format!("API server request failed: {error}")));
             }
         }
         tokio::select! {

@@ -1,5 +1,7 @@
-//! Whether the kinds that are installed are those that this operator was built with. Fields that a newer release added are
-//! no harm; one that is missing would be dropped by the API server, silently, from all that is written.
+//! Checks and installs the CRDs that this operator was built with.
+//!
+//! The API server silently drops a field that the installed CRD does not define, so the operator waits until
+//! none is missing. Additional fields from a newer release are harmless.
 
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::api::{Patch, PatchParams};
@@ -9,7 +11,7 @@ use serde_json::Value;
 use crate::names::MANAGER;
 
 /// What is wrong with the installed kinds, in a sentence that says what to do; None where all is well.
-pub async fn trouble(client: &Client) -> kube::Result<Option<String>> {
+pub async fn problem(client: &Client) -> kube::Result<Option<String>> {
     let installed: Api<CustomResourceDefinition> = Api::all(client.clone());
     for wanted in definitions()? {
         let name = wanted["metadata"]["name"].as_str().unwrap_or_default();
@@ -21,24 +23,25 @@ pub async fn trouble(client: &Client) -> kube::Result<Option<String>> {
         let found = serde_json::to_value(found).map_err(kube::Error::SerdeError)?;
         if let Some(why) = incompatible(&found, &wanted) {
             return Ok(Some(format!(
-                "the CustomResourceDefinition {name} is of another release: {why}; run `orion-operator crds apply`"
+                "the CustomResourceDefinition {name} is from another release: {why}; run `orion-operator crds apply`"
             )));
         }
     }
     Ok(None)
 }
 
-/// Installs the kinds, or brings them up to this release.
+/// Installs the CRDs, or upgrades them to this release.
 ///
-/// INVARIANT: never down: what objects say in the fields of a newer release would be lost. Tested by
-/// `the_role_of_the_upgrade_makes_our_kinds_and_no_others`. The newer one is that with more: a version of the API loses no field.
+/// INVARIANT: a CRD is never downgraded, because values in the fields of a newer release would be lost.
+/// Tested by `the_role_of_the_upgrade_makes_our_kinds_and_no_others`. The CRD with more fields is the newer
+/// one, since an API version never loses a field.
 pub async fn apply(client: &Client) -> kube::Result<()> {
     let api: Api<CustomResourceDefinition> = Api::all(client.clone());
     for wanted in definitions()? {
         let name = wanted["metadata"]["name"].as_str().unwrap_or_default();
         let found = serde_json::to_value(api.get_opt(name).await?).map_err(kube::Error::SerdeError)?;
         if incompatible(&found, &wanted).is_none() && incompatible(&wanted, &found).is_some() {
-            tracing::info!(name, "is of a newer release, and stays");
+            tracing::info!(name, "keeping a CRD from a newer release");
             continue;
         }
         let parameters = PatchParams::apply(MANAGER).force();
@@ -64,15 +67,15 @@ fn incompatible(found: &Value, wanted: &Value) -> Option<String> {
             ));
         };
         let schema = |version: &Value| version["schema"]["openAPIV3Schema"].clone();
-        if let Some(path) = lacking(&schema(same), &schema(version), String::new()) {
-            return Some(format!("it lacks {path}"));
+        if let Some(path) = first_missing(&schema(same), &schema(version), String::new()) {
+            return Some(format!("missing {path}"));
         }
     }
     None
 }
 
 /// The first field or value that is wanted and not there, or of another type.
-fn lacking(found: &Value, wanted: &Value, path: String) -> Option<String> {
+fn first_missing(found: &Value, wanted: &Value, path: String) -> Option<String> {
     if wanted["type"].is_string() && found["type"] != wanted["type"] {
         return Some(path);
     }
@@ -84,14 +87,14 @@ fn lacking(found: &Value, wanted: &Value, path: String) -> Option<String> {
         return Some(format!("{value} in {path}"));
     }
     for (name, field) in wanted["properties"].as_object().into_iter().flatten() {
-        let found = lacking(&found["properties"][name], field, format!("{path}.{name}"));
+        let found = first_missing(&found["properties"][name], field, format!("{path}.{name}"));
         if found.is_some() {
             return found;
         }
     }
     for below in ["items", "additionalProperties"] {
         if wanted[below].is_object() {
-            let found = lacking(&found[below], &wanted[below], format!("{path}[]"));
+            let found = first_missing(&found[below], &wanted[below], format!("{path}[]"));
             if found.is_some() {
                 return found;
             }
@@ -112,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn a_definition_that_lacks_a_field_is_refused_and_a_newer_one_is_not() {
+    fn a_crd_with_a_missing_field_is_refused_and_a_newer_one_is_not() {
         let wanted = group();
         assert_eq!(incompatible(&wanted, &wanted), None);
         let schema = "/spec/versions/0/schema/openAPIV3Schema/properties/status/properties";
@@ -124,7 +127,7 @@ mod tests {
         fields.expect("status").remove("nextMember");
         assert_eq!(
             incompatible(&older, &wanted),
-            Some("it lacks .status.nextMember".into())
+            Some("missing .status.nextMember".into())
         );
         let mut other = wanted.clone();
         other.pointer_mut(schema).expect("status")["nextMember"]["type"] = json!("string");

@@ -1,5 +1,7 @@
-//! From types to CustomResourceDefinitions: what schemars and kube make is not what the API server should check, so
-//! `tidy` goes over it; `yaml` writes it.
+//! Generates CustomResourceDefinitions from the Rust types.
+//!
+//! The schema that schemars and kube derive is not quite what the API server should enforce, so `tidy`
+//! corrects it. `yaml` writes the result.
 
 mod crds;
 mod tidy;
@@ -51,7 +53,8 @@ pub(crate) fn quantities(_: &mut SchemaGenerator) -> Schema {
     map_schema(crate::quantity::schema_without_rule().into())
 }
 
-/// An object that Kubernetes itself checks once it is in a pod's template: its own schema would be half a megabyte.
+/// An object that Kubernetes itself checks once it is in a pod's template: its own schema would be half a
+/// megabyte.
 pub(crate) fn any_object(_: &mut SchemaGenerator) -> Schema {
     json_schema!({ "type": "object", "x-kubernetes-preserve-unknown-fields": true })
 }

@@ -1,10 +1,10 @@
-//! The pass over a generated schema. What it mends, each measured on a real API server:
+//! Corrects a derived schema so that the API server enforces what the types mean.
 //!
-//! - `nullable`: an optional struct would admit null, which then counts as set for `has()`.
-//! - defaults that say nothing (null, empty lists and maps), and defaults of structs, which become `{}`: the API server
-//!   fills in the fields' own defaults, so that each default stands in one place.
-//! - lists without a list type: atomic. Map lists and sets say so at their fields.
-//! - formats that the API server does not know (`uint32`): bounds say what is meant.
+//! - `nullable` is removed. An optional struct would otherwise accept null, which `has()` counts as set.
+//! - Empty defaults (null, empty lists and maps) are removed, and the default of a struct becomes `{}`. The
+//!   API server then fills in the fields' own defaults, so each default is defined in one place.
+//! - A list without a list type becomes atomic. Map lists and sets declare their type on the field.
+//! - A format that the API server does not know (`uint32`) is replaced. The bounds still express the range.
 
 use serde_json::{Map, Value, json};
 
@@ -14,8 +14,8 @@ pub(super) fn tidy(schema: &mut Value) {
         return;
     };
     node.remove("nullable");
-    mend_format(node);
-    mend_default(node);
+    normalize_format(node);
+    normalize_default(node);
     if node.get("type") == Some(&json!("array")) && !node.contains_key("x-kubernetes-list-type") {
         node.insert("x-kubernetes-list-type".into(), json!("atomic"));
     }
@@ -29,7 +29,7 @@ pub(super) fn tidy(schema: &mut Value) {
     }
 }
 
-fn mend_format(node: &mut Map<String, Value>) {
+fn normalize_format(node: &mut Map<String, Value>) {
     let known = match node.get("format").and_then(Value::as_str) {
         Some("uint8" | "uint16" | "int8" | "int16" | "uint32" | "int32") => "int32",
         Some("uint64" | "int64" | "uint" | "int") => "int64",
@@ -44,14 +44,14 @@ fn mend_format(node: &mut Map<String, Value>) {
     }
 }
 
-fn mend_default(node: &mut Map<String, Value>) {
-    let says_nothing = match node.get("default") {
+fn normalize_default(node: &mut Map<String, Value>) {
+    let is_empty_default = match node.get("default") {
         Some(Value::Null) => true,
         Some(Value::Array(list)) => list.is_empty(),
         Some(Value::Object(map)) => map.is_empty() && !node.contains_key("properties"),
         _ => return,
     };
-    match says_nothing {
+    match is_empty_default {
         true => drop(node.remove("default")),
         false if node.contains_key("properties") => drop(node.insert("default".into(), json!({}))),
         false => {}

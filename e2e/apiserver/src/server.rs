@@ -1,4 +1,4 @@
-//! The server: its processes, its configuration, and clients of it.
+//! [`ApiServer`] configures and starts the server's processes, and creates clients for it.
 
 use crate::guarded::Guarded;
 use crate::port::free_address;
@@ -99,7 +99,8 @@ impl ApiServer {
         })
     }
 
-    /// Ends the server as a crash would: all watches break, and nobody answers until [`ApiServer::resume`]. Its objects stay.
+    /// Ends the server as a crash would: all watches break, and nobody answers until [`ApiServer::resume`].
+    /// Its objects stay.
     pub fn interrupt(&self) {
         self.process().take();
     }

@@ -1,7 +1,9 @@
-//! `orion-disks ROOT` makes a local volume for each claim in the cluster of KUBECONFIG.
+//! A volume provisioner for tests. `orion-disks ROOT` creates a local volume for each claim in the cluster
+//! that KUBECONFIG names.
 //!
-//! A volume is the folder ROOT/NODE/disks/VOLUME. It belongs to that node as a disk in a machine does, and the kubelet sets its group, so that a
-//! user other than root can write. Claims may grow; the folder has no size anyway.
+//! A volume is the directory ROOT/NODE/disks/VOLUME. It is tied to that node like a local disk. The kubelet
+//! sets its group, so that a non-root user can write. Claims can be expanded, because the directory has no
+//! size limit.
 
 use anyhow::Context;
 use futures::StreamExt;
@@ -45,16 +47,16 @@ async fn main() -> anyhow::Result<()> {
         root: root.into(),
     });
     let claims = Controller::new(Api::all(disks.client.clone()), watcher::Config::default())
-        .run(look_at_claim, try_again, Arc::clone(&disks))
+        .run(reconcile_claim, try_again, Arc::clone(&disks))
         .for_each(report);
     let volumes = Controller::new(disks.volumes.clone(), watcher::Config::default())
-        .run(look_at_volume, try_again, disks)
+        .run(reconcile_volume, try_again, disks)
         .for_each(report);
     tokio::join!(claims, volumes);
     Ok(())
 }
 
-/// Logs what failed: a look at an object, or a watch.
+/// Logs a failed reconcile or watch.
 async fn report<T>(outcome: Result<T, controller::Error<Error, watcher::Error>>) {
     if let Err(error) = outcome {
         // Nobody may be reading.
@@ -66,7 +68,7 @@ fn try_again<K>(_: Arc<K>, _: &Error, _: Arc<Disks>) -> Action {
     Action::requeue(Duration::from_millis(500))
 }
 
-async fn look_at_claim(claim: Arc<PersistentVolumeClaim>, disks: Arc<Disks>) -> Result<Action, Error> {
+async fn reconcile_claim(claim: Arc<PersistentVolumeClaim>, disks: Arc<Disks>) -> Result<Action, Error> {
     let says = |key| claim.annotations().get(key).map(String::as_str);
     if says("volume.kubernetes.io/storage-provisioner") == Some(PROVISIONER) {
         let volume = claim.spec.as_ref().and_then(|spec| spec.volume_name.as_deref());
@@ -79,7 +81,7 @@ async fn look_at_claim(claim: Arc<PersistentVolumeClaim>, disks: Arc<Disks>) -> 
     Ok(Action::await_change())
 }
 
-async fn look_at_volume(volume: Arc<PersistentVolume>, disks: Arc<Disks>) -> Result<Action, Error> {
+async fn reconcile_volume(volume: Arc<PersistentVolume>, disks: Arc<Disks>) -> Result<Action, Error> {
     if let Some(folder) = folder_to_delete(&volume).filter(|folder| folder.starts_with(&disks.root)) {
         match tokio::fs::remove_dir_all(folder).await {
             Err(error) if error.kind() != ErrorKind::NotFound => return Err(error.into()),
@@ -127,7 +129,8 @@ impl Disks {
         Ok(())
     }
 
-    /// Gives a bound claim the size that it asks for, as the resizer of a storage system would. The API server lets none shrink.
+    /// Gives a bound claim the size that it asks for, as the resizer of a storage system would. The API
+    /// server lets none shrink.
     async fn grow(&self, claim: &PersistentVolumeClaim, volume: &str) -> Result<(), Error> {
         let capacity = claim.status.as_ref().and_then(|status| status.capacity.as_ref());
         if capacity.is_none_or(|capacity| capacity.get("storage") == wanted(claim)) {

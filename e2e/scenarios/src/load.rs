@@ -1,5 +1,5 @@
-//! Load while something happens: writers whose every request has an idempotency key and is repeated until it is
-//! acknowledged, and readers that never repeat. In the end all that was acknowledged must be there, once.
+//! Background load for scenarios. Writers retry each request with an idempotency key until it is
+//! acknowledged, and readers never retry. At the end, every acknowledged write must be present exactly once.
 
 use anyhow::{Context, Result, ensure};
 use hdrhistogram::Histogram;
@@ -16,7 +16,7 @@ const READERS: i64 = 2;
 /// A request of each worker at most so often: what is measured is the pause, not the machine.
 const PACE: Duration = Duration::from_millis(50);
 /// A write that is not acknowledged by then has failed.
-const PATIENCE: Duration = Duration::from_secs(30);
+const WAIT_MAX: Duration = Duration::from_secs(30);
 
 /// Load that runs.
 pub struct Load {
@@ -147,7 +147,7 @@ async fn write(client: Client, worker: i64, stop: CancellationToken) -> Result<P
         let began = Instant::now();
         while let Err(error) = client.execute(statement.clone(), &options).await {
             ensure!(
-                began.elapsed() < PATIENCE,
+                began.elapsed() < WAIT_MAX,
                 "a write was never acknowledged: {error:?}"
             );
             part.repeated += 1;

@@ -1,4 +1,4 @@
-//! The machines under a cluster that `e2e/up` made on this one: their network, and the processes of their pods.
+//! Controls the network and the pod processes of the simulated machines that `e2e/up` creates.
 
 use anyhow::{Context, Result, ensure};
 use k8s_openapi::api::core::v1::Pod;
@@ -64,7 +64,8 @@ impl Machines {
         Ok(())
     }
 
-    /// Requests of the operator that were refused for want of a right. Admission refuses too, in a namespace that goes.
+    /// Requests of the operator that were refused for want of a right. Admission refuses too, in a namespace
+    /// that goes.
     pub fn refused(&self) -> Result<Vec<String>> {
         let text = std::fs::read_to_string(&self.audit).context("cannot read the audit log")?;
         let refused = text.lines().filter_map(|line| {

@@ -1,6 +1,7 @@
-//! How a scenario ended, and how many ended which way. `main` prints both.
+//! The [`Outcome`] of a scenario, and the totals that `main` prints.
 //!
-//! INVARIANT: what did not run is never counted as passed, and on the cluster of `e2e/up` nothing is skipped.
+//! INVARIANT: a scenario that did not run never counts as passed, and none is skipped on the cluster of
+//! `e2e/up`.
 
 use crate::stage::Stage;
 use anyhow::{Error, Result};
@@ -13,11 +14,12 @@ pub enum Outcome {
     /// With what did not hold.
     Failed(Error),
     /// With why it cannot run here.
-    Skipped(Lacks),
+    Skipped(MissingCapability),
 }
 
 impl Outcome {
-    /// Of what a scenario returned. Our own cluster is made to have everything: there a lack is a fault.
+    /// Classifies a scenario's result. The cluster of `e2e/up` has every capability, so a missing one is a
+    /// failure there.
     pub fn of(result: Result<String>, stage: &Stage) -> Outcome {
         match result {
             Ok(measured) => Outcome::Passed(measured),
@@ -29,15 +31,15 @@ impl Outcome {
 
 /// The error of a scenario that needs what this cluster does not have. It has changed nothing yet.
 #[derive(Debug)]
-pub struct Lacks(pub &'static str);
+pub struct MissingCapability(pub &'static str);
 
-impl fmt::Display for Lacks {
+impl fmt::Display for MissingCapability {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "this cluster lacks {}", self.0)
+        write!(f, "this cluster does not provide {}", self.0)
     }
 }
 
-impl std::error::Error for Lacks {}
+impl std::error::Error for MissingCapability {}
 
 /// The last line of a run. Scenarios after a failure are not begun, and not counted.
 pub fn summary(outcomes: &[Outcome]) -> String {

@@ -1,4 +1,5 @@
-//! The cluster as scenarios see it: its API, `kubectl` and `helm` as people use them, and the machines where they are ours.
+//! The scenarios' access to the cluster. [`Stage`] provides the API, `kubectl`, `helm` and, on the cluster of
+//! `e2e/up`, the machines.
 
 use crate::machines::Machines;
 use anyhow::{Context, Result, bail, ensure};
@@ -54,12 +55,12 @@ impl Stage {
                 .output()
         });
         let output = output.with_context(|| format!("cannot run {program}"))?;
-        let said = String::from_utf8_lossy(&output.stderr);
+        let reported = String::from_utf8_lossy(&output.stderr);
         ensure!(
             output.status.success(),
             "{program} {}: {}",
             arguments.join(" "),
-            said.trim()
+            reported.trim()
         );
         Ok(String::from_utf8(output.stdout)?)
     }
@@ -82,7 +83,7 @@ impl Stage {
         Ok(groups.get(GROUP).await?)
     }
 
-    /// Waits until the group says that it is as wished, of the spec as it is now. Returns how long that took.
+    /// Waits until the group reports that it matches its current spec. Returns how long that took.
     pub async fn group_is_ready(&self, members: usize, within: Duration) -> Result<Duration> {
         let wanted = format!("{members}/{members}");
         until("the group is ready", within, || async {
@@ -132,7 +133,8 @@ impl Stage {
             .await
     }
 
-    /// Those of them that the group's status names. A StatefulSet's controller may make one more pod just after the set was deleted.
+    /// Those of them that the group's status names. A StatefulSet's controller may make one more pod just
+    /// after the set was deleted.
     pub async fn named_members(&self) -> Result<Vec<Pod>> {
         let named = self.group().await?.status.unwrap_or_default().members;
         let mut pods = self.members().await?;
@@ -184,14 +186,14 @@ impl Stage {
     }
 }
 
-/// Looks again and again. The last reason why not is in the error.
-pub async fn until<T, F>(what: &str, within: Duration, mut look: impl FnMut() -> F) -> Result<Duration>
+/// Polls until the check succeeds. The error contains the last failure.
+pub async fn until<T, F>(what: &str, within: Duration, mut reconcile: impl FnMut() -> F) -> Result<Duration>
 where
     F: Future<Output = Result<T>>,
 {
     let began = Instant::now();
     loop {
-        match look().await {
+        match reconcile().await {
             Ok(_) => return Ok(began.elapsed()),
             Err(error) if began.elapsed() > within => {
                 return Err(error.context(format!("not within {within:?}: {what}")));

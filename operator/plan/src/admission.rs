@@ -1,4 +1,5 @@
-//! Whether a database's group lets it in.
+//! Checks that a Database's group exists, admits its namespace and is ready. Sets the condition
+//! GroupAccepted.
 
 use crate::GroupSeen;
 use crate::place::present_group;
@@ -8,20 +9,20 @@ use orion_crds::database::{Phase, condition, reason};
 impl Planner<'_> {
     /// Whether anything can be done in the group; what is in the way is said.
     pub(super) fn group_accepts(&mut self) -> bool {
-        match self.hindrance() {
+        match self.blocker() {
             Some((phase, reason, message)) => {
                 self.stop(phase, condition::GROUP_ACCEPTED, reason, message);
                 false
             }
             None => {
-                let message = "the group lets it in";
-                self.say(condition::GROUP_ACCEPTED, true, reason::AS_WISHED, message);
+                let message = "the group accepts the database";
+                self.set_condition(condition::GROUP_ACCEPTED, true, reason::AS_WISHED, message);
                 true
             }
         }
     }
 
-    fn hindrance(&self) -> Option<(Phase, &'static str, String)> {
+    fn blocker(&self) -> Option<(Phase, &'static str, String)> {
         let name = present_group(&self.observed.database).name;
         let is_new = self.known_id().is_none();
         let pending = |reason, message| Some((Phase::Pending, reason, message));
@@ -29,11 +30,11 @@ impl Planner<'_> {
             GroupSeen::Missing => {
                 return pending(
                     reason::GROUP_MISSING,
-                    format!("there is no ReplicationGroup {name}"),
+                    format!("ReplicationGroup {name} does not exist"),
                 );
             }
             GroupSeen::Refuses => {
-                let message = format!("allowedNamespaces of {name} does not let this namespace in");
+                let message = format!("allowedNamespaces of {name} does not admit this namespace");
                 return pending(reason::NAMESPACE_REFUSED, message);
             }
             GroupSeen::There {
@@ -46,8 +47,9 @@ impl Planner<'_> {
             return pending(reason::GROUP_CLOSED, format!("{name} is being deleted"));
         }
         if is_new && !is_schedulable {
-            let message =
-                format!("{name} takes no new databases: spec.schedulable is false, or it is being drained");
+            let message = format!(
+                "{name} accepts no new databases: spec.schedulable is false, or the group is being drained"
+            );
             return pending(reason::GROUP_CLOSED, message);
         }
         if is_ready {
@@ -61,7 +63,7 @@ impl Planner<'_> {
         Some((
             phase,
             reason::GROUP_NOT_READY,
-            format!("{name} does not serve now"),
+            format!("group {name} is not ready"),
         ))
     }
 }

@@ -1,13 +1,16 @@
-//! A database's plan: made or adopted in its group, with a Secret and a Service; dropped when its object goes and Delete
-//! says so.
+//! Pure planners for Databases, PlacementMoves and a group's placement settings.
 //!
-//! INVARIANT: a database is dropped only if the object is being deleted, its policy is Delete, and the database is the very
-//! one that this object made or adopted (by id). Tested by `only_the_own_database_is_dropped_and_only_by_wish`.
+//! The operator and a standalone server must treat these resources alike, so the decisions are made here,
+//! without I/O. Each of them observes the current state, calls a planner, applies the actions and observes
+//! again.
 //!
-//! [`plan_move`] is the plan of a PlacementMove, and [`plan_settings`] that of a group's placement settings.
+//! [`plan_database`] creates or adopts a database in its group, maintains its Secret and Service, and drops
+//! it when the object is deleted with the policy Delete. [`plan_move`] plans a PlacementMove, and
+//! [`plan_settings`] plans a group's placement settings.
 //!
-//! Pure, and without Kubernetes' objects around it: the operator carries these plans out on a cluster, a node without one
-//! in its own process. Both look, plan, act and look again.
+//! INVARIANT: a database is dropped only if the object is being deleted, its policy is Delete, and the
+//! database has the id that this object created or adopted. Tested by
+//! `only_the_own_database_is_dropped_and_only_on_request`.
 
 mod admission;
 mod adoption;
@@ -30,7 +33,7 @@ mod source;
 mod status;
 mod steps;
 mod time;
-mod wishes;
+mod unsupported;
 
 pub use adoption::{claims, is_adopted, is_made_for, recorded_id};
 pub use attempt::{AfterCancel, next_attempt};
@@ -52,7 +55,9 @@ pub use seen::Seen;
 pub use source::{SourceSeen, is_loaded};
 pub use time::now;
 
-use orion_api::admin::{ChangeDatabase, CreateDatabase, Database as Made, OperationId, StartMove, TokenKeys};
+use orion_api::admin::{
+    ChangeDatabase, CreateDatabase, Database as DatabaseInfo, OperationId, StartMove, TokenKeys,
+};
 use orion_api::{DatabaseId, DatabaseName};
 use orion_crds::Database;
 use orion_crds::database::DatabaseStatus;
@@ -66,7 +71,7 @@ pub struct DatabaseObserved {
     /// Its group.
     pub group: GroupSeen,
     /// What its group has under the name that it would get.
-    pub made: Seen<Option<Made>>,
+    pub actual: Seen<Option<DatabaseInfo>>,
     /// Its Secret and its Service; none where there are no such things.
     pub objects: Option<ObjectsSeen>,
     /// What became of the script that it begins with.
@@ -81,7 +86,8 @@ pub struct DatabaseObserved {
     pub namespace_goes: bool,
     /// What the group refused at the last attempt, or why it cannot be asked.
     pub refused: Option<String>,
-    /// Whether another object stands for the same database: it is not dropped with this one then, nor taken from that.
+    /// Whether another object stands for the same database: it is not dropped with this one then, nor taken
+    /// from that.
     pub is_adopted: bool,
     /// The group that its spec names, and its moves.
     pub placement: PlacementSeen,
@@ -90,7 +96,7 @@ pub struct DatabaseObserved {
 /// What was seen of a database's Secret and Service.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ObjectsSeen {
-    /// Objects that are in the way and somebody else's, by kind and name.
+    /// The kinds and names of conflicting objects that have another owner.
     pub foreign: Vec<String>,
     /// Why the API server does not take one of them.
     pub refused: Option<String>,
@@ -100,11 +106,11 @@ pub struct ObjectsSeen {
     pub are_right: bool,
     /// Whether a Secret that the spec names is not there at all.
     pub is_secret_missing: bool,
-    /// Whether they may not be written now: others are before it, or nobody can sign.
+    /// Whether the write must wait, for the rate limiter or for a signing key.
     pub must_wait: bool,
     /// Whether it is the latter: its keys are lost.
     pub are_keys_lost: bool,
-    /// The key that signs the tokens in them, as status names it; None where nobody needs any.
+    /// The key that signs the tokens, as the status names it. None if the group requires no tokens.
     pub token_key: Option<String>,
 }
 
@@ -132,7 +138,8 @@ pub const FINALIZER: &str = "orion-db.dev/finalizer";
 /// Annotation that people set on an object that is being deleted: let it go, the data stays.
 pub const ABANDON: &str = "orion-db.dev/abandon";
 
-/// Annotation that people set on a group or a database: another value than before replaces the key that signs its tokens.
+/// Annotation that people set on a group or a database: another value than before replaces the key that signs
+/// its tokens.
 pub const ROTATE_TOKEN: &str = "orion-db.dev/rotate-token";
 
 /// One thing to do for a database.
@@ -144,7 +151,7 @@ pub enum DatabaseAction {
     Create(CreateDatabase),
     /// Run the script that it begins with.
     Load(DatabaseName),
-    /// Change its limits or policies, or whose signature counts under its tokens.
+    /// Change its limits, its policies or its trusted token keys.
     Change(DatabaseName, ChangeDatabase),
     /// Apply its Secrets and its Service, and delete those that the spec names no more.
     ApplyObjects,
@@ -187,11 +194,11 @@ pub struct DatabasePlan {
 /// Plans one step of a database.
 pub fn plan_database(observed: &DatabaseObserved, now: &str) -> DatabasePlan {
     let mut planner = Planner::new(observed);
-    let made = match observed.database.metadata.deletion_timestamp.is_some() {
+    let actual = match observed.database.metadata.deletion_timestamp.is_some() {
         true => planner.delete(),
         false => planner.reconcile(now),
     };
-    let status = planner.status(made.as_ref(), now);
+    let status = planner.status(actual.as_ref(), now);
     DatabasePlan {
         actions: planner.actions,
         status,

@@ -1,8 +1,9 @@
-//! How the script that a database begins with is run: whoever carries the plan out has its bytes from where it lies, sends the request, and
-//! reads here what the answer means.
+//! Runs the script that initializes a database. The caller fetches the script's bytes and sends the request.
+//! [`Load`] builds that request and interprets the response.
 //!
-//! It runs whole or not at all, and once: as one transaction that only an empty database takes ([`as_one_transaction`]), under an
-//! idempotency key, by which a node answers a repetition as the first time, for a day.
+//! The script runs atomically and at most once. It is one transaction that only an empty database accepts
+//! ([`as_one_transaction`]). It also carries an idempotency key, so for one day a node answers a retry with
+//! the original result.
 
 use crate::SourceSeen;
 use crate::script::{NOT_EMPTY, as_one_transaction, decode};
@@ -19,7 +20,7 @@ pub struct Load {
     pub request: PipelineRequest,
     /// Under which key.
     pub idempotency_key: String,
-    /// Whether not everybody there can read the script.
+    /// Whether the script may be hidden from users who can read the status.
     is_secret: bool,
 }
 
@@ -35,7 +36,7 @@ impl Load {
             let sum = digest(&SHA256, &bytes);
             let is: String = sum.as_ref().iter().map(|byte| format!("{byte:02x}")).collect();
             if !wanted.eq_ignore_ascii_case(&is) {
-                return Err(format!("{what} has another checksum than sqlDump.sha256 says"));
+                return Err(format!("the checksum of {what} does not match sqlDump.sha256"));
             }
         }
         let text = decode(&bytes).map_err(|why| format!("{what} cannot be read: {why}"))?;
@@ -55,7 +56,7 @@ impl Load {
         })
     }
 
-    /// Errors are said in full: whoever sees them may read the script.
+    /// Reports errors in full. Use it if every reader of the errors may also read the script.
     pub fn open(self) -> Load {
         Load {
             is_secret: false,
@@ -67,10 +68,10 @@ impl Load {
     pub fn ran(&self, results: &[Outcome], before: Version) -> SourceSeen {
         match results {
             [Outcome::Error(error), ..] if before != Version(0) && error.message == NOT_EMPTY => {
-                refused_script("a script runs in an empty database only".into(), before)
+                refused_script("a script can run only in an empty database".into(), before)
             }
             [Outcome::Error(error), ..] => {
-                let what = self.said(&error.code, &error.message);
+                let what = self.visible_error(&error.code, &error.message);
                 refused_script(format!("the script has an error: {what}"), before)
             }
             [
@@ -93,7 +94,7 @@ impl Load {
             // An earlier text of the script ran.
             _ if code == Some(Code::IdempotencyConflict) => Some(SourceSeen::Loaded),
             Kind::Invalid | Kind::Quota | Kind::Forbidden => {
-                let why = self.said(code.map_or("an error", Code::as_str), message);
+                let why = self.visible_error(code.map_or("an error", Code::as_str), message);
                 Some(refused_script(
                     format!("the group refuses the script: {why}"),
                     before,
@@ -103,20 +104,20 @@ impl Load {
         }
     }
 
-    /// INVARIANT: nothing is said in public of a script that not everybody there can read: SQLite quotes what it does not understand.
-    /// Tested by `an_error_says_nothing_of_a_secret`.
-    fn said<'a>(&self, code: &'a str, message: &'a str) -> &'a str {
+    /// INVARIANT: an error message of a secret script is never published, because SQLite quotes the text that
+    /// it cannot parse. Tested by `an_error_says_nothing_of_a_secret`.
+    fn visible_error<'a>(&self, code: &'a str, message: &'a str) -> &'a str {
         if self.is_secret { code } else { message }
     }
 }
 
-/// That a script does not run, in a database that was at `before`. One that fails leaves nothing there, so what is there is from
-/// elsewhere, or from a run whose outcome got lost.
+/// That a script does not run, in a database that was at `before`. One that fails leaves nothing there, so
+/// what is there is from elsewhere, or from a run whose outcome got lost.
 pub fn refused_script(why: String, before: Version) -> SourceSeen {
     SourceSeen::Refused(match before {
         Version(0) => why,
         _ => format!(
-            "the database holds something already, maybe the script's: to keep it, delete this object with deletionPolicy Retain, and apply it with adopt and no source ({why})"
+            "the database already contains data, possibly from this script; to keep the data, delete this object with deletionPolicy Retain and apply it again with adopt and without source ({why})"
         ),
     })
 }
@@ -146,14 +147,19 @@ mod tests {
             extended_code: None,
         };
         let kind = (Kind::Invalid, Some(Code::InvalidRequest));
-        let said = |is_secret| {
+        let visible_error = |is_secret| {
             let load = load(is_secret);
             let results = [Outcome::Error(error.clone())];
             let whole = load.was_refused(kind, message, Version(0));
             format!("{:?} {whole:?}", load.ran(&results, Version(3)))
         };
-        assert_eq!(said(false).matches("hunter2").count(), 2, "{}", said(false));
-        assert!(!said(true).contains("hunter2") && said(true).contains("SQLITE_ERROR"));
+        assert_eq!(
+            visible_error(false).matches("hunter2").count(),
+            2,
+            "{}",
+            visible_error(false)
+        );
+        assert!(!visible_error(true).contains("hunter2") && visible_error(true).contains("SQLITE_ERROR"));
     }
 
     #[test]

@@ -1,4 +1,5 @@
-//! What is said of the wish that a database's tokens be revoked: how far the key is that takes the place of the present one.
+//! Reports the progress of a requested key rotation, which revokes a database's tokens, in the condition
+//! TokensRotated.
 
 use crate::ROTATE_TOKEN;
 use crate::steps::Planner;
@@ -9,11 +10,11 @@ use orion_crds::database::{condition, reason};
 pub enum Rotation {
     /// There is no Secret with its tokens: people sign them themselves.
     NoSecrets,
-    /// Its group asks nobody for a token.
+    /// The group does not require tokens.
     NoTokens,
     /// Its group still writes a format without keys of databases.
     OldFormat,
-    /// A Secret of somebody else's has the name of the one that its key would be in.
+    /// The name of the key Secret is taken by a Secret with another owner.
     NameTaken(String),
     /// It is on its way; what is waited for.
     UnderWay(String),
@@ -23,7 +24,7 @@ pub enum Rotation {
 
 impl Planner<'_> {
     /// Only where the annotation is set, or a key that was lost cannot be replaced.
-    pub(super) fn say_tokens(&mut self) {
+    pub(super) fn report_tokens(&mut self) {
         let annotations = self.observed.database.metadata.annotations.as_ref();
         let is_asked = annotations.is_some_and(|annotations| annotations.contains_key(ROTATE_TOKEN));
         let rotation = &self.observed.rotation;
@@ -34,26 +35,26 @@ impl Planner<'_> {
         let (reason, message) = match rotation {
             Rotation::NoSecrets => (
                 reason::NOT_SUPPORTED,
-                "nobody keeps its tokens here: make a key (`orion token keys`), sign new ones (`orion token create`), and let the database count that key (`orion db set-token-keys`)",
+                "this server does not manage the database's tokens: create a key (`orion token keys`), sign new tokens (`orion token create`), and make the database trust that key (`orion db set-token-keys`)",
             ),
-            Rotation::NoTokens => (reason::NOT_SUPPORTED, "its group asks nobody for a token"),
+            Rotation::NoTokens => (reason::NOT_SUPPORTED, "the group does not require tokens"),
             Rotation::OldFormat => (
                 reason::FORMAT_PENDING,
-                "its group still writes a format without keys of single databases; it begins when that is raised",
+                "the group's format level does not support per-database keys; the rotation starts when the level is raised",
             ),
             Rotation::NameTaken(name) => {
                 taken = format!(
-                    "the Secret {name} belongs to somebody else, and a key is to be in it; delete it"
+                    "the Secret {name} is needed for the database's key but has another owner; delete it"
                 );
                 (reason::NAME_TAKEN, taken.as_str())
             }
             Rotation::UnderWay(what) => (reason::ROTATING_KEYS, what.as_str()),
             Rotation::Done => (
                 reason::AS_WISHED,
-                "a key of its own signs its tokens; those of before are refused",
+                "the database's own key signs its tokens; older tokens are rejected",
             ),
         };
-        self.say(
+        self.set_condition(
             condition::TOKENS_ROTATED,
             *rotation == Rotation::Done,
             reason,

@@ -1,15 +1,16 @@
-//! A script as one transaction, so that all of it is in the database or nothing.
+//! Turns a SQL script into one transaction, so that it is applied completely or not at all.
 //!
-//! INVARIANT: nothing in the script ends the transaction but its own last word: what was committed before an error would stay.
-//! Tested by `only_a_script_that_is_one_transaction_is_taken`.
+//! INVARIANT: only the script's last statement ends the transaction. Anything that was committed before an
+//! error would remain. Tested by `only_a_script_that_is_one_transaction_is_taken`.
 //!
-//! INVARIANT: it runs in an empty database only, whenever and however often it is sent. Tested by `a_script_runs_in_an_empty_database_only`.
+//! INVARIANT: the script runs only in an empty database, whenever and however often it is sent. Tested by
+//! `a_script_runs_in_an_empty_database_only`.
 
 use crate::{DumpOpening, DumpShape, DumpTranslator, escape_bytes, is_dump_of_sqlite3};
 use orion_api::text;
 use std::ops::Range;
 
-/// More than a script within the limits of its size has, unless it is made to fill the operator's memory.
+/// No script within the size limit has this many statements, unless it is designed to exhaust memory.
 const STATEMENTS_MAX: usize = 1_000_000;
 
 /// An error where there is anything: no text but the empty one is taken for JSON that is malformed.
@@ -39,8 +40,8 @@ pub(crate) fn decode(bytes: &[u8]) -> Result<String, String> {
 
 /// The statements of `script` in one transaction, or why they cannot be.
 ///
-/// A dump of `sqlite3` has one around all, and switches foreign keys off before it, because a row may come before the one that it
-/// refers to. The dumps of Python and D1 get that pragma here.
+/// A dump of `sqlite3` has one around all, and switches foreign keys off before it, because a row may come
+/// before the one that it refers to. The dumps of Python and D1 get that pragma here.
 pub(crate) fn as_one_transaction(script: &str) -> Result<String, &'static str> {
     let mut body = statements(script).ok_or("it has more than a million statements")?;
     // Behind all else it is for the next use of a connection that has none.
@@ -63,7 +64,9 @@ pub(crate) fn as_one_transaction(script: &str) -> Result<String, &'static str> {
         match body.pop().map(first_word).as_deref() {
             Some("COMMIT" | "END") => {}
             Some("ROLLBACK") => {
-                return Err("it ends in ROLLBACK: whoever dumped it found an error in the database");
+                return Err(
+                    "it ends in ROLLBACK, which means that the dump tool found an error in the database",
+                );
             }
             _ => return Err("it begins a transaction that its last statement does not commit"),
         }
@@ -71,7 +74,9 @@ pub(crate) fn as_one_transaction(script: &str) -> Result<String, &'static str> {
     let (mut needed, mut translator) = (Vec::new(), DumpTranslator::default());
     for sql in inside.into_iter().chain(body) {
         if is_pragma(sql, "FOREIGN_KEYS") {
-            return Err("PRAGMA foreign_keys does nothing within a transaction; put it before all else");
+            return Err(
+                "PRAGMA foreign_keys has no effect within a transaction; put it before all other statements",
+            );
         }
         let ends = match first_word(sql).as_str() {
             "BEGIN" | "COMMIT" | "END" => true,
@@ -80,7 +85,7 @@ pub(crate) fn as_one_transaction(script: &str) -> Result<String, &'static str> {
         };
         if ends {
             return Err(
-                "it has more than one transaction; leave BEGIN and COMMIT out, or put one pair around all of it",
+                "it has more than one transaction; remove BEGIN and COMMIT, or put one pair around the whole script",
             );
         }
         needed.extend(translator.translate(sql.to_owned())?);
@@ -131,8 +136,8 @@ pub(crate) fn lexemes(sql: &str) -> impl Iterator<Item = &str> {
     })
 }
 
-/// Statements without their semicolons. One that makes a trigger ends with the semicolon after `; END`, as for sqlite3_complete().
-/// None: there are more than a script has.
+/// Statements without their semicolons. One that makes a trigger ends with the semicolon after `; END`, as
+/// for sqlite3_complete(). None: there are more than a script has.
 pub(crate) fn statements(script: &str) -> Option<Vec<&str>> {
     // A comment at the end, perhaps one that is not closed, is left out.
     let (mut all, mut open) = (Vec::new(), None::<Range<usize>>);
@@ -207,7 +212,7 @@ fn is_of_word(letter: char) -> bool {
         || (!letter.is_ascii() && letter != '\u{feff}')
 }
 
-/// Bytes up to the end of `mark`, which is looked for behind `from`.
+/// The number of bytes up to the end of the first `mark` after `from`.
 fn until(text: &str, from: usize, mark: &str) -> usize {
     text[from..]
         .find(mark)

@@ -1,18 +1,18 @@
-//! What a database holds at first: the result of a script, which runs once, and before there is a Secret with which others
+//! Plans the loading of `spec.source`. The script runs once, before the Secret exists that lets applications
 //! write.
 
 use crate::steps::Planner;
 use crate::{DatabaseAction, DatabaseObserved};
-use orion_api::admin::Database as Made;
+use orion_api::admin::Database as DatabaseInfo;
 use orion_crds::condition::{Status, find};
 use orion_crds::database::{Phase, condition, reason};
 
 /// What became of the script.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum SourceSeen {
-    /// It lies where nobody can read it: there is no cluster that has Secrets and ConfigMaps.
+    /// The script is in a Secret or ConfigMap, which a standalone server cannot read.
     Unreadable,
-    /// It was not tried in this look.
+    /// The script was not tried in this reconcile.
     #[default]
     Untried,
     /// It ran.
@@ -24,11 +24,11 @@ pub enum SourceSeen {
 /// Whether the database holds what its spec says, or is to hold nothing.
 pub fn is_loaded(observed: &DatabaseObserved) -> bool {
     let database = &observed.database;
-    let said = database
+    let loaded = database
         .status
         .as_ref()
         .and_then(|status| find(&status.conditions, condition::SOURCE_LOADED));
-    let was_loaded = said.is_some_and(|said| said.status == Status::True);
+    let was_loaded = loaded.is_some_and(|loaded| loaded.status == Status::True);
     database.spec.source.is_none() || was_loaded || observed.source == SourceSeen::Loaded
 }
 
@@ -40,7 +40,7 @@ impl Planner<'_> {
         };
         if is_loaded(self.observed) {
             // Said whatever becomes of the rest: it is known from here only.
-            self.say(
+            self.set_condition(
                 condition::SOURCE_LOADED,
                 true,
                 reason::AS_WISHED,
@@ -50,11 +50,11 @@ impl Planner<'_> {
         }
         let message = match &source.sql_dump {
             _ if self.observed.database.spec.adopt.is_some() => {
-                "a database that is adopted has its data already; leave source out"
+                "an adopted database already has its data; remove spec.source"
             }
-            None => "this version carries out neither branchOf nor restore; leave source out",
+            None => "this version supports neither branchOf nor restore; remove spec.source",
             Some(_) if self.observed.source == SourceSeen::Unreadable => {
-                "without a cluster there are no Secrets and no ConfigMaps: name the script's url, or leave source out and run it yourself (orion cli)"
+                "Secrets and ConfigMaps require Kubernetes: set sqlDump.url, or remove spec.source and run the script yourself (orion cli)"
             }
             Some(_) => return true,
         };
@@ -68,18 +68,19 @@ impl Planner<'_> {
     }
 
     /// Runs the script if it did not yet; true once the database holds what it is to hold.
-    pub(super) fn load(&mut self, made: &Made) -> bool {
+    pub(super) fn load(&mut self, actual: &DatabaseInfo) -> bool {
         if is_loaded(self.observed) {
             return true;
         }
-        // One that failed and waits for its turn goes on saying so: each other status brings another look.
+        // A failed script keeps its message while it waits for a retry, because each change of the status
+        // triggers another reconcile.
         let status = self.observed.database.status.as_ref();
         let has_failed = status.is_some_and(|status| status.phase == Some(Phase::Failed));
-        let failure = self.said(condition::SOURCE_LOADED, reason::SOURCE_NOT_LOADED);
+        let failure = self.previous_message(condition::SOURCE_LOADED, reason::SOURCE_NOT_LOADED);
         let (phase, message) = match (&self.observed.source, failure) {
             (SourceSeen::Refused(why), _) => (Phase::Failed, why.as_str()),
             (_, Some(why)) if has_failed => (Phase::Failed, why),
-            _ => (Phase::Importing, "the script is to run"),
+            _ => (Phase::Importing, "the script has not run yet"),
         };
         self.stop(
             phase,
@@ -87,7 +88,7 @@ impl Planner<'_> {
             reason::SOURCE_NOT_LOADED,
             message,
         );
-        self.actions.push(DatabaseAction::Load(made.name.clone()));
+        self.actions.push(DatabaseAction::Load(actual.name.clone()));
         false
     }
 }

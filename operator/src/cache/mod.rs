@@ -1,12 +1,13 @@
-//! What the watches have: the objects of our kinds, and what belongs to them. A look reads here and asks the API server for
-//! nothing that is known. Of most kinds only who owns an object and its version are kept: whether it is as it is to be is
-//! found out once for each version (`effects/objects.rs`).
+//! Watch caches for Orion's resources and the objects that they own.
 //!
-//! LIMIT: a look sees the world as it was some milliseconds ago. What this process wrote is always seen (`store`); what
-//! others did comes as another look; deletions and evictions name the identity that was seen, and Raft's membership is asked
-//! for anew each time.
+//! A reconcile reads from [`Caches`] instead of querying the API server. For most kinds the cache holds only
+//! the owner and the resource version. `effects/objects.rs` compares the content once per version.
+//!
+//! LIMIT: the caches lag by some milliseconds. This is safe because the process always sees its own writes
+//! (`store`), a change by another writer triggers another reconcile, deletions and evictions name the uid
+//! that was observed, and the Raft membership is queried every time.
 
-mod legible;
+mod lenient;
 mod store;
 mod watches;
 
@@ -23,7 +24,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
 
-/// Which namespaces are looked at.
+/// The namespaces that the operator watches.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Scope {
     /// All.
@@ -33,7 +34,7 @@ pub enum Scope {
     Namespaces(Vec<String>),
 }
 
-/// What is to be looked at because something changed.
+/// What to reconcile after a change.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Target {
     /// A group.
@@ -63,7 +64,7 @@ pub struct NamespaceSeen {
 pub struct MachineSeen {
     /// By its label.
     pub zone: Option<String>,
-    /// Whether somebody said that it does not come back.
+    /// Whether the Node is tainted as out of service.
     pub is_out_of_service: bool,
 }
 
@@ -106,25 +107,26 @@ pub struct Caches {
     pub pods: Store<Pod>,
     /// Disks of members.
     pub claims: Store<PersistentVolumeClaim>,
-    /// Who owns the Services that are ours.
+    /// The metadata of the operator's Services.
     pub services: Store<()>,
-    /// Who owns the ConfigMaps that are ours.
+    /// The metadata of the operator's ConfigMaps.
     pub config_maps: Store<()>,
-    /// Who owns the ServiceAccounts that are ours.
+    /// The metadata of the operator's ServiceAccounts.
     pub accounts: Store<()>,
-    /// Who owns the PodDisruptionBudgets that are ours.
+    /// The metadata of the operator's PodDisruptionBudgets.
     pub budgets: Store<()>,
-    /// Who owns the NetworkPolicies that are ours.
+    /// The metadata of the operator's NetworkPolicies.
     pub policies: Store<()>,
-    /// Who owns each Secret: all of them, because people name their own ones.
+    /// The metadata of all Secrets, because specs refer to Secrets that users create.
     pub secrets: Store<()>,
-    /// Machines; none where only some namespaces are looked at.
+    /// Kubernetes Nodes. Empty if only some namespaces are watched.
     pub machines: Store<MachineSeen>,
-    /// Namespaces; none where only some are looked at.
+    /// Namespaces. Empty if only some are watched.
     pub namespaces: Store<NamespaceSeen>,
     /// Objects of kinds that are not watched, and when they were found to be right.
     unwatched: Mutex<HashMap<Content, Instant>>,
-    /// Objects of kinds that are not watched, and that need not be removed again; kept until their owner goes.
+    /// Objects of kinds that are not watched, and that need not be removed again; kept until their owner
+    /// goes.
     removed: Mutex<HashSet<Identity>>,
 }
 
@@ -171,7 +173,7 @@ impl Caches {
     }
 
     /// What is known of an object of a kind of which only the version matters.
-    pub(crate) fn look(&self, kind: &str, key: &ObjectKey) -> Owned {
+    pub(crate) fn lookup(&self, kind: &str, key: &ObjectKey) -> Owned {
         match self.owned(kind).map(|store| store.entry(key)) {
             None => Owned::Unwatched,
             Some(None) => Owned::Missing,
@@ -179,7 +181,8 @@ impl Caches {
         }
     }
 
-    /// An object as the server answered to a write of it, which holds that content. False: its kind is not watched.
+    /// An object as the server answered to a write of it, which holds that content. False: its kind is not
+    /// watched.
     pub(crate) fn wrote(&self, kind: &str, metadata: &ObjectMeta, content: Content) -> bool {
         let Some(store) = self.owned(kind) else {
             return false;
@@ -271,7 +274,8 @@ pub(crate) fn home_of(database: &Database) -> ObjectKey {
     ObjectKey::new(namespace, name)
 }
 
-/// Its namespace and name, not copied: all Databases are asked at each look at a group.
+/// The namespace and name of a Database's group. They are borrowed, because each group reconcile calls this
+/// for all Databases.
 fn home(database: &Database) -> (&str, &str) {
     let status = database.status.as_ref();
     let handled = status.and_then(|status| status.handled_group_ref.as_ref());

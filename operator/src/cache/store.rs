@@ -1,10 +1,12 @@
-//! Objects of one kind as the watch has them, and as this process wrote them itself.
+//! The cache for one kind. A [`Store`] merges watch events with the responses to this process's own writes.
 //!
-//! INVARIANT: what this process wrote is seen by its next look: the server's answer to a write goes into the store, and an
-//! older version that the watch brings later does not replace it. So a number that was written into a status is never
-//! read back as free. Tested by `an_own_write_is_not_undone_by_an_older_event`.
-//! LIMIT: what it makes while a list is under way can be missing from the end of the list to the watch's first events. The answer to a write
-//! that takes longer than the object's deletion and a whole list after it brings the object back, until the next list.
+//! INVARIANT: a reconcile sees all earlier writes of this process. The response to a write goes into the
+//! store, and an older version from the watch does not replace it. A member number that was recorded in a
+//! status is therefore never read back as free. Tested by `an_own_write_is_not_undone_by_an_older_event`.
+//!
+//! LIMIT: an object that is created during a list can be missing between the end of the list and the first
+//! watch events. If the response to a write arrives after the object's deletion and a complete later list,
+//! the object reappears until the next list.
 
 use crate::names::{DATABASE, GROUP};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
@@ -65,7 +67,7 @@ pub struct Entry<T> {
     pub is_terminating: bool,
     /// What is kept.
     pub value: Arc<T>,
-    /// What this very version was found to hold.
+    /// The hash of the content that this version was verified to have.
     holds: Mutex<Option<Content>>,
     /// How many entries its store had taken before.
     number: u64,
@@ -90,7 +92,7 @@ impl<T> Entry<T> {
         }
     }
 
-    /// Whether this very version is known to hold that content.
+    /// Whether this version is known to have that content.
     pub fn holds(&self, content: &Content) -> bool {
         *self.holds.lock().unwrap_or_else(PoisonError::into_inner) == Some(*content)
     }
@@ -115,11 +117,13 @@ pub struct Store<T> {
 #[derive(Debug)]
 struct Entries<T> {
     by_name: HashMap<ObjectKey, Arc<Entry<T>>>,
-    /// Names by the identity of their controller: each look at one of thousands of Databases asks for its own.
+    /// Names by the uid of their controller. Each reconcile of one of thousands of Databases needs its own
+    /// objects.
     by_owner: HashMap<String, Vec<ObjectKey>>,
     /// How many were inserted.
     taken: u64,
-    /// The version up to which the watch of a namespace has told all changes; that of all namespaces has no name.
+    /// The version up to which the watch of a namespace has told all changes; that of all namespaces has no
+    /// name.
     watched: HashMap<String, u64>,
 }
 
@@ -233,17 +237,17 @@ impl<T> Store<T> {
         owned.filter_map(with_entry).collect()
     }
 
-    /// Looks at each of them.
-    pub fn for_each(&self, mut look: impl FnMut(&ObjectKey, &T)) {
+    /// Calls `visit` for each object.
+    pub fn for_each(&self, mut visit: impl FnMut(&ObjectKey, &T)) {
         for (key, entry) in &self.read().by_name {
-            look(key, &entry.value);
+            visit(key, &entry.value);
         }
     }
 
-    /// An object as the server answered to a write.
+    /// Stores the response to a write.
     ///
-    /// INVARIANT: not where the watch is further: the object may be deleted by now, and no event would say so again. Tested by
-    /// `a_late_answer_brings_no_deleted_object_back`.
+    /// INVARIANT: the response is ignored if the watch is already past it. The object may have been deleted
+    /// since, and no event would report that again. Tested by `a_late_answer_brings_no_deleted_object_back`.
     pub fn put(&self, key: ObjectKey, entry: Entry<T>) {
         let mut entries = self.write();
         let watched = entries.watched.get(&key.namespace).or(entries.watched.get(""));
@@ -281,7 +285,8 @@ pub struct Listing {
 }
 
 impl Listing {
-    /// Takes an event of a watch of `namespace` (None: all). Returns what `concerns` says of each object that came, changed or went.
+    /// Takes an event of a watch of `namespace` (None: all). Returns what `concerns` says of each object that
+    /// came, changed or went.
     pub fn apply<T, C>(
         &mut self,
         store: &Store<T>,
@@ -303,8 +308,9 @@ impl Listing {
                 concerned.extend(concerns(&key, &entry));
                 self.seen.insert(key.clone());
                 self.newest = self.newest.max(entry.version);
-                // INVARIANT: a list counts for more than what was known before it, whatever the versions: etcd may have been restored from a
-                // backup. Tested by `a_list_takes_the_place_of_what_was_known_before_it`.
+                // INVARIANT: a list overrides all earlier entries regardless of their versions, because etcd
+                // may have been restored from a backup. Tested by
+                // `a_list_takes_the_place_of_what_was_known_before_it`.
                 let is_older =
                     |there: &Arc<Entry<T>>| there.number < self.began && there.version != entry.version;
                 if entries.by_name.get(&key).is_some_and(is_older) {
@@ -332,7 +338,8 @@ impl Listing {
             Event::Delete((key, entry)) => {
                 concerned.extend(concerns(&key, &entry));
                 entries.watched.insert(watch, entry.version);
-                // Without its label an object is gone for the watch; this process may have given that back since.
+                // Without its label an object is gone for the watch; this process may have given that back
+                // since.
                 let is_later = |there: &Arc<Entry<T>>| there.version > entry.version;
                 if !entries.by_name.get(&key).is_some_and(is_later) {
                     entries.remove_this(&key, &entry.uid);

@@ -1,7 +1,7 @@
-//! The watches that fill the caches, one for each kind and namespace. What comes of them wakes the object that it belongs to,
-//! by its labels.
+//! The watches that fill the caches, one per kind and namespace. Each event queues a reconcile of the
+//! resource that the changed object belongs to, according to its labels.
 
-use super::legible::{self, Legible};
+use super::lenient::{self, Lenient};
 use super::store::{Entry, Listing, ObjectKey, Store};
 use super::{Caches, MachineSeen, NamespaceSeen, Scope, Target, Wake};
 use crate::names;
@@ -102,7 +102,7 @@ impl Watches {
             + 'static,
     {
         for namespace in self.scopes() {
-            let events = watcher(self.api::<Legible<K>>(namespace.as_deref()), config.clone());
+            let events = watcher(self.api::<Lenient<K>>(namespace.as_deref()), config.clone());
             let keep = move |mut object: K| {
                 strip(&mut object);
                 let key = ObjectKey::of(object.meta());
@@ -112,7 +112,7 @@ impl Watches {
         }
     }
 
-    /// Keeps who owns an object, and its version.
+    /// Caches only the owner and the version of each object.
     fn metadata<K>(&mut self, config: &watcher::Config, store: fn(&Caches) -> &Store<()>)
     where
         K: Resource<DynamicType = (), Scope = NamespaceResourceScope>
@@ -125,7 +125,7 @@ impl Watches {
     {
         for namespace in self.scopes() {
             let events = watcher(
-                self.api::<Legible<PartialObjectMeta<K>>>(namespace.as_deref()),
+                self.api::<Lenient<PartialObjectMeta<K>>>(namespace.as_deref()),
                 config.clone(),
             );
             let keep = |object: PartialObjectMeta<K>| {
@@ -138,7 +138,7 @@ impl Watches {
 
     fn namespaces(&mut self, config: &watcher::Config) {
         let events = watcher(
-            Api::<Legible<PartialObjectMeta<Namespace>>>::all(self.client.clone()),
+            Api::<Lenient<PartialObjectMeta<Namespace>>>::all(self.client.clone()),
             config.clone(),
         );
         let keep = |object: PartialObjectMeta<Namespace>| {
@@ -153,9 +153,10 @@ impl Watches {
         self.follow(events, None, |caches| &caches.namespaces, keep, target);
     }
 
-    /// Who is on a machine that goes is looked at soon: its pods are not ready.
+    /// Node events trigger no reconcile. The pods of a lost Node are not ready, so their group is reconciled
+    /// soon anyway.
     fn machines(&mut self, config: &watcher::Config) {
-        let events = watcher(Api::<Legible<Node>>::all(self.client.clone()), config.clone());
+        let events = watcher(Api::<Lenient<Node>>::all(self.client.clone()), config.clone());
         let keep = |node: Node| {
             let seen = MachineSeen::of(&node);
             (ObjectKey::of(&node.metadata), Entry::new(&node.metadata, seen))
@@ -165,7 +166,7 @@ impl Watches {
 
     fn follow<K, T>(
         &mut self,
-        events: impl futures::Stream<Item = watcher::Result<Event<Legible<K>>>> + Send + 'static,
+        events: impl futures::Stream<Item = watcher::Result<Event<Lenient<K>>>> + Send + 'static,
         namespace: Option<String>,
         store: fn(&Caches) -> &Store<T>,
         keep: impl Fn(K) -> (ObjectKey, Entry<T>) + Send + 'static,
@@ -182,13 +183,14 @@ impl Watches {
             let mut events = Box::pin(events.default_backoff());
             let (mut listing, mut is_first) = (Listing::default(), true);
             while let Some(event) = events.next().await {
-                if let Some(gone) = event.as_ref().ok().and_then(legible::gone) {
+                if let Some(gone) = event.as_ref().ok().and_then(lenient::gone) {
                     store(&caches).gone(&ObjectKey::of(gone), gone.uid.as_deref().unwrap_or_default());
                 }
-                let event = match event.map(legible::event) {
+                let event = match event.map(lenient::event) {
                     Ok(Some(event)) => event,
                     Ok(None) => continue,
-                    // INVARIANT: a namespace that was deleted, and the operator's Role with it, keeps no other one from being looked at. Tested by
+                    // INVARIANT: a namespace that was deleted, together with the operator's Role in it, does
+                    // not block the other namespaces. Tested by
                     // `a_namespace_that_is_gone_keeps_the_operator_from_no_other`.
                     Err(watcher::Error::InitialListFailed(kube::Error::Api(refusal)))
                         if refusal.code == 403 && is_over(&client, namespace.as_deref()).await =>
@@ -196,7 +198,7 @@ impl Watches {
                         Event::InitDone
                     }
                     Err(error) => {
-                        tracing::warn!(%error, kind = %K::kind(&()), "a watch failed; it begins anew");
+                        tracing::warn!(%error, kind = %K::kind(&()), "a watch failed; restarting it");
                         continue;
                     }
                 };
@@ -213,7 +215,7 @@ impl Watches {
                 }
                 if has_listed && std::mem::take(&mut is_first) && missing.fetch_sub(1, Ordering::SeqCst) == 1
                 {
-                    // Nobody may be interested any more.
+                    // The receiver may have been dropped.
                     let _ = synced.send(true);
                 }
             }
@@ -230,7 +232,7 @@ async fn is_over(client: &Client, namespace: Option<&str>) -> bool {
     found.is_ok_and(|found| found.is_none_or(|found| found.metadata.deletion_timestamp.is_some()))
 }
 
-/// Whose look it concerns.
+/// The resource to reconcile when this object changes.
 fn target<K: Resource<DynamicType = ()>>(key: &ObjectKey, entry: &Entry<K>) -> Option<Target> {
     match K::kind(&()).as_ref() {
         "ReplicationGroup" => Some(Target::Group(key.clone())),

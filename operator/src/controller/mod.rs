@@ -1,5 +1,7 @@
-//! The loops: what changes is queued, and looked at anew. The watches run from the start, so that a replica that takes over
-//! has everything; looks are made only by the one that acts.
+//! The control loops. [`Controller`] queues each changed resource, and one [`Worker`] per kind reconciles it.
+//!
+//! Every replica runs the watches from its start, so a replica that takes over has full caches. Only the
+//! leader reconciles.
 
 mod queue;
 
@@ -9,7 +11,7 @@ use crate::effects::{
 };
 use crate::metrics::{Kind, Metrics};
 use crate::names;
-use crate::plan::Lives;
+use crate::plan::Lifetimes;
 use k8s_openapi::api::core::v1::Pod;
 use kube::Client;
 use orion_api::client::Downloads;
@@ -26,7 +28,8 @@ use tokio::task::{JoinHandle, JoinSet};
 use tokio_util::sync::CancellationToken;
 use url::Url;
 
-/// Objects of a kind that are looked at at a time: the Databases of one group leave room for others'.
+/// Concurrent reconciles per kind. It exceeds one lane's limit, so one group's Databases cannot take all
+/// slots.
 const CONCURRENCY: usize = queue::LANE_MAX + 8;
 
 /// What is under way when a stop is asked for has so long to end.
@@ -36,7 +39,7 @@ const END_TIME_MAX: Duration = Duration::from_secs(20);
 pub struct Settings {
     /// The image of groups that name none.
     pub image: String,
-    /// Which namespaces are looked at.
+    /// The namespaces to watch.
     pub scope: Scope,
     /// Where nodes are asked.
     pub endpoint: Endpoint,
@@ -44,22 +47,23 @@ pub struct Settings {
     pub writes: Arc<Writes>,
     /// Counts what is done.
     pub metrics: Arc<Metrics>,
-    /// The way for Events: with a pace of its own, so that they take nothing from the writes that make objects.
+    /// The way for Events: with a pace of its own, so that they take nothing from the writes that make
+    /// objects.
     pub events: Client,
-    /// Who this is, in Events.
+    /// The name of this replica in Events.
     pub identity: String,
     /// How long certificates of peers are good; tests shorten it.
-    pub lives: Lives,
+    pub lifetimes: Lifetimes,
     /// URLs below which scripts of databases may lie.
     pub source_urls: Vec<Url>,
     /// The cluster's domain in DNS.
     pub domain: String,
 }
 
-/// The admin API of a pod, by its address.
+/// The URL of a pod's admin API.
 ///
-/// INVARIANT: not of one that has ended. Its status still has an address, and whoever has that now would be sent the group's admin token.
-/// Tested by `a_pod_that_has_ended_is_not_asked`.
+/// INVARIANT: a terminated pod has none. Its status still shows an address, and the new holder of that
+/// address would receive the group's admin token. Tested by `a_pod_that_has_ended_is_not_asked`.
 pub fn endpoint_by_address(pod: &Pod) -> Option<String> {
     let status = pod.status.as_ref()?;
     let mut containers = status.container_statuses.iter().flatten();
@@ -82,19 +86,20 @@ pub fn endpoint_by_address(pod: &Pod) -> Option<String> {
     Some(format!("http://{host}:{}", names::HTTP_PORT))
 }
 
-/// Objects that wait for a look.
+/// The objects that wait for a reconcile.
 #[derive(Default)]
 pub struct Queues {
     groups: Queue<ObjectKey>,
     databases: Queue<ObjectKey>,
     moves: Queue<ObjectKey>,
-    /// INVARIANT: nothing is queued before this replica acts: one that stands by for months would keep each name that there ever was. Tested by
+    /// INVARIANT: nothing is queued before this replica leads. A long-running standby would otherwise
+    /// accumulate the names of all objects that ever existed. Tested by
     /// `of_two_replicas_one_acts_and_the_other_takes_over`.
     are_open: AtomicBool,
 }
 
 impl Queues {
-    /// How many of a kind wait and could be looked at now.
+    /// How many objects of a kind are due.
     pub fn depth(&self, kind: Kind) -> usize {
         match kind {
             Kind::Group => self.groups.depth(),
@@ -126,9 +131,9 @@ impl Controller {
         let wake = wake(&caches, &queues);
         let (sender, synced) = watch::channel(false);
         let filling = Arc::clone(&caches).run(client.clone(), Arc::clone(&wake), sender);
-        let (events, telling) = Events::new(settings.events, &settings.identity);
+        let (events, publishing) = Events::new(settings.events, &settings.identity);
         let watching = tokio::spawn(async move {
-            tokio::join!(filling, telling);
+            tokio::join!(filling, publishing);
         });
         let shared = Shared {
             client,
@@ -139,7 +144,7 @@ impl Controller {
             writes: settings.writes,
             metrics: settings.metrics,
             events,
-            lives: settings.lives,
+            lifetimes: settings.lifetimes,
             downloads: Downloads::from(settings.source_urls),
             domain: settings.domain,
             kept: Default::default(),
@@ -182,7 +187,7 @@ impl Controller {
         groups.chain(databases).chain(moves).for_each(&*self.shared.wake);
     }
 
-    /// Looks at objects until `stop`; what is under way is ended first, between two actions at the latest.
+    /// Reconciles objects until `stop`. Running reconciles end first, at the latest between two actions.
     pub async fn work(&self, stop: &CancellationToken) {
         self.synced().await;
         self.open_queues();
@@ -201,10 +206,10 @@ impl Controller {
             queue: &self.queues.moves,
             metrics: &self.shared.metrics,
         };
-        let looks_at_groups = groups.run(stop, |key| group(Arc::clone(&self.shared), key));
-        let looks_at_databases = databases.run(stop, |key| database(Arc::clone(&self.shared), key));
-        let looks_at_moves = moves.run(stop, |key| placement_move(Arc::clone(&self.shared), key));
-        tokio::join!(looks_at_groups, looks_at_databases, looks_at_moves);
+        let group_worker = groups.run(stop, |key| group(Arc::clone(&self.shared), key));
+        let database_worker = databases.run(stop, |key| database(Arc::clone(&self.shared), key));
+        let move_worker = moves.run(stop, |key| placement_move(Arc::clone(&self.shared), key));
+        tokio::join!(group_worker, database_worker, move_worker);
     }
 }
 
@@ -225,8 +230,9 @@ impl Terms {
     }
 }
 
-/// A change of an object asks for a look at it, and one of a group for a look at those that wait for it, or at all where it is gone
-/// or asks something else of them. A namespace's labels may let its databases in, or no more.
+/// Returns the callback that queues changed objects. A changed group also queues its Databases that are not
+/// Ready, or all of them if it was deleted or its [`Terms`] changed. A changed namespace queues its
+/// Databases, because its labels decide whether they are admitted.
 fn wake(caches: &Arc<Caches>, queues: &Arc<Queues>) -> Wake {
     let (caches, queues) = (Arc::downgrade(caches), Arc::clone(queues));
     let terms = Terms::default();
@@ -290,61 +296,62 @@ async fn placement_move(shared: Arc<Shared>, key: ObjectKey) -> Result<Option<Du
     }
 }
 
-/// Looks at the objects of one kind.
+/// Reconciles the objects of one kind.
 struct Worker<'a> {
     kind: Kind,
     queue: &'a Queue<ObjectKey>,
     metrics: &'a Metrics,
 }
 
-type Looked = (ObjectKey, Duration, Result<Option<Duration>, Error>);
+type Reconciled = (ObjectKey, Duration, Result<Option<Duration>, Error>);
 
 impl Worker<'_> {
-    async fn run<F>(&self, stop: &CancellationToken, look: impl Fn(ObjectKey) -> F)
+    async fn run<F>(&self, stop: &CancellationToken, reconcile: impl Fn(ObjectKey) -> F)
     where
         F: Future<Output = Result<Option<Duration>, Error>> + Send + 'static,
     {
         // Those that are under way end with this future.
-        let mut under_way: JoinSet<Looked> = JoinSet::new();
+        let mut under_way: JoinSet<Reconciled> = JoinSet::new();
         loop {
             tokio::select! {
                 () = stop.cancelled() => break,
-                Some(looked) = under_way.join_next() => self.ended(looked),
+                Some(reconciled) = under_way.join_next() => self.ended(reconciled),
                 (key, waited) = self.queue.next(), if under_way.len() < CONCURRENCY => {
                     self.metrics.waited(self.kind, waited);
-                    let (begun, looks) = (Instant::now(), look(key.clone()));
+                    let (begun, reconciles) = (Instant::now(), reconcile(key.clone()));
                     under_way.spawn(async move {
-                        let result = looks.await;
+                        let result = reconciles.await;
                         (key, begun.elapsed(), result)
                     });
                 }
             }
         }
         let end = async {
-            while let Some(looked) = under_way.join_next().await {
-                self.ended(looked);
+            while let Some(reconciled) = under_way.join_next().await {
+                self.ended(reconciled);
             }
         };
         if tokio::time::timeout(END_TIME_MAX, end).await.is_err() {
-            tracing::warn!(kind = ?self.kind, "looks did not end in time and were given up");
+            tracing::warn!(kind = ?self.kind, "aborted reconciles that did not finish in time");
         }
     }
 
-    fn ended(&self, looked: Result<Looked, tokio::task::JoinError>) {
-        let (key, time, result) = match looked {
-            Ok(looked) => looked,
-            // Which object it was is lost with it. To go on would be to leave that one alone for ever, without a word.
+    fn ended(&self, reconciled: Result<Reconciled, tokio::task::JoinError>) {
+        let (key, time, result) = match reconciled {
+            Ok(reconciled) => reconciled,
+            // Which object it was is lost with it. To go on would be to leave that one alone for ever,
+            // without a word.
             Err(error) => match error.try_into_panic() {
                 Ok(panic) => std::panic::resume_unwind(panic),
                 Err(_) => return,
             },
         };
-        self.metrics.looked(self.kind, time, result.is_ok());
+        self.metrics.reconciled(self.kind, time, result.is_ok());
         let outcome = match result {
             Ok(Some(again)) => Outcome::Again(again),
             Ok(None) => Outcome::Gone,
             Err(error) => {
-                tracing::warn!(%error, kind = ?self.kind, object = %key, "not carried out; it is tried again");
+                tracing::warn!(%error, kind = ?self.kind, object = %key, "reconcile failed; retrying");
                 Outcome::Failed
             }
         };

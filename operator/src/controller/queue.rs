@@ -1,8 +1,12 @@
-//! Which object is looked at when. Each object is in it once, at the earliest time that anybody asked for, and is never
-//! looked at twice at the same time: what comes while it is looked at makes it come again.
+//! The work queue that decides which object is reconciled when.
 //!
-//! INVARIANT: of those whose time has come, the lane with the fewest looks under way is first. A group whose object store is away takes ten seconds
-//! for each of its Databases, and all others' tokens would expire behind them. Tested by `a_lane_whose_looks_hang_holds_up_no_other`.
+//! A [`Queue`] holds each object once, at the earliest requested time. An object is never reconciled twice
+//! concurrently: a change during a reconcile queues it again. Objects are partitioned into lanes, such as one
+//! per group.
+//!
+//! INVARIANT: among the objects that are due, the lane with the fewest running reconciles goes first. A group
+//! whose object store is down needs ten seconds per Database, and the tokens of other groups would expire
+//! behind it. Tested by `a_lane_whose_reconciles_hang_blocks_no_other`.
 
 use std::collections::{BTreeMap, HashMap};
 use std::hash::Hash;
@@ -16,10 +20,10 @@ const BACK_OFF: Duration = Duration::from_millis(500);
 /// The longest time between two attempts.
 const BACK_OFF_MAX: Duration = Duration::from_secs(30);
 
-/// LIMIT: looks at a time in one lane.
+/// LIMIT: concurrent reconciles in one lane.
 pub(super) const LANE_MAX: usize = 16;
 
-/// What came of a look.
+/// The result of a reconcile.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Outcome {
     /// Again then, at the latest.
@@ -81,7 +85,7 @@ impl<K: Clone + Eq + Hash> Queue<K> {
         self.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Asks for a look now. Without a lane it stays in the one that it has.
+    /// Queues the object now. If `lane` is None, the object keeps its lane.
     pub(super) fn add(&self, key: K, lane: Option<K>) {
         self.lock().add(key, lane, Instant::now());
         self.changed.notify_one();
@@ -114,7 +118,7 @@ impl<K: Clone + Eq + Hash> Queue<K> {
         }
     }
 
-    /// A look has ended.
+    /// Records the end of a reconcile.
     pub(super) fn done(&self, key: &K, outcome: Outcome) {
         self.lock().done(key, outcome, Instant::now());
         self.changed.notify_one();
@@ -129,7 +133,8 @@ impl<K: Clone + Eq + Hash> Inner<K> {
             is_running: false,
             failures: 0,
         });
-        // What a Database owns may be listed before it, and one that is not made yet may be given another group.
+        // What a Database owns may be listed before it, and one that is not made yet may be given another
+        // group.
         if lane.is_some() && lane != place.lane && !place.is_running {
             let before = std::mem::replace(&mut place.lane, lane);
             if let Some((due, left)) = place.due.take().zip(self.lanes.get_mut(&before)) {
@@ -243,11 +248,11 @@ mod tests {
         assert_eq!(queue.take(now), Ok(("a", Duration::ZERO)));
         assert_eq!(queue.take(now), Err(Some(now + SECOND)));
         assert_eq!(queue.take(now + 3 * SECOND), Ok(("b", 2 * SECOND)));
-        assert_eq!(queue.take(now + 3 * SECOND), Err(None), "both are looked at");
+        assert_eq!(queue.take(now + 3 * SECOND), Err(None), "both are reconciled");
     }
 
     #[test]
-    fn what_comes_during_a_look_makes_it_come_again_and_not_twice_at_a_time() {
+    fn a_change_during_a_reconcile_requeues_without_running_concurrently() {
         let (mut queue, now) = inner();
         queue.add("a", None, now);
         assert!(queue.take(now).is_ok());
@@ -260,18 +265,18 @@ mod tests {
     }
 
     #[test]
-    fn a_lane_whose_looks_hang_holds_up_no_other() {
+    fn a_lane_whose_reconciles_hang_blocks_no_other() {
         let (mut queue, now) = (
             Queue::default().inner.into_inner().expect("no panic"),
             Instant::now(),
         );
-        let (troubled, healthy) = (Some(1000), Some(2000));
-        (0..100).for_each(|key| queue.add(key, troubled, now));
+        let (affected, healthy) = (Some(1000), Some(2000));
+        (0..100).for_each(|key| queue.add(key, affected, now));
         let taken = Vec::from_iter(std::iter::from_fn(|| Some(queue.take(now).ok()?.0)));
         assert_eq!(taken, Vec::from_iter(0..LANE_MAX));
         let later = now + SECOND;
         queue.add(500, None, now);
-        queue.add(500, troubled, now);
+        queue.add(500, affected, now);
         queue.add(500, healthy, later);
         assert_eq!((queue.take(now), queue.lanes.len()), (Err(Some(later)), 2));
         queue.done(&0, Outcome::Failed, later);

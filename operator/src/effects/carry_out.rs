@@ -1,7 +1,8 @@
-//! A group's actions, one by one: each as the plan says, of the very object that was seen.
+//! Applies the [`Action`]s of a group's plan in order. A deletion or eviction names the uid that was
+//! observed, so it cannot hit a newer object with the same name.
 
 use super::Error;
-use super::group::Look;
+use super::group::Reconciler;
 use super::nodes::{settled, wire_role};
 use super::objects::{by_us, only};
 use super::observe::is_to_go;
@@ -23,7 +24,8 @@ use serde_json::{Value, json};
 pub(super) enum Outcome {
     /// It is done, or begun.
     Done,
-    /// Nothing was done: it is not possible now, or somebody was first. The next look plans anew.
+    /// Nothing was done: the action is not possible now, or another writer was first. The next reconcile
+    /// plans again.
     Nothing,
     /// A disruption budget does not let it pass, in the API server's words.
     Waits(String),
@@ -31,14 +33,15 @@ pub(super) enum Outcome {
     Refused(String),
 }
 
-impl Look<'_> {
-    /// Carries out a plan, and tells of it. Returns what the API server refuses: the others do not wait for it.
+impl Reconciler<'_> {
+    /// Carries out a plan, and tells of it. Returns what the API server refuses: the others do not wait for
+    /// it.
     pub(super) async fn carry_out_all(&self, actions: &[Action]) -> Result<Vec<Refusal>, Error> {
         let (mut refusals, mut waits) = (Vec::new(), false);
         let (kept, key) = (&self.shared.kept.refusals, ObjectKey::of(&self.group.metadata));
         for action in actions {
             match self.carry_out(action).await {
-                Ok(Outcome::Done) => self.tell(action_notice(&self.observed, action)),
+                Ok(Outcome::Done) => self.publish(action_notice(&self.observed, action)),
                 Ok(Outcome::Nothing) => {}
                 Ok(Outcome::Refused(why)) => {
                     let action = action.clone();
@@ -52,7 +55,12 @@ impl Look<'_> {
                     let Some(why) = error.refusal() else {
                         return Err(error);
                     };
-                    tracing::warn!(group = self.group.name_any(), ?action, why, "refused");
+                    tracing::warn!(
+                        group = self.group.name_any(),
+                        ?action,
+                        why,
+                        "an action was refused"
+                    );
                     let action = action.clone();
                     refusals.push(Refusal { action, why });
                 }
@@ -65,7 +73,7 @@ impl Look<'_> {
     }
 
     async fn carry_out(&self, action: &Action) -> Result<Outcome, Error> {
-        tracing::info!(group = self.group.name_any(), ?action, "carrying out");
+        tracing::info!(group = self.group.name_any(), ?action, "applying an action");
         self.shared.metrics.acts(metrics::Kind::Group, action.name());
         match action {
             Action::CreateMember {
@@ -110,7 +118,7 @@ impl Look<'_> {
                 let patch = json!({ "metadata": { "labels": labels } });
                 self.shared.writes.next()?;
                 let name = member.pod(&self.group.name_any());
-                gone_is_well(
+                ignore_if_gone(
                     self.api::<Pod>()
                         .patch(&name, &by_us(), &Patch::Merge(patch))
                         .await,
@@ -194,7 +202,7 @@ impl Look<'_> {
         });
         self.shared.writes.next()?;
         let api = self.api::<StatefulSet>();
-        gone_is_well(
+        ignore_if_gone(
             api.patch(&name, &PatchParams::default(), &Patch::Merge(patch))
                 .await,
         )
@@ -219,7 +227,7 @@ impl Look<'_> {
         let name = member.claim(&self.group.name_any());
         self.shared.writes.next()?;
         let api = self.api::<PersistentVolumeClaim>();
-        gone_is_well(
+        ignore_if_gone(
             api.patch(&name, &PatchParams::default(), &Patch::Merge(patch))
                 .await,
         )
@@ -232,7 +240,7 @@ impl Look<'_> {
         let name = member.claim(&self.group.name_any());
         self.shared.writes.next()?;
         let api = self.api::<PersistentVolumeClaim>();
-        gone_is_well(
+        ignore_if_gone(
             api.patch(&name, &PatchParams::default(), &Patch::Strategic(patch))
                 .await,
         )
@@ -244,13 +252,14 @@ impl Look<'_> {
         };
         self.shared.writes.next()?;
         match leader.end_group(&name).await {
-            // Also an object store that lets nobody delete, and an older release, which knows no end of groups.
+            // This includes an object store that denies deletion, and an older release that cannot end
+            // groups.
             Err(error @ orion_api::client::Error::Refused { .. })
                 if !matches!(error.kind(), Kind::NotLeader | Kind::Retry) =>
             {
-                // The same words each time: a status that changes is looked at again at once.
+                // The message is constant, because a changed status triggers another reconcile at once.
                 Ok(Outcome::Refused(match error.kind() {
-                    Kind::Unavailable => "the object store does not answer them, or does not let them delete; their log says more".into(),
+                    Kind::Unavailable => "the object store does not answer the nodes or denies them deletion; see the nodes' logs".into(),
                     _ => error.to_string(),
                 }))
             }
@@ -261,14 +270,14 @@ impl Look<'_> {
     async fn delete_claim(&self, member: &MemberName) -> Result<Outcome, Error> {
         let name = member.claim(&self.group.name_any());
         let key = ObjectKey::new(&self.group.namespace().unwrap_or_default(), &name);
-        // The very one that has the mark: the cache may have its successor by now, or not yet.
+        // Check the mark again, because the cache may now hold a new claim with the same name.
         let claim = self.shared.caches.claims.get(&key);
         let marked = claim.filter(|claim| is_to_go(claim, self.group));
         let Some(uid) = marked.and_then(|claim| claim.uid()) else {
             return Ok(Outcome::Nothing);
         };
         self.shared.writes.next()?;
-        gone_is_well(
+        ignore_if_gone(
             self.api::<PersistentVolumeClaim>()
                 .delete(&name, &only(&uid))
                 .await,
@@ -277,7 +286,7 @@ impl Look<'_> {
 
     async fn start_recovery(&self) -> Result<Outcome, Error> {
         let pod = recovery_pod(&self.context());
-        // One that is there is seen at the next look.
+        // If the pod already exists, the next reconcile sees it.
         Ok(match self.objects().create(&pod).await? {
             None => Outcome::Done,
             Some(_) => Outcome::Nothing,
@@ -287,7 +296,7 @@ impl Look<'_> {
     async fn stop_recovery(&self, uid: &str) -> Result<Outcome, Error> {
         let name = names::recovery_pod(&self.group.name_any());
         self.shared.writes.next()?;
-        gone_is_well(self.api::<Pod>().delete(&name, &only(uid)).await)
+        ignore_if_gone(self.api::<Pod>().delete(&name, &only(uid)).await)
     }
 
     /// Only the pod that was seen. A refused eviction is a reason to wait, not an error.
@@ -296,8 +305,9 @@ impl Look<'_> {
         let pods = self.api::<Pod>();
         self.shared.writes.next()?;
         match how {
-            Restart::Delete => gone_is_well(pods.delete(&name, &only(uid)).await),
-            // The server charges the budget before it looks at the uid, and keeps that for two minutes.
+            Restart::Delete => ignore_if_gone(pods.delete(&name, &only(uid)).await),
+            // The API server charges the budget before it checks the uid, and keeps the charge for two
+            // minutes.
             Restart::Evict
                 if pods.get_opt(&name).await?.and_then(|pod| pod.uid()).as_deref() != Some(uid) =>
             {
@@ -307,7 +317,7 @@ impl Look<'_> {
                 Err(kube::Error::Api(status)) if is_of_budgets(&status) => {
                     Ok(Outcome::Waits(status.message.clone()))
                 }
-                other => gone_is_well(other),
+                other => ignore_if_gone(other),
             },
         }
     }
@@ -318,9 +328,10 @@ pub(super) fn is_of_budgets(refusal: &kube::core::Status) -> bool {
     refusal.code == 429 || refusal.message.contains("more than one PodDisruptionBudget")
 }
 
-/// Evicts this very pod; of its successor the answer is a conflict.
+/// Evicts the pod with this uid. A newer pod with the same name yields a conflict.
 ///
-/// Not by `Api::evict`: that sends its options as `delete_options`, which the API server ignores. Tested by `no_write_hits_the_next_object_of_the_name`.
+/// `Api::evict` is not used, because it sends its options as `delete_options`, which the API server ignores.
+/// Tested by `no_write_hits_the_next_object_of_the_name`.
 pub(super) async fn evict(pods: &Api<Pod>, name: &str, uid: &str) -> kube::Result<()> {
     let eviction = json!({
         "apiVersion": "policy/v1",
@@ -333,8 +344,8 @@ pub(super) async fn evict(pods: &Api<Pod>, name: &str, uid: &str) -> kube::Resul
     answer.await.map(drop)
 }
 
-/// What was to be changed is not there any more, or is another one: the next look sees it.
-fn gone_is_well<T>(answer: kube::Result<T>) -> Result<Outcome, Error> {
+/// Treats a deleted or replaced object as no error. The next reconcile sees the new state.
+fn ignore_if_gone<T>(answer: kube::Result<T>) -> Result<Outcome, Error> {
     match answer {
         Err(kube::Error::Api(status)) if status.is_not_found() || status.is_conflict() => {
             Ok(Outcome::Nothing)

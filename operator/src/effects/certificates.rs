@@ -1,11 +1,12 @@
-//! The peers' authority and certificate: made, and read from their Secrets. All nodes of a group show one certificate, for the
-//! name that the data plane asks for; which node it is stands in each call.
+//! Creates a group's peer CA and certificate, and parses them from their Secrets ([`Peers`]).
 //!
-//! The authority's key lies in a Secret of its own, which no pod mounts. When they are made anew `plan::plan_certificates` says.
+//! All nodes of a group present the same certificate, for the name that the data plane verifies. Each call
+//! identifies the individual node. The CA's key is in a separate Secret that no pod mounts.
+//! `plan::plan_certificates` decides when to renew.
 
 use super::Error;
 use super::validity;
-use crate::plan::{Lives, PeersSeen, Roots, Shown, Span, Step};
+use crate::plan::{Lifetimes, PeersSeen, Roots, Shown, Span, Step};
 use aws_lc_rs::signature::{ECDSA_P256_SHA256_ASN1, UnparsedPublicKey};
 use rcgen::{
     BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
@@ -24,7 +25,8 @@ fn failed(error: rcgen::Error) -> Error {
     Error::Keys(error.to_string())
 }
 
-/// The name of a group's authorities. One that has another cannot be used: its name would not be the one that its certificates give.
+/// The name of a group's authorities. One that has another cannot be used: its name would not be the one that
+/// its certificates give.
 fn name_of(group: &str) -> String {
     format!("orion peers of {group}")
 }
@@ -39,19 +41,19 @@ fn of_authority(group: &str) -> CertificateParams {
 }
 
 /// Good from a bit before `now`, for so many seconds.
-fn live(params: &mut CertificateParams, lives: &Lives, now: i64, seconds: i64) {
+fn live(params: &mut CertificateParams, lifetimes: &Lifetimes, now: i64, seconds: i64) {
     let second = |at: i64| {
         let at = Duration::from_secs(u64::try_from(at).unwrap_or(0));
         rcgen::date_time_ymd(1970, 1, 1) + at
     };
-    params.not_before = second(now - lives.early);
+    params.not_before = second(now - lifetimes.early);
     params.not_after = second(now + seconds);
 }
 
 /// A new authority: `ca.crt` and `ca.key`.
-pub(crate) fn authority(group: &str, lives: &Lives, now: i64) -> Result<Files, Error> {
+pub(crate) fn authority(group: &str, lifetimes: &Lifetimes, now: i64) -> Result<Files, Error> {
     let mut params = of_authority(group);
-    live(&mut params, lives, now, lives.authority);
+    live(&mut params, lifetimes, now, lifetimes.authority);
     let key = KeyPair::generate().map_err(failed)?;
     let certificate = params.self_signed(&key).map_err(failed)?;
     Ok(vec![
@@ -60,7 +62,7 @@ pub(crate) fn authority(group: &str, lives: &Lives, now: i64) -> Result<Files, E
     ])
 }
 
-/// For whom certificates are made.
+/// The subject of a group's certificates.
 pub(crate) struct Maker<'a> {
     /// The group.
     pub(crate) group: &'a str,
@@ -127,12 +129,12 @@ impl Authority {
             return false;
         };
         let key = UnparsedPublicKey::new(&ECDSA_P256_SHA256_ASN1, self.key.public_key_raw());
-        key.verify(what, signature).is_ok()
+        key.verify(&what, &signature).is_ok()
     }
 
-    fn sign(self, maker: &Maker<'_>, lives: &Lives, now: i64) -> Result<[String; 2], Error> {
+    fn sign(self, maker: &Maker<'_>, lifetimes: &Lifetimes, now: i64) -> Result<[String; 2], Error> {
         let mut leaf = CertificateParams::new(maker.names.clone()).map_err(failed)?;
-        live(&mut leaf, lives, now, lives.certificate);
+        live(&mut leaf, lifetimes, now, lifetimes.certificate);
         leaf.extended_key_usages = vec![
             ExtendedKeyUsagePurpose::ServerAuth,
             ExtendedKeyUsagePurpose::ClientAuth,
@@ -146,7 +148,7 @@ impl Authority {
 }
 
 impl Certificate {
-    /// None too where it lacks a name: then another one is made.
+    /// Also None if a required name is missing, so that a new certificate is issued.
     fn of(data: &Data, wanted: &[String]) -> Option<Certificate> {
         let key = KeyPair::from_pem(text(data, "tls.key")?).ok()?;
         let der = validity::certificates(data.get("tls.crt")?)?.into_iter().next()?;
@@ -167,7 +169,7 @@ impl Peers {
     }
 
     /// What the plan is made from.
-    pub(crate) fn seen(&self, is_calm: bool) -> PeersSeen {
+    pub(crate) fn seen(&self, all_ready: bool) -> PeersSeen {
         let own = self.authority.as_ref();
         let is_own = |root: &&Root| own.is_some_and(|own| own.root.der == root.der);
         PeersSeen {
@@ -184,7 +186,7 @@ impl Peers {
                 span: shown.span,
                 is_of_authority: own.is_some_and(|own| own.signed(&shown.der)),
             }),
-            is_calm,
+            all_ready,
         }
     }
 
@@ -194,12 +196,12 @@ impl Peers {
         step: Step,
         before: Option<&Data>,
         maker: &Maker<'_>,
-        lives: &Lives,
+        lifetimes: &Lifetimes,
         now: i64,
     ) -> Result<Files, Error> {
         let authority = self
             .authority
-            .ok_or_else(|| Error::Keys("there is no authority yet".into()))?;
+            .ok_or_else(|| Error::Keys("the group has no CA yet".into()))?;
         let [roots, certificate, key] = ["ca.crt", "tls.crt", "tls.key"].map(|name| {
             let there = before.and_then(|data| text(data, name));
             there.unwrap_or_default().to_owned()
@@ -210,7 +212,7 @@ impl Peers {
             Step::Authority | Step::Sign => roots,
         };
         let [certificate, key] = match step {
-            Step::Begin | Step::Sign => authority.sign(maker, lives, now)?,
+            Step::Begin | Step::Sign => authority.sign(maker, lifetimes, now)?,
             Step::Authority | Step::Trust | Step::Forget => [certificate, key],
         };
         Ok(vec![
@@ -242,11 +244,11 @@ mod tests {
 
     #[test]
     fn what_is_made_is_read_back_with_its_life_and_its_maker() {
-        let (lives, now) = (Lives::default(), 1_800_000_000);
-        let own = data(&authority("main", &lives, now).expect("an authority"));
-        let other = data(&authority("main", &lives, now).expect("an authority"));
+        let (lifetimes, now) = (Lifetimes::default(), 1_800_000_000);
+        let own = data(&authority("main", &lifetimes, now).expect("an authority"));
+        let other = data(&authority("main", &lifetimes, now).expect("an authority"));
         let begun = Peers::of(&maker(), Some(&own), None)
-            .after(Step::Begin, None, &maker(), &lives, now)
+            .after(Step::Begin, None, &maker(), &lifetimes, now)
             .expect("signed");
         let begun = data(&begun);
         let seen = Peers::of(&maker(), Some(&own), Some(&begun)).seen(true);
@@ -266,10 +268,10 @@ mod tests {
                 },
                 is_of_authority: true,
             }),
-            is_calm: true,
+            all_ready: true,
         };
         assert_eq!(seen, wanted);
-        assert_eq!(plan_certificates(&seen, &lives, now), None);
+        assert_eq!(plan_certificates(&seen, &lifetimes, now), None);
         // Another authority of the same name is another one.
         let seen = Peers::of(&maker(), Some(&other), Some(&begun)).seen(true);
         assert_eq!(seen.roots.map(|roots| roots.has_authority), Some(false));
@@ -278,10 +280,11 @@ mod tests {
 
     #[test]
     fn what_does_not_belong_together_is_not_there() {
-        let (lives, now) = (Lives::default(), 1_800_000_000);
+        let (lifetimes, now) = (Lifetimes::default(), 1_800_000_000);
         let make = || {
-            let own = data(&authority("main", &lives, now).expect("an authority"));
-            let begun = Peers::of(&maker(), Some(&own), None).after(Step::Begin, None, &maker(), &lives, now);
+            let own = data(&authority("main", &lifetimes, now).expect("an authority"));
+            let begun =
+                Peers::of(&maker(), Some(&own), None).after(Step::Begin, None, &maker(), &lifetimes, now);
             (own, data(&begun.expect("signed")))
         };
         let ((own, begun), (other, theirs)) = (make(), make());
@@ -301,7 +304,7 @@ mod tests {
                 .authority,
             None
         );
-        let other_name = data(&authority("other", &lives, now).expect("an authority"));
+        let other_name = data(&authority("other", &lifetimes, now).expect("an authority"));
         let seen = Peers::of(&maker(), Some(&other_name), Some(&begun)).seen(true);
         assert_eq!(seen.authority, None);
         let mut cut = begun.clone();

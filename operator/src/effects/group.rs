@@ -1,11 +1,12 @@
-//! One look at a group, and what comes of it.
+//! Reconciles one ReplicationGroup. [`Reconciler`] observes the group and its nodes, plans, writes the status
+//! and applies the actions.
 
 use super::catalogs::Catalog;
-use super::clients::Speech;
+use super::clients::Transport;
+use super::health_poll::HealthSnapshot;
 use super::key_ring::KeyRing;
-use super::nodes::{Nodes, Said};
+use super::nodes::{NodeReports, Nodes};
 use super::objects::{Ensured, Objects, title};
-use super::pulse::Pulse;
 use super::{Error, Shared, drain, forwarding, home, machines, now, observe, rotation, secrets, status};
 use crate::cache::{NamespaceSeen, ObjectKey, Target, key_of_group};
 use crate::names::{self, MemberName};
@@ -17,7 +18,7 @@ use crate::render::{Context, TEMPLATE_REVISION, group_objects};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use kube::api::DeleteParams;
 use kube::{Api, Resource, ResourceExt};
-use orion_api::admin::Database as Made;
+use orion_api::admin::Database as DatabaseInfo;
 use orion_api::client::Client;
 use orion_crds::ReplicationGroup;
 use orion_crds::condition::Status;
@@ -27,14 +28,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// When actions are tried again that the API server refused. A change of the spec makes a look at once.
+/// The retry interval for actions that the API server refused. A change of the spec triggers a reconcile at
+/// once.
 const AGAIN_REFUSED: Duration = Duration::from_secs(10);
 
-/// For so long the number of databases in a status stays as it is. Each write of it brings another look, which lists them all: while many are
-/// made that would go on without a pause.
+/// The minimum time between updates of the database count in a status. Each update triggers a reconcile that
+/// lists all databases, which would run continuously while many are being created.
 pub(super) const COUNTED_FOR: Duration = Duration::from_secs(2);
 
-/// Looks, plans, writes the status, and does what is planned. Returns when to look again at the latest.
+/// Observes, plans, writes the status and applies the actions. Returns the longest time until the next
+/// reconcile.
 pub async fn reconcile_group(shared: &Shared, group: &ReplicationGroup) -> Result<Duration, Error> {
     let api: Api<ReplicationGroup> =
         Api::namespaced(shared.client.clone(), &group.namespace().unwrap_or_default());
@@ -44,12 +47,12 @@ pub async fn reconcile_group(shared: &Shared, group: &ReplicationGroup) -> Resul
         shared.caches.wrote_group(written);
     }
     let key = ObjectKey::of(&group.metadata);
-    let mut look = Look::new(shared, group).await?;
-    let mut plan = look.plan()?;
-    if look.may_write() && !plan.may_go {
-        look.apply_objects(&plan).await?;
+    let mut reconciler = Reconciler::new(shared, group).await?;
+    let mut plan = reconciler.plan()?;
+    if reconciler.may_write() && !plan.may_go {
+        reconciler.apply_objects(&plan).await?;
         // What is in the way is known now.
-        plan = look.plan()?;
+        plan = reconciler.plan()?;
     }
     let before = group.status.as_ref();
     let counted = before.and_then(|before| before.databases.clone());
@@ -67,23 +70,23 @@ pub async fn reconcile_group(shared: &Shared, group: &ReplicationGroup) -> Resul
     }
     if let Some(written) = written {
         let nothing = ReplicationGroupStatus::default();
-        look.tell(group_notices(before.unwrap_or(&nothing), &plan.status));
+        reconciler.publish(group_notices(before.unwrap_or(&nothing), &plan.status));
         shared.caches.wrote_group(written);
     }
-    look.wake_databases(&plan);
-    if look.observed.is_held {
+    reconciler.wake_databases(&plan);
+    if reconciler.observed.is_held {
         return Ok(AGAIN_REFUSED);
     }
-    let refusals = look.carry_out_all(&plan.actions).await?;
+    let refusals = reconciler.carry_out_all(&plan.actions).await?;
     shared.kept.refusals.keep(key.clone(), refusals);
-    let rotates = look.rotate().await?;
-    let drains = look.carry_out_drain(&plan.drain).await?;
+    let rotates = reconciler.rotate().await?;
+    let drains = reconciler.carry_out_drain(&plan.drain).await?;
     let ready = plan.status.conditions.first();
     let is_ready = ready.is_some_and(|ready| ready.status == Status::True);
     let is_only_refused =
         ready.is_some_and(|ready| [reason::REFUSED, reason::NAME_TAKEN].contains(&ready.reason.as_str()));
     let again = match (plan.actions.is_empty(), is_ready) {
-        (false, _) if look.has_only_refused(&plan) => AGAIN_REFUSED,
+        (false, _) if reconciler.has_only_refused(&plan) => AGAIN_REFUSED,
         (false, _) if shared.kept.refusals.waits(&key) => AGAIN_BUDGET,
         (false, _) => Duration::from_millis(500),
         (true, _) if let Some(again) = drains => again,
@@ -93,18 +96,20 @@ pub async fn reconcile_group(shared: &Shared, group: &ReplicationGroup) -> Resul
         (true, false) => Duration::from_secs(2),
         (true, true) => again_ready(shared.caches.groups.count(), shared.caches.databases.count()),
     };
-    if let Some(pulse) = look.pulse {
+    if let Some(snapshot) = reconciler.snapshot {
         shared
             .kept
-            .pulses
-            .watch(key, pulse, again, Arc::clone(&shared.wake));
+            .health_pollers
+            .watch(key, snapshot, again, Arc::clone(&shared.wake));
     }
     Ok(again)
 }
 
-/// When a ready group is looked at though neither its objects nor its [`Pulse`] changed: for sizes of databases and lag of members.
+/// The reconcile interval of a ready group whose objects and [`HealthSnapshot`] are unchanged. It refreshes
+/// database sizes and member lag.
 ///
-/// LIMIT: a look costs CPU by the group and by the database. From 8 groups or 800 databases on looks get rarer, down to one in 40 s.
+/// LIMIT: a reconcile costs CPU per group and per database. Above 8 groups or 800 databases the interval
+/// grows, up to 40 s.
 fn again_ready(groups: usize, databases: usize) -> Duration {
     Duration::from_secs(groups.max(databases / 100).clamp(8, 40) as u64)
 }
@@ -115,7 +120,7 @@ const AGAIN_BUDGET: Duration = Duration::from_secs(2);
 /// A group that could write nothing for so long is said to its Databases too. An election is over before.
 const NO_QUORUM: SignedDuration = SignedDuration::from_secs(10);
 
-pub(super) struct Look<'a> {
+pub(super) struct Reconciler<'a> {
     pub(super) shared: &'a Shared,
     pub(super) group: &'a ReplicationGroup,
     image: String,
@@ -127,13 +132,13 @@ pub(super) struct Look<'a> {
     pub(super) observed: Observed,
     pub(super) leader: Option<Client>,
     /// Its nodes, and how they were.
-    pulse: Option<(Nodes, Pulse)>,
+    snapshot: Option<(Nodes, HealthSnapshot)>,
     /// How its nodes are spoken with.
-    speech: Speech,
+    transport: Transport,
 }
 
-impl<'a> Look<'a> {
-    async fn new(shared: &'a Shared, group: &'a ReplicationGroup) -> Result<Look<'a>, Error> {
+impl<'a> Reconciler<'a> {
+    async fn new(shared: &'a Shared, group: &'a ReplicationGroup) -> Result<Reconciler<'a>, Error> {
         let written = group.status.as_ref().and_then(|status| status.image.clone());
         let image = group
             .spec
@@ -142,8 +147,8 @@ impl<'a> Look<'a> {
             .or(written)
             .unwrap_or_else(|| shared.image.clone());
         let mut found = observe::members(shared, group);
-        machines::look(shared, &mut found.members).await;
-        let own = match secrets::of_group(shared, group, &image, is_calm(&found.members)).await {
+        machines::observe(shared, &mut found.members).await;
+        let own = match secrets::of_group(shared, group, &image, all_ready(&found.members)).await {
             Err(error) if error.of_secrets().is_some() => secrets::Own {
                 refused: error.of_secrets(),
                 ..secrets::Own::default()
@@ -155,27 +160,27 @@ impl<'a> Look<'a> {
         let namespace = group.namespace().unwrap_or_default();
         let keys = ring.as_ref().map(|(ring, _)| ring);
         let signs = keys.filter(|_| group.spec.auth.mode == AuthMode::Token);
-        let speech = secrets::speech(shared, group).await?;
-        let access = (signs.map(|ring| &ring.key), &speech);
+        let transport = secrets::transport(shared, group).await?;
+        let access = (signs.map(|ring| &ring.key), &transport);
         let name = group.name_any().parse().ok();
         let nodes = name.map(|name| Nodes::new(name, &found.pods, shared, access));
-        let said = match &nodes {
+        let reported = match &nodes {
             Some(nodes) => nodes.ask(group).await,
-            None => Said::nothing(),
+            None => NodeReports::nothing(),
         };
-        for (member, version) in &said.versions {
+        for (member, version) in &reported.versions {
             let seen = found.members.get_mut(member);
             if let Some(pod) = seen.and_then(|seen| seen.pod.as_mut()) {
                 pod.version = Some(version.clone());
             }
         }
         let has_secrets = refused.is_none();
-        let listed = match &said.leader {
+        let listed = match &reported.leader {
             Some(leader) => databases(shared, group, leader).await,
             None => None,
         };
         let (databases, catalog) = listed.unzip();
-        let drain = drain::observe(shared, group, said.placement.clone(), catalog.as_deref()).await?;
+        let drain = drain::observe(shared, group, reported.placement.clone(), catalog.as_deref()).await?;
         let (trusted, trusted_are) = secrets::trusted(shared, group).await?;
         let mut public_keys = keys.map_or_else(Vec::new, KeyRing::public);
         // Without its own key a group is not begun.
@@ -195,20 +200,20 @@ impl<'a> Look<'a> {
         let observed = Observed {
             is_held: !found.foreign.is_empty() || refused.is_some(),
             namespace_goes: home.is_none_or(|home| home.is_terminating),
-            keys: rotation::look(shared, group, keys, &found.members, &said),
+            keys: rotation::observe(shared, group, keys, &found.members, &reported),
             group: group.clone(),
             members: found.members,
-            membership: said.membership,
-            answers: said.troubles,
+            membership: reported.membership,
+            answers: reported.problems,
             credentials,
             certificates: secrets::certificates(shared, group).await,
             recovery: found.recovery,
             databases: databases.map_or(Seen::Unknown, Seen::Known),
             drain,
-            last_departure: match said
+            last_departure: match reported
                 .leader
                 .as_ref()
-                .filter(|_| is_deleting && said.placement.is_some())
+                .filter(|_| is_deleting && reported.placement.is_some())
             {
                 Some(leader) => forwarding::last_departure(shared, group, leader).await,
                 None => Seen::Known(None),
@@ -221,7 +226,7 @@ impl<'a> Look<'a> {
             refused,
             refusals: shared.kept.refusals.of(&ObjectKey::of(&group.metadata)),
         };
-        Ok(Look {
+        Ok(Reconciler {
             shared,
             group,
             image,
@@ -229,9 +234,9 @@ impl<'a> Look<'a> {
             public_keys,
             has_secrets,
             observed,
-            leader: said.leader,
-            pulse: nodes.map(|nodes| (nodes, said.pulse)),
-            speech,
+            leader: reported.leader,
+            snapshot: nodes.map(|nodes| (nodes, reported.snapshot)),
+            transport,
         })
     }
 
@@ -261,11 +266,11 @@ impl<'a> Look<'a> {
             .all(|action| self.observed.was_refused(action))
     }
 
-    /// Databases that still say that they are ready while the group has had no quorum for a while, or whose Secrets have the authority that was
-    /// there before. Others are woken by each change of the group.
+    /// Databases that still say that they are ready while the group has had no quorum for a while, or whose
+    /// Secrets have the authority that was there before. Others are woken by each change of the group.
     fn wake_databases(&self, plan: &Plan) {
         let key = ObjectKey::of(&self.group.metadata);
-        let is_other = self.shared.kept.authorities.changes(&key, &self.speech);
+        let is_other = self.shared.kept.authorities.changes(&key, &self.transport);
         let conditions = &plan.status.conditions;
         let quorum = conditions.iter().find(|it| it.type_ == condition::QUORUM_HEALTHY);
         let since = quorum
@@ -283,8 +288,8 @@ impl<'a> Look<'a> {
         }
     }
 
-    pub(super) fn tell(&self, notices: impl IntoIterator<Item = Notice>) {
-        self.shared.events.tell(&self.group.object_ref(&()), notices);
+    pub(super) fn publish(&self, notices: impl IntoIterator<Item = Notice>) {
+        self.shared.events.publish(&self.group.object_ref(&()), notices);
     }
 
     pub(super) fn may_write(&self) -> bool {
@@ -300,8 +305,9 @@ impl<'a> Look<'a> {
         Objects::of(self.shared)
     }
 
-    /// Whether members must not be made or changed without it: pods do not start, do not find each other, or are open to strangers, or
-    /// applications would send their tokens to somebody else.
+    /// Whether members must not be created or changed without this object. Without it, pods would not start,
+    /// not find each other, or accept unauthenticated peers, or applications would send their tokens to
+    /// another owner's Service.
     fn is_needed(&self, object: &serde_json::Value) -> bool {
         let (kind, name) = (&object["kind"], &object["metadata"]["name"]);
         let group = self.group.name_any();
@@ -314,15 +320,17 @@ impl<'a> Look<'a> {
             || (kind == "NetworkPolicy" && is_open)
     }
 
-    /// Services, ConfigMap and the like. The ConfigMap comes before the pods that mount it.
+    /// Applies the Services, the ConfigMap and similar objects. The ConfigMap precedes the pods that mount
+    /// it.
     ///
-    /// INVARIANT: nothing is written while a Secret of the group's is somebody else's, damaged, or gone: nodes whose configuration has no keys
-    /// would let everybody in, and cert-manager would write over that Secret. Tested by `nothing_is_made_beside_a_foreign_secret`.
+    /// INVARIANT: nothing is written while one of the group's Secrets is missing, damaged or has another
+    /// owner. Nodes without keys would accept any client, and cert-manager would overwrite that Secret.
+    /// Tested by `nothing_is_made_beside_a_foreign_secret`.
     ///
-    /// INVARIANT: an object that fails keeps neither the others from being written, nor the status, nor members from being repaired where they
-    /// can do without it. Tested by `a_webhook_that_is_away_leaves_no_status_behind`.
+    /// INVARIANT: one failing object blocks neither the other objects, nor the status, nor the repair of
+    /// members that do not need it. Tested by `a_webhook_that_is_away_leaves_no_status_behind`.
     async fn apply_objects(&mut self, plan: &Plan) -> Result<(), Error> {
-        // The Secret of keys is not made anew for a group that goes.
+        // The key Secret is not recreated for a group that is being deleted.
         let has_keys = self.group.spec.auth.mode != AuthMode::Token || !self.public_keys.is_empty();
         if !self.observed.foreign.is_empty() || !self.has_secrets || !has_keys {
             return Ok(());
@@ -368,7 +376,7 @@ impl<'a> Look<'a> {
     }
 }
 
-/// Why an object of a kind that others bring along cannot be made: nobody brought it.
+/// The message for an object whose third-party CRD is not installed.
 fn not_installed(object: &serde_json::Value, error: &Error) -> Option<String> {
     let is_theirs = ["Certificate", "ServiceMonitor"]
         .iter()
@@ -382,15 +390,16 @@ fn not_installed(object: &serde_json::Value, error: &Error) -> Option<String> {
 }
 
 /// Whether all nodes that run are ready.
-fn is_calm(members: &BTreeMap<MemberName, MemberSeen>) -> bool {
+fn all_ready(members: &BTreeMap<MemberName, MemberSeen>) -> bool {
     let mut pods = members.values().filter_map(|member| member.pod.as_ref());
     pods.all(|pod| pod.is_ready || !pod.is_running || pod.is_terminating)
 }
 
 /// Database objects that refer to the group, or that it still serves.
 ///
-/// INVARIANT: not those of namespaces that it never let in, whatever their status says. Its owner could not delete them, and so not the group.
-/// Tested by `a_database_that_was_never_let_in_does_not_keep_the_group`.
+/// INVARIANT: objects in namespaces that the group never admitted do not count, whatever their status says.
+/// The group's owner could not delete them, and so could never delete the group. Tested by
+/// `a_database_that_was_never_let_in_does_not_keep_the_group`.
 async fn referring(
     shared: &Shared,
     group: &ReplicationGroup,
@@ -416,7 +425,7 @@ async fn referring(
 fn arriving(shared: &Shared, group: &ReplicationGroup, catalog: Option<&Catalog>) -> Vec<String> {
     let key = ObjectKey::of(&group.metadata);
     let held = catalog.iter().flat_map(|catalog| catalog.all());
-    let mut ids: BTreeSet<String> = held.map(|made| made.id.to_string()).collect();
+    let mut ids: BTreeSet<String> = held.map(|actual| actual.id.to_string()).collect();
     shared.caches.moves.for_each(|_, object| {
         let started = object
             .status
@@ -456,12 +465,12 @@ async fn databases(
     let objects = shared.caches.databases_of(&key);
     let id = |database: &orion_crds::Database| database.status.as_ref()?.database_id.clone();
     let managed: BTreeSet<String> = objects.iter().filter_map(|(_, object)| id(object)).collect();
-    let made = catalog.all();
-    let now: BTreeSet<String> = made.iter().map(|made| shown(made)).collect();
+    let actual = catalog.all();
+    let now: BTreeSet<String> = actual.iter().map(|actual| shown(actual)).collect();
     let then: BTreeSet<String> = before
         .iter()
         .flat_map(|before| before.all())
-        .map(|made| shown(&made))
+        .map(|actual| shown(&actual))
         .collect();
     if before.is_some() && now != then {
         let changed: BTreeSet<&str> = now
@@ -474,33 +483,35 @@ async fn databases(
             }
         }
     }
-    let unmanaged = made.iter().filter(|made| !managed.contains(&made.id.to_string()));
-    let mut unmanaged: Vec<String> = unmanaged.map(|made| made.name.to_string()).collect();
+    let unmanaged = actual
+        .iter()
+        .filter(|actual| !managed.contains(&actual.id.to_string()));
+    let mut unmanaged: Vec<String> = unmanaged.map(|actual| actual.name.to_string()).collect();
     unmanaged.sort();
-    let total = u32::try_from(made.len()).unwrap_or(u32::MAX);
+    let total = u32::try_from(actual.len()).unwrap_or(u32::MAX);
     Some((DatabasesSeen { total, unmanaged }, catalog))
 }
 
 /// What a Database's status shows of it, after its id.
-fn shown(made: &Made) -> String {
-    let size = shown_size(made.size_bytes);
+fn shown(actual: &DatabaseInfo) -> String {
+    let size = shown_size(actual.size_bytes);
     format!(
         "{} {} {:?} {} {size} {:?} {:?} {} {:?} {:?}",
-        made.id,
-        made.name,
-        made.state,
-        made.epoch.0,
-        made.limits,
-        made.token_keys.own,
-        made.read_policy,
-        made.dropped_retention_ms,
-        made.operation
+        actual.id,
+        actual.name,
+        actual.state,
+        actual.epoch.0,
+        actual.limits,
+        actual.token_keys.own,
+        actual.read_policy,
+        actual.dropped_retention_ms,
+        actual.operation
     )
 }
 
-/// What the kinds can say and this version cannot do. Better no group than one that lacks what was asked for; one that is there goes on,
-/// and its status says it.
+/// A setting that the CRD allows but this version does not support. A new group is not started without it. An
+/// existing group keeps running and reports it.
 fn unsupported(group: &ReplicationGroup) -> Option<String> {
-    let message = "failover.automatic is not carried out by this version; take it out of the spec";
+    let message = "this version does not support failover.automatic; remove it from the spec";
     group.spec.failover.automatic.then(|| message.to_owned())
 }

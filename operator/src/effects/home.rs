@@ -1,6 +1,7 @@
-//! Where a database lives: its group and whether that lets it in, its namespace, and a node to ask.
+//! Looks up what a Database's reconcile needs to reach its group: whether the group admits the namespace, the
+//! state of that namespace, and a node to query.
 
-use super::clients::Speech;
+use super::clients::Transport;
 use super::keys::Key;
 use super::{Error, Shared};
 use crate::cache::{NamespaceSeen, ObjectKey, Scope};
@@ -38,7 +39,7 @@ fn admits(group: &ReplicationGroup, name: &str, namespace: Option<&NamespaceSeen
         From::Same => is_same,
         From::All => true,
         From::Selector => {
-            // No labels select nobody: who takes the last one away does not mean all.
+            // An empty selector matches nothing, so removing the last label does not admit all namespaces.
             let selected = namespace.filter(|_| !allowed.match_labels.is_empty());
             let labels = selected.map(|namespace| &namespace.labels);
             is_same
@@ -76,9 +77,10 @@ pub(super) fn has_quorum(group: &ReplicationGroup) -> bool {
     quorum.any(|condition| condition.status == Status::True)
 }
 
-/// The Database's namespace. Where only some are looked at they are not watched, and asked for only when it matters.
+/// The Database's namespace. If only some namespaces are watched, it is fetched only when needed.
 ///
-/// INVARIANT: for an object that goes it is asked for itself. Its data stays if the namespace goes, and a watch may not have said that yet.
+/// INVARIANT: for an object that is being deleted, the namespace is always fetched. The data is retained if
+/// the namespace is being deleted, and the watch may not have reported that yet.
 pub(super) async fn namespace_of(
     shared: &Shared,
     database: &Database,
@@ -110,7 +112,7 @@ pub(super) async fn namespace(shared: &Shared, name: &str) -> Result<Option<Name
 pub(super) fn node_of(
     shared: &Shared,
     group: &ObjectKey,
-    access: (Option<&Key>, &Speech),
+    access: (Option<&Key>, &Transport),
 ) -> Result<Option<Client>, Error> {
     // The pod that recovers a group is none of its members.
     let of_group = |pod: &Pod| {

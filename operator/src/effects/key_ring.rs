@@ -1,5 +1,7 @@
-//! The keys of a group's tokens, or of one Database's, as their Secret holds them: one that signs, at times one that is to, and at
-//! times one that did. `plan::plan_keys` says when it changes, `rotation` and `database_keys` write it.
+//! The token signing keys of a group or a Database, as stored in their Secret.
+//!
+//! A [`KeyRing`] holds the current key and, during a rotation, the next or the previous one.
+//! `plan::plan_keys` decides when it changes. `rotation` and `database_keys` write it.
 
 use super::Error;
 use super::keys::Key;
@@ -42,7 +44,7 @@ pub(super) struct KeyRing {
     pub(super) old: Option<(String, OldKey)>,
     /// Keys of the groups that a Database has moved away from. They are trusted for as long as `old` is.
     inherited: Vec<String>,
-    /// By which wish the newest one was made.
+    /// The value of the rotation annotation for which the newest key was created.
     pub(super) asked: Option<String>,
 }
 
@@ -65,12 +67,12 @@ impl KeyRing {
         KeyRing::with(Key::of_data(data, KEY)?, data)
     }
 
-    /// Of a Database, from its Secret's data, if it has any. Its nodes believe `believed`, and `signed` has signed the tokens in its
-    /// Secrets, as far as is known.
+    /// The key ring of a Database, from its Secret's data, if any. `trusted` are the keys that its nodes
+    /// trust, and `signed` is the last known signer of the tokens in its Secrets.
     pub(super) fn of_database(
         data: Option<&BTreeMap<String, Vec<u8>>>,
         group: &Key,
-        believed: &TokenKeys,
+        trusted: &TokenKeys,
         signed: Option<&str>,
     ) -> Result<KeyRing, Error> {
         let nothing = BTreeMap::new();
@@ -80,8 +82,8 @@ impl KeyRing {
         }
         let mut ring = KeyRing::with(group.clone(), data)?;
         ring.is_borrowed = true;
-        if ring.next.is_none() && !believed.are_the_groups() {
-            ring.old = Some((last_signer(believed, signed), OldKey::default()));
+        if ring.next.is_none() && !trusted.are_the_groups() {
+            ring.old = Some((last_signer(trusted, signed), OldKey::default()));
         }
         Ok(ring)
     }
@@ -142,7 +144,7 @@ impl KeyRing {
         data
     }
 
-    /// What nodes are to believe, as their configurations have it. The one that signs is the first.
+    /// The public keys for the nodes' configuration, with the signing key first.
     pub(super) fn public(&self) -> Vec<String> {
         let next = self.next.as_ref().map(|(next, _)| next.public());
         let old = self.old.as_ref().map(|(public, _)| public.clone());
@@ -157,15 +159,15 @@ impl KeyRing {
         !self.is_borrowed
     }
 
-    /// Whether a Database's nodes believe keys, and nobody has one of them.
+    /// Whether a Database's nodes trust keys whose private halves are all lost.
     pub(super) fn is_lost(&self) -> bool {
         self.is_borrowed && self.old.is_some()
     }
 
-    /// Whose signature is to count under a Database's tokens; None: as it is, because it has no key of its own.
+    /// The keys to trust for a Database's tokens. None means no change, because it has no own key.
     ///
-    /// INVARIANT: who has keys of its own is never given back to its group's, whose tokens were revoked. Tested by
-    /// `a_database_whose_keys_are_lost_gets_another_one_and_is_not_given_back_to_its_group`.
+    /// INVARIANT: a Database with own keys never returns to its group's keys, whose tokens were revoked.
+    /// Tested by `a_database_whose_keys_are_lost_gets_another_one_and_is_not_given_back_to_its_group`.
     pub(super) fn token_keys(&self) -> Option<TokenKeys> {
         let key = (!self.is_borrowed).then(|| self.key.public());
         let next = self.next.as_ref().map(|(next, _)| next.public());
@@ -205,7 +207,7 @@ impl KeyRing {
         self.inherited.len() > before
     }
 
-    /// Takes a step. `asked` is the wish of now.
+    /// Applies a step. `asked` is the current value of the rotation annotation.
     pub(super) fn take(&mut self, step: KeyStep, asked: Option<String>, now: i64) -> Result<(), Error> {
         match step {
             KeyStep::Announce => {
@@ -244,14 +246,15 @@ impl KeyRing {
     }
 }
 
-/// Whose tokens applications have, where nobody has the private half of what is believed. All others are being revoked.
-fn last_signer(believed: &TokenKeys, signed: Option<&str>) -> String {
-    let is_own = |key: &str| believed.own.iter().any(|own| own == key);
-    let first = believed.own.first().map_or(GROUP, String::as_str);
+/// The key that signed the applications' tokens, for when the private halves of all trusted keys are lost.
+/// All other keys are being revoked.
+fn last_signer(trusted: &TokenKeys, signed: Option<&str>) -> String {
+    let is_own = |key: &str| trusted.own.iter().any(|own| own == key);
+    let first = trusted.own.first().map_or(GROUP, String::as_str);
     let signer = match signed {
         Some(key) if is_own(key) => key,
         // The first own key was announced, and has signed nothing that is in use.
-        Some(_) if believed.with_group => GROUP,
+        Some(_) if trusted.with_group => GROUP,
         Some(_) | None => first,
     };
     signer.to_owned()
@@ -270,7 +273,7 @@ fn time(data: &BTreeMap<String, Vec<u8>>, name: &str) -> Result<Option<i64>, Err
     let parse = |text: String| {
         let time: Result<Timestamp, _> = text.trim().parse();
         time.map(Timestamp::as_second)
-            .map_err(|_| Error::Keys(format!("{name} is no time as in 2026-01-31T00:00:00Z")))
+            .map_err(|_| Error::Keys(format!("{name} is not a timestamp such as 2026-01-31T00:00:00Z")))
     };
     text(data, name)?.map(parse).transpose()
 }
@@ -306,8 +309,8 @@ mod tests {
             let again = stored(&ring);
             assert_eq!(again.to_data(), ring.to_data(), "{step:?}");
             assert_eq!(again.public(), ring.public(), "{step:?}");
-            let believes = ring.public().contains(&first);
-            assert_eq!(believes, step != KeyStep::Forget, "{step:?}");
+            let trusts = ring.public().contains(&first);
+            assert_eq!(trusts, step != KeyStep::Forget, "{step:?}");
             ring = again;
         }
         assert_ne!(ring.key.public(), first);
@@ -316,39 +319,39 @@ mod tests {
     }
 
     #[test]
-    fn a_database_believes_who_signs_its_tokens_at_each_step() {
+    fn a_database_trusts_its_signing_key_at_each_step() {
         let group = Key::generate().expect("a key");
         let data = |ring: &KeyRing| -> BTreeMap<String, Vec<u8>> {
             let data = ring.to_data().into_iter();
             data.map(|(name, text)| (name.to_owned(), text.into_bytes()))
                 .collect()
         };
-        let mut believed = TokenKeys::default();
-        let mut ring = KeyRing::of_database(None, &group, &believed, None).expect("a ring");
+        let mut trusted = TokenKeys::default();
+        let mut ring = KeyRing::of_database(None, &group, &trusted, None).expect("a ring");
         assert_eq!((ring.token_keys(), ring.is_lost()), (None, false), "the group's");
         // Twice: at first the group's key is the old one, then its own.
         for _ in 0..2 {
             let before = ring.key.public();
             for step in [KeyStep::Announce, KeyStep::Sign, KeyStep::Count, KeyStep::Forget] {
                 ring.take(step, Some("1".into()), 1).expect("a key");
-                ring = KeyRing::of_database(Some(&data(&ring)), &group, &believed, None).expect("stored");
+                ring = KeyRing::of_database(Some(&data(&ring)), &group, &trusted, None).expect("stored");
                 let now = ring.token_keys().expect("it has keys of its own");
-                let believes = |keys: &TokenKeys, key: &String| match *key == group.public() {
+                let trusts = |keys: &TokenKeys, key: &String| match *key == group.public() {
                     true => keys.with_group,
                     false => keys.own.contains(key),
                 };
                 let signs = ring.key.public();
-                assert!(believes(&now, &signs), "{step:?}");
+                assert!(trusts(&now, &signs), "{step:?}");
                 assert!(
-                    step != KeyStep::Sign || believes(&believed, &signs),
+                    step != KeyStep::Sign || trusts(&trusted, &signs),
                     "it was known before"
                 );
-                assert_eq!(believes(&now, &before), step != KeyStep::Forget, "{step:?}");
+                assert_eq!(trusts(&now, &before), step != KeyStep::Forget, "{step:?}");
                 assert!(!ring.is_lost());
-                believed = now;
+                trusted = now;
             }
             assert_ne!(ring.key.public(), before);
-            assert_eq!(believed.own, [ring.key.public()]);
+            assert_eq!(trusted.own, [ring.key.public()]);
         }
         assert!(!data(&ring).contains_key(OLD_PUBLIC) && ring.is_own());
     }
@@ -367,11 +370,11 @@ mod tests {
             // Its own keys had signed nothing yet.
             (Some(groups.as_str()), true, GROUP),
         ] {
-            let believed = TokenKeys {
+            let trusted = TokenKeys {
                 own: vec!["signed".into(), "too".into()],
                 with_group,
             };
-            let mut ring = KeyRing::of_database(None, &group, &believed, signed).expect("a ring");
+            let mut ring = KeyRing::of_database(None, &group, &trusted, signed).expect("a ring");
             assert_eq!((ring.token_keys(), ring.is_lost()), (None, true), "as it is");
             ring.take(KeyStep::Replace, Some("1".into()), 5).expect("a key");
             assert_eq!((ring.is_lost(), ring.since), (false, 5));

@@ -1,5 +1,7 @@
-//! What reaches outside: the API server and the nodes. It looks, lets `plan` decide, and carries out; nothing is decided
-//! here. Every call can be made again after a crash in any place.
+//! All I/O with the API server and the nodes.
+//!
+//! This layer observes the current state, passes it to `plan` and applies the result. It makes no decisions.
+//! Every call can be repeated after a crash at any point. [`Shared`] holds the state that all reconciles use.
 
 mod carry_out;
 mod catalogs;
@@ -13,6 +15,7 @@ mod error;
 mod events;
 mod forwarding;
 mod group;
+mod health_poll;
 mod home;
 mod key_ring;
 mod keys;
@@ -23,7 +26,7 @@ mod nodes;
 mod objects;
 mod observe;
 mod placement_move;
-mod pulse;
+mod problem;
 mod recent;
 mod refusals;
 mod renewal;
@@ -35,7 +38,6 @@ mod source;
 mod status;
 #[cfg(test)]
 mod successors;
-mod trouble;
 mod unwanted;
 mod validity;
 
@@ -48,7 +50,7 @@ pub use placement_move::reconcile_move;
 use crate::cache::{Caches, ObjectKey, Wake};
 use crate::lease::Gate;
 use crate::metrics::Metrics;
-use crate::plan::Lives;
+use crate::plan::Lifetimes;
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::jiff::Timestamp;
 use kube::Client;
@@ -79,7 +81,7 @@ pub struct Shared {
     pub domain: String,
     /// What the watches have.
     pub caches: Arc<Caches>,
-    /// Asks for a look at an object.
+    /// Queues a reconcile of an object.
     pub wake: Wake,
     /// Counts what is written.
     pub writes: Arc<Writes>,
@@ -88,17 +90,17 @@ pub struct Shared {
     /// Tells people.
     pub events: Events,
     /// How long certificates are good.
-    pub lives: Lives,
+    pub lifetimes: Lifetimes,
     /// Reads scripts from where it may.
     pub downloads: Downloads,
     pub(crate) kept: Kept,
 }
 
 impl Shared {
-    /// Before each look at the group of this name, which may be gone.
+    /// Called before each reconcile of the group with this name, which may have been deleted.
     ///
-    /// INVARIANT: nothing that was kept of a group outlasts it, however it went, or is taken for that of the next one of its name. Tested by
-    /// `what_was_kept_of_a_group_goes_with_it`.
+    /// INVARIANT: no cached state of a group outlives it, however it was deleted, or is used for a new group
+    /// with the same name. Tested by `what_was_kept_of_a_group_goes_with_it`.
     pub(crate) fn note_group(&self, key: &ObjectKey, group: Option<&ReplicationGroup>) {
         let uid = group.and_then(|group| group.metadata.uid.clone());
         let mut known = self.kept.groups.lock().unwrap_or_else(PoisonError::into_inner);
@@ -132,14 +134,14 @@ impl Shared {
             writes: Arc::new(Writes::limited(0)),
             metrics: Arc::default(),
             events,
-            lives: Lives::default(),
+            lifetimes: Lifetimes::default(),
             downloads: Downloads::default(),
             kept: Kept::default(),
         }
     }
 }
 
-/// What looks keep for those that follow. All of it can be lost.
+/// State that is cached between reconciles. All of it can be lost safely.
 #[derive(Default)]
 pub(crate) struct Kept {
     /// The identities of the groups that something may be kept of.
@@ -148,12 +150,13 @@ pub(crate) struct Kept {
     catalogs: catalogs::Catalogs,
     clients: clients::Clients,
     authorities: clients::Authorities,
-    pulses: pulse::Pulses,
-    signing: signing::Turns,
+    health_pollers: health_poll::HealthPollers,
+    signing: signing::SigningLimiter,
     scripts: source::Running,
     /// Databases whose script was refused, by identity and generation.
     refused_scripts: recent::Recent<5>,
-    /// Databases whose look failed at the API server, and could not say so in their status. They are tried again within half a minute.
+    /// Databases whose reconcile failed at the API server, and could not report that in their status. They
+    /// are retried within half a minute.
     failing: recent::Recent<120>,
     /// Groups whose status got another number of databases.
     counted: recent::Recent<{ group::COUNTED_FOR.as_secs() }>,
@@ -170,7 +173,7 @@ pub struct Writes {
 }
 
 impl Writes {
-    /// After `most` nothing is written any more: as if the operator were dead. 0: no limit.
+    /// Stops all writes after `most`, which simulates a crash. 0 means no limit.
     pub fn limited(most: u64) -> Writes {
         Writes {
             made: AtomicU64::new(0),

@@ -1,12 +1,13 @@
-//! What nodes say. Each node that runs is asked for itself; the answer of the newest leader counts.
+//! Queries the admin API of a group's nodes. [`Nodes`] asks every running node and collects the responses in
+//! [`NodeReports`]. The membership comes from the newest leader.
 
 use super::carry_out::Outcome;
-use super::clients::Speech;
+use super::clients::Transport;
+use super::health_poll::HealthSnapshot;
 use super::keys::Key;
-use super::pulse::Pulse;
 use super::{Error, Shared};
 use crate::names::MemberName;
-use crate::plan::{Membership, RaftMember, Seen, believed};
+use crate::plan::{Membership, RaftMember, Seen, authoritative_answer};
 use futures::future::join_all;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
@@ -20,11 +21,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// A node that does not answer holds nobody up for longer.
+/// The timeout for a query of one node.
 const ANSWER: Duration = Duration::from_secs(3);
 
-/// A call that does something may take longer. The machine of a node that does not answer may be gone: without a limit of
-/// its own a look would wait for it for minutes, and say meanwhile that all is well.
+/// The timeout for a request that changes something. The machine of a silent node may be gone, and without a
+/// timeout the reconcile would hang for minutes while the status reports no problem.
 pub(super) const REPLY: Duration = Duration::from_secs(10);
 
 /// What a node says of a group or a database has some KiB. Its pod runs whatever image the group names.
@@ -33,7 +34,7 @@ pub(super) const REPLY_BYTES_MAX: usize = 1024 * 1024;
 /// The same for all databases of a group, of which there may be 100,000, and for what a script returns.
 pub(super) const LIST_BYTES_MAX: usize = 64 * 1024 * 1024;
 
-/// A member that lacks no more entries has caught up.
+/// A member that lags by at most this many entries has caught up.
 const CAUGHT_UP: u64 = 1000;
 
 /// The nodes of a group that can be asked.
@@ -45,42 +46,43 @@ pub(super) struct Nodes {
 }
 
 /// What the nodes of a group say.
-pub(super) struct Said {
+pub(super) struct NodeReports {
     pub(super) membership: Seen<Membership>,
     /// A client of the node that leads.
     pub(super) leader: Option<Client>,
     /// Of those that answer.
-    pub(super) troubles: BTreeMap<MemberName, Vec<Trouble>>,
+    pub(super) problems: BTreeMap<MemberName, Vec<Trouble>>,
     /// Keys that they check tokens with; not of those that do not say it.
     pub(super) keys: BTreeMap<MemberName, Vec<String>>,
     /// Releases that they run.
     pub(super) versions: BTreeMap<MemberName, String>,
     /// The leader's placement settings, if the group writes a format level with moves.
     pub(super) placement: Option<GroupPlacement>,
-    pub(super) pulse: Pulse,
+    pub(super) snapshot: HealthSnapshot,
 }
 
-impl Said {
-    pub(super) fn nothing() -> Said {
-        Said {
+impl NodeReports {
+    pub(super) fn nothing() -> NodeReports {
+        NodeReports {
             membership: Seen::Unknown,
             leader: None,
-            troubles: BTreeMap::new(),
+            problems: BTreeMap::new(),
             keys: BTreeMap::new(),
             versions: BTreeMap::new(),
             placement: None,
-            pulse: Pulse::default(),
+            snapshot: HealthSnapshot::default(),
         }
     }
 }
 
 impl Nodes {
-    /// Of pods that have an address. `access` is the key that signs, where nodes want a token, and how they are spoken with.
+    /// Of pods that have an address. `access` is the key that signs, where nodes want a token, and how they
+    /// are spoken with.
     pub(super) fn new(
         name: GroupName,
         pods: &BTreeMap<MemberName, Arc<Pod>>,
         shared: &Shared,
-        access: (Option<&Key>, &Speech),
+        access: (Option<&Key>, &Transport),
     ) -> Nodes {
         let client = |(member, pod): (&MemberName, &Arc<Pod>)| {
             let client = shared.kept.clients.of(pod, &shared.endpoint, access).ok()??;
@@ -107,8 +109,8 @@ impl Nodes {
     }
 
     /// How they are, at the cost of one request each.
-    pub(super) async fn pulse(&self) -> Pulse {
-        Pulse::of(self.answers().await.iter().map(|(_, _, group)| group))
+    pub(super) async fn snapshot(&self) -> HealthSnapshot {
+        HealthSnapshot::of(self.answers().await.iter().map(|(_, _, group)| group))
     }
 
     /// The release that each runs.
@@ -121,8 +123,8 @@ impl Nodes {
         join_all(asked).await.into_iter().flatten().collect()
     }
 
-    /// The keys of its own that each node knows of a database. A node that does not know the database has the leader answer, as it
-    /// does for whoever asks the database itself; one that knows it answers for itself, also where it cannot catch up.
+    /// The database's own keys, as each node knows them. A node that does not know the database forwards the
+    /// query to the leader, as it does for clients. A node that knows it answers itself, even if it lags.
     pub(super) async fn keys_of(&self, database: &DatabaseName) -> BTreeMap<MemberName, Vec<String>> {
         let asked = self.clients.iter().map(|(member, client)| async move {
             let answer = tokio::time::timeout(ANSWER, client.get_database(database)).await;
@@ -132,30 +134,30 @@ impl Nodes {
     }
 
     /// What they say: the membership by the newest answer, and each what is wrong with it.
-    pub(super) async fn ask(&self, object: &ReplicationGroup) -> Said {
+    pub(super) async fn ask(&self, object: &ReplicationGroup) -> NodeReports {
         let (answers, versions) = tokio::join!(self.answers(), self.versions());
         let (membership, leader) = self.membership(object, &answers);
-        let mut said = Said {
+        let mut reported = NodeReports {
             membership,
             leader,
             versions,
-            pulse: Pulse::of(answers.iter().map(|(_, _, group)| group)),
-            ..Said::nothing()
+            snapshot: HealthSnapshot::of(answers.iter().map(|(_, _, group)| group)),
+            ..NodeReports::nothing()
         };
         for (member, client, group) in answers {
-            let leads = said
+            let leads = reported
                 .leader
                 .as_ref()
                 .is_some_and(|leader| leader.root() == client.root());
             if leads && group.format_level >= MOVE_FORMAT {
-                said.placement = group.placement;
+                reported.placement = group.placement;
             }
-            said.troubles.insert(member.clone(), group.troubles);
+            reported.problems.insert(member.clone(), group.troubles);
             if let Some(keys) = group.token_keys {
-                said.keys.insert(member.clone(), keys);
+                reported.keys.insert(member.clone(), keys);
             }
         }
-        said
+        reported
     }
 
     fn membership(
@@ -167,7 +169,8 @@ impl Nodes {
         let written = object.status.iter().flat_map(|status| &status.members);
         let known: Vec<&str> = written.filter_map(|member| member.node_id.as_deref()).collect();
         let groups: Vec<&Group> = answers.iter().map(|(_, _, group)| group).collect();
-        let Some((_, client, group)) = believed(&groups, &known).map(|place| &answers[place]) else {
+        let Some((_, client, group)) = authoritative_answer(&groups, &known).map(|place| &answers[place])
+        else {
             return (Seen::Unknown, None);
         };
         let leads = group.state == RaftState::Leader;
@@ -203,7 +206,7 @@ impl Nodes {
         let reads = group.members.iter().map(|member| member.format_level).min();
         let membership = Membership {
             term: group.term,
-            // Only who leads knows it for certain.
+            // Only the leader's own response is reliable here.
             leader: leads.then_some(group.leader).flatten(),
             members: members.collect(),
             is_changing: group.changes_voters,
@@ -232,11 +235,12 @@ pub(crate) fn wire_role(role: Role) -> WireRole {
     }
 }
 
-/// What a change of the membership answered. That it cannot be now is no error: it is planned anew.
+/// Interprets the response to a membership change. A temporary refusal is not an error, because the change is
+/// planned again.
 pub(super) fn settled<T>(answer: Result<T, orion_api::client::Error>) -> Result<Outcome, Error> {
     match answer {
         Err(error) if matches!(error.kind(), Kind::Conflict | Kind::NotLeader | Kind::Retry) => {
-            tracing::info!(%error, "a change of members is not possible now");
+            tracing::info!(%error, "a membership change is not possible now");
             Ok(Outcome::Nothing)
         }
         other => Ok(other.map(|_| Outcome::Done)?),

@@ -1,11 +1,10 @@
-//! Objects of the operator's: made once, put right when they differ, and never taken from somebody else. StatefulSets are put
-//! right in `sets`.
+//! Creates, updates and deletes the objects that the operator owns. `sets` updates StatefulSets.
 //!
-//! Whether an object is as it is to be is found out once for each version of it: then it is read whole and compared. After
-//! that the watch's version is enough, and nobody is asked.
+//! Reading every object in every reconcile would overload the API server. [`Objects`] therefore reads and
+//! compares an object once per resource version. After that, the version in the watch cache is enough.
 //!
-//! INVARIANT: an object that exists is written only if its controller is the one that the new content names. Tested by
-//! `a_foreign_object_is_reported_and_not_written`.
+//! INVARIANT: an existing object is written only if its controller is the one that the new content names.
+//! Tested by `a_foreign_object_is_reported_and_not_written`.
 
 use super::{Error, Shared, Writes};
 use crate::cache::{Caches, Content, Identity, ObjectKey, Owned};
@@ -20,7 +19,7 @@ use serde_json::{Map, Value, json};
 pub(crate) enum Ensured {
     /// It is as it is to be.
     Right,
-    /// It belongs to somebody else and was left alone.
+    /// The object has another owner and was not changed.
     Foreign,
 }
 
@@ -67,7 +66,7 @@ fn identity(object: &Value) -> Identity {
 }
 
 impl<'a> Objects<'a> {
-    /// With what all looks share.
+    /// Borrows the client and the caches from [`Shared`].
     pub(crate) fn of(shared: &'a Shared) -> Objects<'a> {
         Objects {
             client: &shared.client,
@@ -88,9 +87,9 @@ impl<'a> Objects<'a> {
         Ok(self.api(object).get_opt(name(object)).await?)
     }
 
-    /// Whether it is known to be as it is to be, without asking anybody.
+    /// Whether the caches show that the object is up to date.
     pub(crate) fn is_right(&self, wanted: &Value) -> bool {
-        match self.caches.look(text(&wanted["kind"]), &key(wanted)) {
+        match self.caches.lookup(text(&wanted["kind"]), &key(wanted)) {
             Owned::There(entry) => entry.owner.as_deref() == owner(wanted) && entry.holds(&content(wanted)),
             Owned::Unwatched => self.caches.was_right(content(wanted)) && !self.was_removed(wanted),
             Owned::Missing => false,
@@ -102,7 +101,7 @@ impl<'a> Objects<'a> {
         if self.is_right(wanted) {
             return Ok(Ensured::Right);
         }
-        let found = match self.caches.look(text(&wanted["kind"]), &key(wanted)) {
+        let found = match self.caches.lookup(text(&wanted["kind"]), &key(wanted)) {
             Owned::There(entry) if entry.owner.as_deref() != owner(wanted) => return Ok(Ensured::Foreign),
             Owned::There(_) | Owned::Unwatched => self.get(wanted).await?,
             Owned::Missing => None,
@@ -122,14 +121,14 @@ impl<'a> Objects<'a> {
             holds(&seen, wanted) && surplus(&seen, wanted).is_none() && left_behind(&seen, wanted).is_none();
         let written = match is_right {
             true => found,
-            false => self.put_right(&seen, wanted).await?,
+            false => self.update(&seen, wanted).await?,
         };
         self.note(wanted, &written)?;
         Ok(Ensured::Right)
     }
 
-    /// An apply takes away nothing that a POST or somebody else wrote: merge patches do that first.
-    async fn put_right(&self, found: &Value, wanted: &Value) -> Result<DynamicObject, Error> {
+    /// An apply does not remove fields that a POST or another writer set, so merge patches remove them first.
+    async fn update(&self, found: &Value, wanted: &Value) -> Result<DynamicObject, Error> {
         let api = self.api(wanted);
         for patch in [left_behind(found, wanted), surplus(found, wanted)]
             .into_iter()
@@ -145,7 +144,7 @@ impl<'a> Objects<'a> {
             .await?)
     }
 
-    /// Makes it. Returns what is there where somebody was first.
+    /// Creates the object. If it already exists, returns the existing one.
     pub(super) async fn create(&self, wanted: &Value) -> Result<Option<DynamicObject>, Error> {
         let object: DynamicObject = serde_json::from_value(wanted.clone())?;
         let parameters = PostParams {
@@ -167,7 +166,8 @@ impl<'a> Objects<'a> {
         }
     }
 
-    /// Writes over the very version of a Secret that was read. False: another one is there by now, or none, and nothing was written.
+    /// Replaces a Secret at the version that was read. Returns false, without writing, if it has changed or
+    /// was deleted.
     pub(super) async fn replace(&self, wanted: &Value, version: u64) -> Result<bool, Error> {
         let Some(there) = self.caches.secrets.entry(&key(wanted)) else {
             return Ok(false);
@@ -208,7 +208,8 @@ impl<'a> Objects<'a> {
         self.caches.removed().contains(&identity(object))
     }
 
-    /// Deletes an object whose kind is not watched and may not be installed. The server is asked once, not at every look.
+    /// Deletes an object whose kind is not watched and may not be installed. The request is sent once, not in
+    /// every reconcile.
     pub(crate) async fn remove_unwatched(&self, object: &Value) -> Result<(), Error> {
         if self.was_removed(object) {
             return Ok(());
@@ -218,7 +219,7 @@ impl<'a> Objects<'a> {
             Err(error) if error.is_not_found() => {}
             // A role without rights on an optional kind must not hold up the group.
             Err(error) if error.refusal().is_some() => {
-                tracing::warn!(object = title(object), %error, "if it exists, it is left in place");
+                tracing::warn!(object = title(object), %error, "not allowed to delete an optional object; leaving it in place if it exists");
             }
             Err(error) => return Err(error),
         }
@@ -228,7 +229,7 @@ impl<'a> Objects<'a> {
 
     /// Deletes it, if it is ours. Returns whether this call did.
     pub(crate) async fn remove(&self, object: &Value, parameters: &DeleteParams) -> Result<bool, Error> {
-        match self.caches.look(text(&object["kind"]), &key(object)) {
+        match self.caches.lookup(text(&object["kind"]), &key(object)) {
             Owned::Missing => return Ok(false),
             Owned::There(entry) if entry.is_terminating || entry.owner.as_deref() != owner(object) => {
                 return Ok(false);
@@ -254,7 +255,7 @@ impl<'a> Objects<'a> {
     }
 }
 
-/// Deletes this very object, not its successor.
+/// Options that delete only the object with this uid.
 pub(super) fn only(uid: &str) -> DeleteParams {
     DeleteParams {
         preconditions: Some(Preconditions {
@@ -273,7 +274,8 @@ pub(super) fn by_us() -> PatchParams {
     }
 }
 
-/// The merge patch (RFC 7396) that puts what is wanted in the place of what was found: what is not wanted any more goes.
+/// The merge patch (RFC 7396) that puts what is wanted in the place of what was found: what is not wanted any
+/// more goes.
 pub(super) fn instead(found: &Value, wanted: &Value) -> Value {
     let (Value::Object(found), Value::Object(wanted)) = (found, wanted) else {
         return wanted.clone();
@@ -288,7 +290,8 @@ pub(super) fn instead(found: &Value, wanted: &Value) -> Value {
     Value::Object(patch)
 }
 
-/// Whether all that is wanted is there. Lists must be of one length; what the server adds to maps does not count.
+/// Whether all that is wanted is there. Lists must be of one length; what the server adds to maps does not
+/// count.
 pub(super) fn holds(found: &Value, wanted: &Value) -> bool {
     match (found, wanted) {
         (Value::Object(found), Value::Object(wanted)) => {
@@ -308,8 +311,8 @@ pub(super) fn holds(found: &Value, wanted: &Value) -> bool {
     }
 }
 
-/// The merge patch that takes away labels and annotations that the operator wrote once and does not want any more, if there are any. Those
-/// of others stay: the server knows who wrote what.
+/// The merge patch that removes labels and annotations which the operator wrote earlier and no longer wants.
+/// Those of other field managers stay.
 fn left_behind(found: &Value, wanted: &Value) -> Option<Value> {
     let managers = found["metadata"]["managedFields"].as_array()?;
     let ours = managers.iter().filter(|entry| entry["manager"] == MANAGER);
@@ -328,8 +331,8 @@ fn left_behind(found: &Value, wanted: &Value) -> Option<Value> {
     (!patch.is_empty()).then(|| json!({ "metadata": patch }))
 }
 
-/// The merge patch for those parts of a spec in which more is as wrong as less, if they differ: a selector with another key may choose no
-/// pod, and a port with another number would be there twice after an apply.
+/// The merge patch for those parts of a spec in which more is as wrong as less, if they differ: a selector
+/// with another key may choose no pod, and a port with another number would be there twice after an apply.
 fn surplus(found: &Value, wanted: &Value) -> Option<Value> {
     let (kind, found, wanted) = (text(&wanted["kind"]), &found["spec"], &wanted["spec"]);
     let spec = match kind {

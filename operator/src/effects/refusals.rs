@@ -1,4 +1,5 @@
-//! Actions that the API server refused at the last look at each group: the next one says so, and lets nothing wait for them.
+//! Remembers the actions that the API server refused in each group's last reconcile. The next plan reports
+//! these [`Refusals`] and does not let other actions wait for them.
 
 use crate::cache::ObjectKey;
 use crate::plan::{Action, Refusal};
@@ -6,7 +7,8 @@ use std::collections::HashMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-/// After each restart the disruption budget is behind for a moment. What it refuses for longer a person must hear.
+/// After each restart the disruption budget is behind for a moment. What it refuses for longer a person must
+/// hear.
 const BUDGET: Duration = Duration::from_secs(30);
 
 /// Of all groups.

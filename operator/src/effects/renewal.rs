@@ -1,5 +1,6 @@
-//! The Secrets of the peers' authority and certificate: made at the first look at a group, and renewed in time, one step of
-//! `plan::plan_certificates` after the other. Nodes read them again while they run; no pod is touched.
+//! Writes the Secrets of a group's peer CA and certificate. They are created in the first reconcile, and
+//! renewed in the steps of `plan::plan_certificates`. Nodes reload the files while they run, so no pod
+//! restarts.
 
 use super::certificates::{self, Maker, Peers};
 use super::objects::Objects;
@@ -14,17 +15,18 @@ use kube::ResourceExt;
 use orion_crds::ReplicationGroup;
 use orion_crds::group::{Issuer, TlsPolicy};
 
-/// Steps of one look: a new group takes two, a change of the authority begins with two.
+/// The maximum number of steps per reconcile. A new group takes two, and so does the start of a CA change.
 const STEPS_MAX: u32 = 4;
 
-/// Takes all steps whose time has come. Returns the names that somebody else has.
+/// Takes all steps that are due. Returns the Secrets that have another owner.
 ///
-/// INVARIANT: nothing is written over a version that was not read: two operators, or one with an old cache, cannot make two
-/// authorities of which nodes believe but one. Tested by `a_secret_is_replaced_only_as_it_was_read`.
+/// INVARIANT: a Secret is replaced only at the version that was read. Two operators, or one with a stale
+/// cache, therefore cannot create two CAs of which the nodes trust only one. Tested by
+/// `a_secret_is_replaced_only_as_it_was_read`.
 pub(super) async fn certificates(
     shared: &Shared,
     context: &Context<'_>,
-    is_calm: bool,
+    all_ready: bool,
 ) -> Result<Vec<String>, Error> {
     let (group, tls) = (context.group, &context.group.spec.tls);
     if tls.peers != TlsPolicy::Required || tls.issuer == Issuer::Secret {
@@ -37,7 +39,7 @@ pub(super) async fn certificates(
         .annotations()
         .get(names::PAUSED)
         .is_some_and(|value| value == "true");
-    let (name, lives) = (group.name_any(), &shared.lives);
+    let (name, lifetimes) = (group.name_any(), &shared.lifetimes);
     let maker = Maker {
         group: &name,
         names: certificate_names(group, &shared.domain),
@@ -51,7 +53,8 @@ pub(super) async fn certificates(
             .filter(|(_, seen)| seen.as_ref().is_some_and(|seen| seen.owner != group.metadata.uid))
             .map(|(key, _)| format!("Secret {}", key.name))
             .collect();
-        // A group that waits for its deletion goes on to serve; but in a namespace that goes too nothing can be made.
+        // A group that waits for its deletion goes on to serve; but in a namespace that goes too nothing can
+        // be made.
         let is_going = is_deleting && (authority.is_none() || peers.is_none());
         if !foreign.is_empty() || is_paused || is_going {
             return Ok(foreign);
@@ -59,18 +62,18 @@ pub(super) async fn certificates(
         let before = peers.as_ref().map(|seen| &seen.data);
         let found = Peers::of(&maker, authority.as_ref().map(|seen| &seen.data), before);
         let now = Timestamp::now().as_second();
-        let Some(step) = plan_certificates(&found.seen(is_calm), lives, now) else {
+        let Some(step) = plan_certificates(&found.seen(all_ready), lifetimes, now) else {
             break;
         };
-        tracing::info!(group = group.name_any(), ?step, "certificates of peers");
+        tracing::info!(group = group.name_any(), ?step, "updating peer certificates");
         shared.metrics.acts(Kind::Group, step.name());
         let (wanted, there) = match step {
             Step::Authority => (
-                authority_secret(context, &certificates::authority(&name, lives, now)?),
+                authority_secret(context, &certificates::authority(&name, lifetimes, now)?),
                 authority,
             ),
             _ => (
-                peers_secret(context, &found.after(step, before, &maker, lives, now)?),
+                peers_secret(context, &found.after(step, before, &maker, lifetimes, now)?),
                 peers,
             ),
         };
@@ -80,16 +83,16 @@ pub(super) async fn certificates(
             Some(seen) => objects.replace(&wanted, seen.version).await?,
         };
         if !is_written {
-            // Somebody was first: the next look sees what he wrote.
+            // Another writer was first. The next reconcile sees its version.
             break;
         }
     }
     Ok(Vec::new())
 }
 
-/// cert-manager writes over whatever Secret a Certificate names.
+/// cert-manager overwrites any Secret that a Certificate names.
 ///
-/// INVARIANT: no Certificate is made for a Secret that is somebody else's. Tested by
+/// INVARIANT: no Certificate is created for a Secret with another owner. Tested by
 /// `cert_manager_makes_the_certificate_and_the_operator_leaves_it_alone`.
 async fn foreign_to_cert_manager(shared: &Shared, group: &ReplicationGroup) -> Result<Vec<String>, Error> {
     let key = named(group, "peers");

@@ -1,9 +1,9 @@
-//! The Secret of a group's token keys, changed step by step as `plan::plan_keys` says. Nodes read the public keys in their
-//! configuration again while they run; no pod is touched.
+//! Rotates a group's token signing keys by writing the steps of `plan::plan_keys` to the key Secret. Nodes
+//! reload the public keys from their configuration while they run, so no pod restarts.
 
-use super::group::Look;
+use super::group::Reconciler;
 use super::key_ring::KeyRing;
-use super::nodes::Said;
+use super::nodes::NodeReports;
 use super::{Error, Shared, unix_now};
 use crate::cache::{ObjectKey, Target};
 use crate::metrics::Kind;
@@ -18,24 +18,26 @@ use orion_crds::{Database, Duration, ReplicationGroup};
 use std::collections::BTreeMap;
 use std::time::Instant;
 
-/// Databases that are woken at a look, for tokens of another key: they have their turns, and the next look wakes the next ones.
+/// How many Databases one reconcile queues for new tokens. They are rate-limited, and the next reconcile
+/// queues more.
 const WOKEN_MAX: usize = 200;
 
 /// The shortest life of a key, in seconds: all Secrets are written at its end.
 const LIFETIME_MIN: i64 = 3600;
 
-/// What a group or a Database asks for: any text, and another one than before is another wish.
-pub(super) fn wish(object: &impl ResourceExt) -> Option<String> {
+/// The rotation annotation of a group or a Database. Any new value requests a rotation.
+pub(super) fn rotation_request(object: &impl ResourceExt) -> Option<String> {
     object.annotations().get(ROTATE_TOKEN).cloned()
 }
 
-/// What there is of keys, and of those that are to have them; None where nobody needs a token.
-pub(super) fn look(
+/// The state of the keys, and of the nodes and Databases that need them. None if the group requires no
+/// tokens.
+pub(super) fn observe(
     shared: &Shared,
     group: &ReplicationGroup,
     ring: Option<&KeyRing>,
     members: &BTreeMap<MemberName, MemberSeen>,
-    said: &Said,
+    reported: &NodeReports,
 ) -> Option<KeysSeen> {
     let ring = ring.filter(|_| group.spec.auth.mode == AuthMode::Token)?;
     let (mut databases, old) = (Behind::default(), ring.old.as_ref().map(|(_, old)| *old));
@@ -44,9 +46,9 @@ pub(super) fn look(
     }
     let next = ring.next.as_ref().map(|(next, since)| NextKey {
         since: *since,
-        nodes: unaware(&next.public(), members, &said.keys),
+        nodes: unaware(&next.public(), members, &reported.keys),
     });
-    let asked = wish(group);
+    let asked = rotation_request(group);
     Some(KeysSeen {
         since: ring.since,
         next,
@@ -57,25 +59,25 @@ pub(super) fn look(
     })
 }
 
-/// Members that do not say that they believe a key. A pod that does not run has its files brought before it does; one that
-/// is not there gets those of then.
+/// The members that do not report that they trust a key. A pod that is not running gets its files updated
+/// before it starts, and a future pod gets the current ones.
 pub(super) fn unaware(
     key: &str,
     members: &BTreeMap<MemberName, MemberSeen>,
-    said: &BTreeMap<MemberName, Vec<String>>,
+    reported: &BTreeMap<MemberName, Vec<String>>,
 ) -> Behind {
     let mut behind = Behind::default();
     for (name, member) in members {
         let Some(pod) = &member.pod else { continue };
-        let believed = said.get(name);
-        if !believed.is_some_and(|believed| believed.iter().any(|believed| believed == key)) {
+        let trusted = reported.get(name);
+        if !trusted.is_some_and(|trusted| trusted.iter().any(|trusted| trusted == key)) {
             behind.add(pod.is_running, name);
         }
     }
     behind
 }
 
-/// Databases that are there, and have tokens of the old key as far as their status says. Who has a key of its own has none.
+/// The existing Databases whose status shows tokens of the old key. This excludes those with an own key.
 fn unsigned(
     shared: &Shared,
     group: &ReplicationGroup,
@@ -93,15 +95,18 @@ fn unsigned(
     databases
 }
 
-/// INVARIANT: no tenant keeps the group's old key alive. One can make each look at its Database fail, whose status then says Ready for ever.
-/// Tested by `a_database_whose_looks_fail_keeps_no_key_alive`.
+/// INVARIANT: no tenant can keep the group's old key valid. A tenant can make every reconcile of its Database
+/// fail, so that its status stays Ready forever. Tested by
+/// `a_database_whose_reconciles_fail_keeps_no_key_alive`.
 fn is_waited_for(shared: &Shared, key: &ObjectKey, database: &Database, old: Option<OldKey>) -> bool {
     serves(database, old) && !shared.kept.failing.has(&key.to_string(), Instant::now())
 }
 
-/// Whether it serves, or does not because of its group: then it gets its token as soon as the group is well, and is waited for.
+/// Whether a rotation waits for the Database: it serves, or only its group keeps it from serving. In that
+/// case it gets its token as soon as the group recovers.
 ///
-/// INVARIANT: not once the overlap runs. Who has an old token then is broken, and would begin the overlap anew with each election. Tested by
+/// INVARIANT: the second case does not apply once the overlap runs. A Database that still has an old token is
+/// then broken, and would restart the overlap with each election. Tested by
 /// `a_database_that_its_group_keeps_from_serving_is_waited_for`.
 pub(super) fn serves(database: &Database, old: Option<OldKey>) -> bool {
     let Some(status) = &database.status else {
@@ -129,11 +134,12 @@ pub(super) fn times(group: &ReplicationGroup) -> KeyTimes {
     }
 }
 
-impl Look<'_> {
-    /// Takes the next step, if it is time for one, and wakes Databases that are to get other tokens. Returns whether it goes on soon.
+impl Reconciler<'_> {
+    /// Takes the next rotation step if one is due, and queues the Databases that need new tokens. Returns
+    /// whether another step follows soon.
     ///
-    /// INVARIANT: the Secret is written over the very version that was read: of two operators one changes the keys. Tested by
-    /// `a_secret_is_replaced_only_as_it_was_read`.
+    /// INVARIANT: the Secret is replaced only at the version that was read, so only one of two operators
+    /// changes the keys. Tested by `a_secret_is_replaced_only_as_it_was_read`.
     pub(super) async fn rotate(&mut self) -> Result<bool, Error> {
         let Some(seen) = self.observed.keys.clone().filter(|_| self.may_write()) else {
             return Ok(false);
@@ -142,13 +148,13 @@ impl Look<'_> {
         if let Some(step) = plan_keys(&seen, &times(self.group), now)
             && let Some((mut ring, version)) = self.ring.take()
         {
-            tracing::info!(group = self.group.name_any(), ?step, "keys of tokens");
+            tracing::info!(group = self.group.name_any(), ?step, "rotating token keys");
             shared.metrics.acts(Kind::Group, step.name());
-            ring.take(step, wish(self.group), now)?;
+            ring.take(step, rotation_request(self.group), now)?;
             let wanted = keys_secret(&self.context(), &ring.to_data());
-            // Somebody may be first: the next look sees what he wrote.
+            // If another writer was first, the next reconcile sees its version.
             if self.objects().replace(&wanted, version).await? {
-                self.tell(key_notice(step));
+                self.publish(key_notice(step));
             }
             return Ok(true);
         }

@@ -1,9 +1,13 @@
-//! A member's StatefulSet: made by POST, and later changed as a whole. What the spec does not name any more goes from its template and
-//! from our annotations, and what somebody else changed is put right.
+//! Creates a member's StatefulSet by POST, and later updates it as a whole.
 //!
-//! Server-side apply takes away only what it wrote itself, not what came by POST. Contents are not compared: the server fills in defaults,
-//! each release others. The template's hash says whether it is the wanted one, and `metadata.generation`, which the server raises with
-//! each change of the spec, whether anybody else wrote since ([`names::GENERATION`]). So an upgrade, of whomever, writes nothing.
+//! An update must remove what the spec no longer names from the template and from our annotations, and must
+//! undo changes by other writers. Server-side apply cannot do that, because it does not remove fields that a
+//! POST wrote. A merge patch is used instead.
+//!
+//! Contents are not compared, because each Kubernetes release fills in different defaults. The template hash
+//! shows whether the template is the desired one. `metadata.generation`, which the API server increments on
+//! each change of the spec, shows whether another writer changed it ([`names::GENERATION`]). An upgrade of
+//! Kubernetes or of the operator therefore causes no writes.
 
 use super::Error;
 use super::carry_out::Outcome;
@@ -12,7 +16,7 @@ use crate::names;
 use kube::api::{DynamicObject, Patch};
 use serde_json::{Map, Value, json};
 
-/// What the server lets nobody change. Claim templates stay as they were made, whatever the spec says by now.
+/// The immutable fields. Claim templates keep their original values, whatever the spec says now.
 const FIXED: [&str; 4] = [
     "podManagementPolicy",
     "selector",
@@ -21,9 +25,10 @@ const FIXED: [&str; 4] = [
 ];
 
 impl Objects<'_> {
-    /// Makes it, or puts it right.
+    /// Creates or updates a StatefulSet.
     ///
-    /// CRASH: between the two writes the annotation names another generation than there is; the next look writes again.
+    /// CRASH: between the two writes the annotation has the wrong generation, so the next reconcile writes
+    /// again.
     pub(super) async fn put_set(&self, wanted: &Value) -> Result<Outcome, Error> {
         let found = match self.get(wanted).await? {
             Some(found) => Some(found),
@@ -54,7 +59,7 @@ impl Objects<'_> {
         Ok(Outcome::Done)
     }
 
-    /// None: it is gone, or another one by now; the next look sees it.
+    /// None if the object was deleted or has changed. The next reconcile sees the new state.
     async fn merge(&self, wanted: &Value, patch: &Value) -> Result<Option<DynamicObject>, Error> {
         self.writes.next()?;
         let api = self.api(wanted);
@@ -71,7 +76,7 @@ fn with_generation(wanted: &Value, generation: i64) -> Value {
     object
 }
 
-/// What makes the wanted one of the very version that was found, and the generation that it is expected to have then.
+/// The patch that turns the found version into the desired object, and the generation that should result.
 fn change(found: &Value, wanted: &Value) -> (Value, i64) {
     let (before, after) = (changeable(&found["spec"]), changeable(&wanted["spec"]));
     let generation = found["metadata"]["generation"].as_i64().unwrap_or_default();

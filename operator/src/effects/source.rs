@@ -1,10 +1,11 @@
-//! The script that a database begins with: read from its ConfigMap, Secret or URL, and run as `orion_plan::Load` says.
+//! Fetches a database's initial script from its ConfigMap, Secret or URL, and runs it through
+//! `orion_plan::Load`.
 
 use super::{Error, Shared};
 use crate::plan::SourceSeen;
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use kube::{Api, ResourceExt};
-use orion_api::admin::Database as Made;
+use orion_api::admin::Database as DatabaseInfo;
 use orion_api::client::{Client, DownloadError, SqlOptions};
 use orion_crds::Database;
 use orion_crds::database::SqlDump;
@@ -16,7 +17,8 @@ use std::time::{Duration, Instant};
 /// A script of the size that a ConfigMap may have takes seconds.
 const RUN: Duration = Duration::from_secs(60);
 
-/// LIMIT: scripts that run at a time, of one namespace and of all. Each keeps one of the 16 looks, and may never end.
+/// LIMIT: concurrent scripts, per namespace and in total. Each occupies one of a lane's 16 reconcile slots,
+/// and may never end.
 const OF_NAMESPACE_MAX: usize = 4;
 const OF_ALL_MAX: usize = 8;
 
@@ -53,29 +55,35 @@ impl Drop for Place<'_> {
     }
 }
 
-/// Runs the script of `database` in what was `made` for it, unless it must wait for others.
+/// Runs the script of `database` in `actual`, unless too many scripts are running.
 ///
-/// INVARIANT: not again at once. A script can fail with other words each time, and each other status brings another look. Tested by
+/// INVARIANT: a refused script is not retried at once. It can fail with a different message each time, and
+/// each change of the status triggers another reconcile. Tested by
 /// `a_script_that_was_refused_is_not_tried_again_at_once`.
 pub(super) async fn load(
     shared: &Shared,
     database: &Database,
     node: &Client,
-    made: &Made,
+    actual: &DatabaseInfo,
 ) -> Result<SourceSeen, Error> {
     let (refused, meta) = (&shared.kept.refused_scripts, &database.metadata);
-    let wish = format!("{:?} {:?}", meta.uid, meta.generation);
-    if refused.has(&wish, Instant::now()) {
+    let attempt_key = format!("{:?} {:?}", meta.uid, meta.generation);
+    if refused.has(&attempt_key, Instant::now()) {
         return Ok(SourceSeen::Untried);
     }
-    let seen = run(shared, database, node, made).await?;
+    let seen = run(shared, database, node, actual).await?;
     if let SourceSeen::Refused(_) = seen {
-        refused.note(wish, Instant::now());
+        refused.note(attempt_key, Instant::now());
     }
     Ok(seen)
 }
 
-async fn run(shared: &Shared, database: &Database, node: &Client, made: &Made) -> Result<SourceSeen, Error> {
+async fn run(
+    shared: &Shared,
+    database: &Database,
+    node: &Client,
+    actual: &DatabaseInfo,
+) -> Result<SourceSeen, Error> {
     let place = shared
         .kept
         .scripts
@@ -89,9 +97,11 @@ async fn run(shared: &Shared, database: &Database, node: &Client, made: &Made) -
     }
     let (what, found) = read(shared, database, script).await?;
     let load = found.and_then(|bytes| Load::new(database, script, &what, bytes));
-    let named = node.get_database(&made.name).await?;
-    if named.id != made.id {
-        return Ok(SourceSeen::Refused("another database has its name".into()));
+    let named = node.get_database(&actual.name).await?;
+    if named.id != actual.id {
+        return Ok(SourceSeen::Refused(
+            "the name now belongs to another database".into(),
+        ));
     }
     let before = named.version;
     let load = match load {
@@ -103,8 +113,9 @@ async fn run(shared: &Shared, database: &Database, node: &Client, made: &Made) -
         idempotency_key: Some(load.idempotency_key.clone()),
         ..SqlOptions::default()
     };
-    // LIMIT: the reply is as small as any, though a script can make an error of 32 MiB: its result has no rows.
-    let client = node.with_database(made.name.as_str()).within(RUN);
+    // LIMIT: the usual size limit for replies applies, although a script can produce an error of 32 MiB. A
+    // successful result has no rows.
+    let client = node.with_database(actual.name.as_str()).within(RUN);
     match client.pipeline(&load.request, &options).await {
         Ok(reply) => Ok(load.ran(&reply.results, before)),
         Err(error) => load
@@ -133,7 +144,7 @@ async fn read(
     {
         return Ok((
             "the script".to_owned(),
-            Err(format!("{:?} is no name of an object", at.name)),
+            Err(format!("{:?} is not a valid object name", at.name)),
         ));
     }
     Ok(if let Some(url) = &script.url {
@@ -164,8 +175,8 @@ async fn read(
     })
 }
 
-/// INVARIANT: nothing else goes into a URL of the API server, where kube puts it as it is: `?` would ask for all Secrets of the namespace. Tested by
-/// `only_names_of_objects_are_asked_for`.
+/// INVARIANT: only a valid object name goes into an API URL. kube does not escape it, so `?` would request
+/// all Secrets of the namespace. Tested by `only_names_of_objects_are_asked_for`.
 fn is_name(name: &str) -> bool {
     let is_plain = |next: char| next.is_ascii_lowercase() || next.is_ascii_digit();
     name.starts_with(is_plain)
@@ -175,14 +186,14 @@ fn is_name(name: &str) -> bool {
 }
 
 fn value(kind: &str, at: &KeyRef, found: Option<Option<Vec<u8>>>) -> Result<Vec<u8>, String> {
-    let object = found.ok_or_else(|| format!("there is no {kind} {}", at.name))?;
+    let object = found.ok_or_else(|| format!("{kind} {} does not exist", at.name))?;
     object.ok_or_else(|| format!("the {kind} {} has no key {}", at.name, at.key))
 }
 
 fn not_read(why: DownloadError) -> String {
     match why {
         DownloadError::NotAllowed => {
-            "the operator reads no scripts from there; its --source-urls (sourceUrls of the chart) say from where it does"
+            "the operator may not read scripts from this URL; allow it with --source-urls (sourceUrls in the chart)"
                 .into()
         }
         why => format!("sqlDump.url: {why}"),
@@ -194,7 +205,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn scripts_leave_looks_to_others() {
+    fn scripts_do_not_occupy_all_reconcile_slots() {
         let running = Running::default();
         let enter = |namespace: &str| -> Vec<_> {
             let tries = (0..100).map(|_| running.enter(namespace.to_owned()));

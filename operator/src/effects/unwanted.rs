@@ -1,8 +1,10 @@
-//! Secrets and Services that a Database's spec named once and names no more. A token that was taken out of the spec is to be had from no
-//! Secret; who has copied it has it until its key is replaced (`orion-db.dev/rotate-token`).
+//! Deletes the Secrets and Services that a Database's spec no longer names.
+//!
+//! Removing a token from the spec deletes its Secret. A copy of the token stays valid until the key is
+//! rotated (`orion-db.dev/rotate-token`).
 
 use super::Error;
-use super::database::Look;
+use super::database::Reconciler;
 use super::objects::Objects;
 use crate::cache::Store;
 use crate::plan::{keys_secret_name, main_secret_name};
@@ -11,9 +13,9 @@ use kube::ResourceExt;
 use kube::api::DeleteParams;
 use serde_json::Value;
 
-impl Look<'_> {
-    /// INVARIANT: only what has both this Database's label and its uid as controller. Tested by
-    /// `what_a_database_names_no_more_goes_and_nothing_else`.
+impl Reconciler<'_> {
+    /// INVARIANT: an object is listed only if it has this Database's label, and this Database as its
+    /// controller. Tested by `what_a_database_names_no_more_goes_and_nothing_else`.
     pub(super) fn unwanted(&self) -> Vec<Value> {
         let database = self.database;
         let (own, namespace) = (database.name_any(), database.namespace().unwrap_or_default());

@@ -1,12 +1,13 @@
-//! Leader election by a Lease of `coordination.k8s.io`: of several replicas of the operator one acts.
+//! Leader election through a `coordination.k8s.io` Lease, so that only one replica of the operator acts.
 //!
-//! The holder renews the Lease every [`Times::retry`]. It acts until [`Times::renewal`] after it *began to send* the last
-//! renewal that was answered: then the [`Gate`] closes, which every write passes, and the process ends. Others take the Lease
-//! when they themselves saw it unchanged for [`Times::duration`], which is longer. So the one has stopped before the other
-//! begins, whatever their clocks say, as long as they run at about the same speed.
+//! The holder renews the Lease every [`Times::retry`]. It may act until [`Times::renewal`] after it *started
+//! to send* its last successful renewal. Then the [`Gate`], which every write checks, closes and the process
+//! exits. Another replica takes the Lease only after it has itself seen the Lease unchanged for
+//! [`Times::duration`], which is longer. The old leader therefore stops before the new one starts. The clocks
+//! need not agree, but must run at about the same speed.
 //!
-//! LIMIT: a write that was sent before the Gate closed may arrive later. Objects are written under preconditions or as a whole,
-//! so that it is a write of the old plan, not a mixture.
+//! LIMIT: a write that was sent before the Gate closed may arrive later. Objects are written with
+//! preconditions or as a whole, so the result is the old plan's version and not a mixture.
 
 mod gate;
 mod record;
@@ -48,7 +49,7 @@ pub struct Election {
     pub api: Api<Lease>,
     /// Name of the Lease.
     pub name: String,
-    /// Who this is: the pod's name.
+    /// The identity of this replica, which is its pod's name.
     pub identity: String,
     /// How long things take.
     pub times: Times,
@@ -58,7 +59,7 @@ pub struct Election {
 
 /// The Lease could not be renewed in time, or another one has it.
 #[derive(Debug, thiserror::Error)]
-#[error("the Lease is lost: nothing may be done any more")]
+#[error("lost the Lease; this replica must stop")]
 pub struct Lost;
 
 /// A Lease that is held.
@@ -78,13 +79,13 @@ impl Election {
             match attempt {
                 Ok(Ok(Some(lease))) => {
                     self.gate.open_until(begun + self.times.renewal);
-                    tracing::info!(identity = self.identity, "the Lease is held");
+                    tracing::info!(identity = self.identity, "acquired the Lease");
                     let election = self;
                     return Some(Held { election, lease });
                 }
                 Ok(Ok(None)) => {}
-                Ok(Err(error)) => tracing::warn!(%error, "the Lease could not be asked for"),
-                Err(_) => tracing::warn!("the Lease could not be asked for: no answer"),
+                Ok(Err(error)) => tracing::warn!(%error, "failed to read or acquire the Lease"),
+                Err(_) => tracing::warn!("failed to read or acquire the Lease: timed out"),
             }
             tokio::select! {
                 () = stop.cancelled() => return None,
@@ -93,7 +94,7 @@ impl Election {
         }
     }
 
-    /// Looks, and takes it if it may be taken.
+    /// Reads the Lease, and takes it if that is allowed.
     async fn attempt(&self, watched: &mut Watched) -> kube::Result<Option<Lease>> {
         let Some(lease) = self.api.get_opt(&self.name).await? else {
             if !watched.may_make(self.times.duration, Instant::now()) {
@@ -142,9 +143,9 @@ impl Held {
                     self.election.gate.open_until(begun + renewal);
                 }
                 Ok(Ok(Renewal::Raced)) => {}
-                Ok(Ok(Renewal::Taken)) => return self.lose("another one has it"),
+                Ok(Ok(Renewal::Taken)) => return self.lose("another replica holds it"),
                 Ok(Err(error)) => tracing::warn!(%error, "the Lease could not be renewed"),
-                Err(_) => tracing::warn!("the Lease could not be renewed: no answer"),
+                Err(_) => tracing::warn!("the Lease could not be renewed: timed out"),
             }
             if !self.election.gate.is_open() {
                 let since = renewed.elapsed();
@@ -156,7 +157,7 @@ impl Held {
 
     fn lose(&self, why: &'static str) -> Lost {
         self.election.gate.close();
-        tracing::error!(why, "the Lease is lost");
+        tracing::error!(why, "lost the Lease");
         Lost
     }
 
@@ -183,13 +184,14 @@ impl Held {
     pub async fn release(self) {
         self.election.gate.close();
         match timeout(self.election.times.retry, self.give_up()).await {
-            Ok(Ok(())) => tracing::info!("the Lease is released"),
-            Ok(Err(error)) => tracing::warn!(%error, "the Lease is not released; it ends by itself"),
-            Err(_) => tracing::warn!("the Lease is not released, no answer; it ends by itself"),
+            Ok(Ok(())) => tracing::info!("released the Lease"),
+            Ok(Err(error)) => tracing::warn!(%error, "failed to release the Lease; it will expire"),
+            Err(_) => tracing::warn!("timed out releasing the Lease; it will expire"),
         }
     }
 
-    /// The stop may have cut off a renewal that arrived all the same. Tested by `a_lease_is_released_after_a_renewal_without_an_answer`.
+    /// The stop may have cut off a renewal that arrived all the same. Tested by
+    /// `a_lease_is_released_after_a_renewal_without_an_answer`.
     async fn give_up(&self) -> kube::Result<()> {
         let Election { api, name, .. } = &self.election;
         let write = async |seen| {
@@ -208,7 +210,7 @@ impl Held {
 /// What came of a renewal.
 enum Renewal {
     Done,
-    /// It changed in between: the next attempt sees by whom.
+    /// The Lease changed concurrently. The next attempt finds out who holds it.
     Raced,
     /// It is another one's, or was deleted.
     Taken,

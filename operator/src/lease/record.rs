@@ -1,17 +1,17 @@
-//! What a Lease says, and what follows from it: pure. Times are of the own clock only: what another machine wrote as a
-//! time is for people.
+//! The pure part of leader election: [`Watched`] decides whether to renew, take or wait for a Lease. It uses
+//! only the local clock. The timestamps in a Lease are informational.
 
 use k8s_openapi::api::coordination::v1::{Lease, LeaseSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
 use k8s_openapi::jiff::Timestamp;
 use std::time::{Duration, Instant};
 
-/// What to do after a look at the Lease.
+/// What to do after reading the Lease.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Step {
     /// It is ours.
     Renew,
-    /// Nobody holds it, or who held it did not renew it in time.
+    /// The Lease is free, or its holder did not renew it in time.
     Take,
     /// Another one holds it.
     Wait,
@@ -24,7 +24,8 @@ pub(super) struct Watched {
 }
 
 impl Watched {
-    /// Whether a Lease that is not there may be made. One that was deleted may have a holder still, who renewed it after it was last seen.
+    /// Whether a missing Lease may be created. A deleted Lease may still have a holder that renewed it after
+    /// it was last seen.
     pub(super) fn may_make(&mut self, duration: Duration, now: Instant) -> bool {
         let Some((version, since)) = &mut self.seen else {
             return true;
@@ -35,11 +36,12 @@ impl Watched {
         now.saturating_duration_since(*since) >= duration
     }
 
-    /// What follows from a look.
+    /// Decides what to do about the Lease that was read.
     ///
-    /// INVARIANT: a Lease of another one is taken only when this process itself saw one and the same version for its whole
-    /// duration. Whoever wrote that version stops earlier, counting from before it was sent (`Held`). Tested by
-    /// `a_lease_is_taken_only_when_it_was_still_for_its_duration` and `a_holder_without_the_server_stops_before_another_begins`.
+    /// INVARIANT: another replica's Lease is taken only after this process has seen the same version for the
+    /// Lease's whole duration. The writer of that version stops earlier, because it counts from before it
+    /// sent the write (`Held`). Tested by `a_lease_is_taken_only_when_it_was_still_for_its_duration` and
+    /// `a_holder_without_the_server_stops_before_another_begins`.
     pub(super) fn step(&mut self, lease: &Lease, own: &str, now: Instant) -> Step {
         let version = lease.metadata.resource_version.clone().unwrap_or_default();
         let since = match &self.seen {
@@ -87,7 +89,7 @@ pub(super) fn held(lease: &Lease, own: &str, duration: Duration) -> Lease {
     }
 }
 
-/// The Lease as nobody's: the next one takes it at once.
+/// The Lease without a holder, which another replica can take at once.
 pub(super) fn released(lease: &Lease) -> Lease {
     let mut released = lease.clone();
     let spec = released.spec.get_or_insert_default();

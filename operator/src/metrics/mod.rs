@@ -1,5 +1,7 @@
-//! `/metrics` for Prometheus. Names: `orion_operator_<noun>_<unit>[_total]`. Labels are bounded: kind, action, verb, code,
-//! phase; never an object's name.
+//! Prometheus metrics, served at `/metrics`.
+//!
+//! Names follow `orion_operator_<noun>_<unit>[_total]`. Labels have bounded values (kind, action, verb, code,
+//! phase), and never contain an object's name.
 
 mod state;
 
@@ -14,7 +16,7 @@ use prometheus_client::registry::Registry;
 use std::fmt;
 use std::time::Duration;
 
-/// What is looked at.
+/// The kind of resource that is reconciled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Kind {
     /// ReplicationGroups.
@@ -48,9 +50,9 @@ pub struct OfKind {
     pub kind: Kind,
 }
 
-/// Looks by what came of them.
+/// The labels of the reconcile counter.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-pub struct Looks {
+pub struct Reconciles {
     /// Of which kind.
     pub kind: Kind,
     /// `ok` or `error`.
@@ -75,7 +77,7 @@ pub struct Requests {
     pub code: u16,
 }
 
-/// Buckets of seconds: from a look at caches to a server that hardly answers.
+/// Histogram buckets in seconds, from a cache read to a very slow API server.
 #[derive(Clone, Copy, Debug)]
 pub struct Seconds;
 
@@ -90,9 +92,9 @@ pub type SecondsOf = Family<OfKind, Histogram, Seconds>;
 
 /// All that is counted.
 pub struct Metrics {
-    /// Looks that ended.
-    pub reconciles: Family<Looks, Counter>,
-    /// How long looks took.
+    /// Completed reconciles.
+    pub reconciles: Family<Reconciles, Counter>,
+    /// The duration of reconciles.
     pub reconcile_seconds: SecondsOf,
     /// How long objects waited after their time had come.
     pub queue_seconds: SecondsOf,
@@ -100,7 +102,7 @@ pub struct Metrics {
     pub actions: Family<Actions, Counter>,
     /// Requests to the API server.
     pub requests: Family<Requests, Counter>,
-    /// Writes that wait for their turn.
+    /// Writes that wait for the rate limiter.
     pub writes_waiting: Gauge,
     /// 1 on the replica that acts.
     pub leader: Gauge,
@@ -121,10 +123,10 @@ impl Default for Metrics {
 }
 
 impl Metrics {
-    /// Counts a look that ended.
-    pub(crate) fn looked(&self, kind: Kind, time: Duration, is_ok: bool) {
+    /// Counts a completed reconcile.
+    pub(crate) fn reconciled(&self, kind: Kind, time: Duration, is_ok: bool) {
         let result = if is_ok { "ok" } else { "error" };
-        self.reconciles.get_or_create(&Looks { kind, result }).inc();
+        self.reconciles.get_or_create(&Reconciles { kind, result }).inc();
         self.reconcile_seconds
             .get_or_create(&OfKind { kind })
             .observe(time.as_secs_f64());
@@ -147,19 +149,23 @@ impl Metrics {
         let mut registry = Registry::with_prefix("orion_operator");
         registry.register(
             "reconciles",
-            "Looks at objects that ended",
+            "Completed reconciles, by kind and result",
             self.reconciles.clone(),
         );
         let seconds = &self.reconcile_seconds;
-        registry.register("reconcile_seconds", "How long looks took", seconds.clone());
-        let help = "How long objects waited after their time had come";
+        registry.register("reconcile_seconds", "Duration of reconciles", seconds.clone());
+        let help = "Time that objects waited in the queue after they became due";
         registry.register("queue_seconds", help, self.queue_seconds.clone());
-        registry.register("actions", "Actions that were begun", self.actions.clone());
-        let help = "Requests to the API server, by status; 0 where there was no answer";
+        registry.register("actions", "Actions that were started", self.actions.clone());
+        let help = "Requests to the API server, by status code; code 0 means no response";
         registry.register("api_requests", help, self.requests.clone());
-        let help = "Writes to the API server that wait for their turn";
+        let help = "Writes to the API server that are waiting for the rate limiter";
         registry.register("api_writes_waiting", help, self.writes_waiting.clone());
-        registry.register("leader", "1 on the replica that acts", self.leader.clone());
+        registry.register(
+            "leader",
+            "1 if this replica is the leader, otherwise 0",
+            self.leader.clone(),
+        );
         registry
     }
 }

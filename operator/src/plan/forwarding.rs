@@ -58,7 +58,7 @@ impl Forwarding {
     }
 
     /// The reason and the message of DeletionBlocked.
-    pub(super) fn hindrance(self) -> Option<(&'static str, String)> {
+    pub(super) fn blocker(self) -> Option<(&'static str, String)> {
         match self {
             Forwarding::Over => None,
             Forwarding::Until(end) => Some((
@@ -70,7 +70,7 @@ impl Forwarding {
             )),
             Forwarding::Unknown => Some((
                 reason::UNKNOWN,
-                "the leader has not yet said when the last database moved away".to_owned(),
+                "the leader has not yet reported when the last database moved away".to_owned(),
             )),
         }
     }

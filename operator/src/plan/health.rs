@@ -1,7 +1,9 @@
-//! What is wrong around a group, as pods and nodes say it: the object store, certificates, disks, places. A condition is
-//! Unknown where nobody could say anything, and one thing that is wrong is enough for it to be bad.
+//! Derives the conditions for a group's object store, credentials, certificates, disks and scheduling from
+//! what its pods and nodes report.
+//!
+//! A single problem makes a condition unhealthy. A condition is Unknown if there is no report.
 
-use super::observed::{Certificates, Credentials, PodTroubleKind};
+use super::observed::{Certificates, Credentials, PodProblemKind};
 use super::status::Report;
 use super::view::{Entry, Fate};
 use k8s_openapi::jiff::Timestamp;
@@ -11,21 +13,21 @@ use orion_crds::group::{Issuer, condition, reason};
 use orion_plan::Finding;
 use std::collections::BTreeMap;
 
-/// The first that says one of these, in its own words: a node of itself, or the kubelet and the scheduler of a pod that is
-/// not ready.
-fn said(report: &Report<'_>, nodes: &[TroubleKind], pods: &[PodTroubleKind]) -> Option<String> {
+/// The first that says one of these, in its own words: a node of itself, or the kubelet and the scheduler of
+/// a pod that is not ready.
+fn first_report(report: &Report<'_>, nodes: &[TroubleKind], pods: &[PodProblemKind]) -> Option<String> {
     let of_node = |entry: &Entry<'_>| {
-        let mut troubles = report.observed.answers.get(entry.name)?.iter();
-        let trouble = troubles.find(|trouble| nodes.contains(&trouble.kind))?;
-        Some(trouble.message.clone())
+        let mut problems = report.observed.answers.get(entry.name)?.iter();
+        let problem = problems.find(|problem| nodes.contains(&problem.kind))?;
+        Some(problem.message.clone())
     };
     let of_pod = |entry: &Entry<'_>| {
         let pod = entry.seen.pod.as_ref().filter(|pod| !pod.is_ready)?;
-        let trouble = pod
-            .trouble
+        let problem = pod
+            .problem
             .as_ref()
-            .filter(|trouble| pods.contains(&trouble.kind))?;
-        Some(trouble.message.clone())
+            .filter(|problem| pods.contains(&problem.kind))?;
+        Some(problem.message.clone())
     };
     let mut entries = report.entries.iter().filter(|entry| entry.fate != Fate::Lost);
     entries.find_map(|entry| {
@@ -35,23 +37,23 @@ fn said(report: &Report<'_>, nodes: &[TroubleKind], pods: &[PodTroubleKind]) -> 
 }
 
 fn store_denies(report: &Report<'_>) -> Option<String> {
-    let (node, pod) = (TroubleKind::ObjectStoreDenied, PodTroubleKind::ObjectStoreDenied);
-    said(report, &[node], &[pod])
+    let (node, pod) = (TroubleKind::ObjectStoreDenied, PodProblemKind::ObjectStoreDenied);
+    first_report(report, &[node], &[pod])
 }
 
 fn store_is_away(report: &Report<'_>) -> Option<String> {
     let (node, pod) = (
         TroubleKind::ObjectStoreUnavailable,
-        PodTroubleKind::ObjectStoreUnavailable,
+        PodProblemKind::ObjectStoreUnavailable,
     );
-    said(report, &[node], &[pod])
+    first_report(report, &[node], &[pod])
 }
 
-fn group_is_elsewhere(report: &Report<'_>) -> Option<String> {
-    let (node, pod) = (TroubleKind::GroupElsewhere, PodTroubleKind::GroupElsewhere);
-    let why = said(report, &[node], &[pod])?;
+fn group_exists_in_store(report: &Report<'_>) -> Option<String> {
+    let (node, pod) = (TroubleKind::GroupElsewhere, PodProblemKind::GroupElsewhere);
+    let why = first_report(report, &[node], &[pod])?;
     Some(format!(
-        "{why}; if it lost its disks, bootstrap.policy: Recover brings it back"
+        "{why}; if that group lost its disks, set bootstrap.policy: Recover to restore it"
     ))
 }
 
@@ -60,17 +62,17 @@ pub(super) fn cause(report: &Report<'_>, has_begun: bool) -> Option<(&'static st
     if let Some(recovery) = recovery(report) {
         return Some(recovery);
     }
-    let of_pod = |kind| said(report, &[], &[kind]);
-    // A member of a group that has begun may look for others that are away.
-    let elsewhere = group_is_elsewhere(report).filter(|_| !has_begun);
+    let of_pod = |kind| first_report(report, &[], &[kind]);
+    // A member of a bootstrapped group may report this merely because its peers are down.
+    let exists_in_store = group_exists_in_store(report).filter(|_| !has_begun);
     [
-        (reason::GROUP_EXISTS, elsewhere),
+        (reason::GROUP_EXISTS, exists_in_store),
         (reason::OBJECT_STORE_DENIED, store_denies(report)),
         (reason::OBJECT_STORE_UNAVAILABLE, store_is_away(report)),
-        (reason::IMAGE_UNAVAILABLE, of_pod(PodTroubleKind::Image)),
-        (reason::UNSCHEDULABLE, of_pod(PodTroubleKind::Unschedulable)),
-        (reason::CRASHING, of_pod(PodTroubleKind::Crash)),
-        (reason::CRASHING, of_pod(PodTroubleKind::GroupElsewhere)),
+        (reason::IMAGE_UNAVAILABLE, of_pod(PodProblemKind::Image)),
+        (reason::UNSCHEDULABLE, of_pod(PodProblemKind::Unschedulable)),
+        (reason::CRASHING, of_pod(PodProblemKind::Crash)),
+        (reason::CRASHING, of_pod(PodProblemKind::GroupElsewhere)),
     ]
     .into_iter()
     .find_map(|(reason, why)| Some((reason, why?)))
@@ -79,15 +81,15 @@ pub(super) fn cause(report: &Report<'_>, has_begun: bool) -> Option<(&'static st
 /// Why members wait for a recovery, where they do.
 fn recovery(report: &Report<'_>) -> Option<(&'static str, String)> {
     let pod = report.observed.recovery.as_ref();
-    match pod.and_then(|pod| pod.trouble.as_deref()) {
+    match pod.and_then(|pod| pod.problem.as_deref()) {
         _ if !report.recovers => None,
         Some(why) => Some((
             reason::RECOVERY_FAILED,
-            format!("the recovery is tried again: {why}"),
+            format!("the recovery failed and is being retried: {why}"),
         )),
         None => Some((
             reason::RECOVERING,
-            "the group is recovered from its object store".into(),
+            "the group is being recovered from its object store".into(),
         )),
     }
 }
@@ -101,12 +103,16 @@ pub(super) fn bootstrapped(report: &Report<'_>, has_begun: bool) -> Finding {
     }
     match (
         has_begun,
-        group_is_elsewhere(report),
+        group_exists_in_store(report),
         report.observed.answers.is_empty(),
     ) {
-        (true, ..) => finding(Status::True, reason::AS_WISHED, "the group has begun".into()),
+        (true, ..) => finding(
+            Status::True,
+            reason::AS_WISHED,
+            "the group has bootstrapped".into(),
+        ),
         (false, Some(why), _) => finding(Status::False, reason::GROUP_EXISTS, why),
-        (false, None, false) => finding(Status::False, waits, "nobody leads yet".into()),
+        (false, None, false) => finding(Status::False, waits, "the group has no leader yet".into()),
         (false, None, true) => finding(Status::False, waits, "no node answers yet".into()),
     }
 }
@@ -121,12 +127,12 @@ pub(super) fn object_store(report: &Report<'_>) -> Finding {
         (None, Some(_), _) => finding(
             Status::True,
             reason::AS_WISHED,
-            "it answers, and refuses the credentials".into(),
+            "the object store is reachable but rejects the credentials".into(),
         ),
         (None, None, true) => finding(
             Status::True,
             reason::AS_WISHED,
-            "it answered all nodes that asked it last".into(),
+            "the object store answered the latest request of every node".into(),
         ),
         (None, None, false) => nobody(condition::OBJECT_STORE_REACHABLE),
     }
@@ -139,14 +145,14 @@ pub(super) fn credentials(report: &Report<'_>) -> Finding {
         (Credentials::Missing(name), _) => finding(
             Status::False,
             reason::SECRET_MISSING,
-            format!("there is no Secret {name}"),
+            format!("Secret {name} does not exist"),
         ),
         (Credentials::Invalid(why), _) => finding(Status::False, reason::SECRET_INVALID, why.clone()),
         (_, Some(why)) => finding(Status::False, reason::OBJECT_STORE_DENIED, why),
         (Credentials::Valid, None) => finding(
             Status::True,
             reason::AS_WISHED,
-            "all Secrets are there, and nothing refuses them".into(),
+            "all Secrets exist, and no credentials were rejected".into(),
         ),
         (Credentials::Unknown, None) => finding(
             Status::Unknown,
@@ -165,31 +171,31 @@ pub(super) fn certificates(report: &Report<'_>) -> Finding {
         Certificates::Unwanted => finding(
             Status::True,
             reason::AS_WISHED,
-            "tls.peers is Disabled: none are needed".into(),
+            "tls.peers is Disabled, so no certificates are needed".into(),
         ),
         Certificates::Missing(name) => finding(
             Status::False,
             reason::SECRET_MISSING,
             match report.observed.group.spec.tls.issuer {
-                Issuer::CertManager => format!("cert-manager has not made the Secret {name} yet"),
-                _ => format!("there is no Secret {name}"),
+                Issuer::CertManager => format!("cert-manager has not created the Secret {name} yet"),
+                _ => format!("Secret {name} does not exist"),
             },
         ),
         Certificates::Invalid(why) => finding(Status::False, reason::SECRET_INVALID, why.clone()),
         Certificates::Until(second) if now.is_some_and(|now| *second <= now.as_second()) => finding(
             Status::False,
             reason::CERTIFICATE_EXPIRED,
-            format!("the peers' certificates expired at {}", date(*second)),
+            format!("the peer certificates expired at {}", date(*second)),
         ),
         Certificates::Until(second) => finding(
             Status::True,
             reason::AS_WISHED,
-            format!("the peers' certificates are good until {}", date(*second)),
+            format!("the peer certificates are valid until {}", date(*second)),
         ),
         Certificates::Unknown => finding(
             Status::Unknown,
             reason::UNKNOWN,
-            "the peers' certificates could not be read".into(),
+            "the peer certificates could not be read".into(),
         ),
     }
 }
@@ -206,7 +212,7 @@ pub(super) fn placement(report: &Report<'_>) -> Finding {
     let finding = |status, reason, message: String| {
         Finding::new(condition::PLACEMENT_SATISFIED, status, reason, message)
     };
-    if let Some(why) = said(report, &[], &[PodTroubleKind::Unschedulable]) {
+    if let Some(why) = first_report(report, &[], &[PodProblemKind::Unschedulable]) {
         return finding(Status::False, reason::UNSCHEDULABLE, why);
     }
     let mut machines: BTreeMap<&str, u32> = BTreeMap::new();
@@ -217,24 +223,20 @@ pub(super) fn placement(report: &Report<'_>) -> Finding {
     // Allowed, where antiAffinity is Preferred; but worth knowing.
     let shared = machines.iter().find(|(_, members)| **members > 1);
     match (machines.is_empty(), shared) {
-        (true, _) => finding(
-            Status::Unknown,
-            reason::UNKNOWN,
-            "no pod has a machine yet".into(),
-        ),
+        (true, _) => finding(Status::Unknown, reason::UNKNOWN, "no pod is scheduled yet".into()),
         (false, Some((machine, members))) => finding(
             Status::True,
             reason::AS_WISHED,
-            format!("all pods have a machine; {members} of them share {machine}"),
+            format!("all pods are scheduled; {members} of them share {machine}"),
         ),
-        (false, None) => finding(Status::True, reason::AS_WISHED, "all pods have a machine".into()),
+        (false, None) => finding(Status::True, reason::AS_WISHED, "all pods are scheduled".into()),
     }
 }
 
 pub(super) fn disks(report: &Report<'_>) -> Finding {
     let finding =
         |status, reason, message: String| Finding::new(condition::DISK_PRESSURE, status, reason, message);
-    let of = |kind, reason| Some((reason, said(report, &[kind], &[])?));
+    let of = |kind, reason| Some((reason, first_report(report, &[kind], &[])?));
     match of(TroubleKind::DiskFull, reason::DISK_FULL)
         .or_else(|| of(TroubleKind::DiskHangs, reason::DISK_HANGS))
     {
@@ -243,7 +245,7 @@ pub(super) fn disks(report: &Report<'_>) -> Finding {
         None => finding(
             Status::False,
             reason::AS_WISHED,
-            "all disks of nodes that answer have room".into(),
+            "all responding nodes have free disk space".into(),
         ),
     }
 }

@@ -1,5 +1,7 @@
-//! What people are told as Events: what begins, ends or goes wrong, once each. Made from the difference of two statuses and
-//! from what was done in between, so that a look that changes nothing says nothing.
+//! Decides which Events to publish.
+//!
+//! Each [`Notice`] comes from a difference between the old and the new status, or from an applied action. A
+//! change is therefore reported once, and a reconcile that changes nothing publishes nothing.
 
 use super::action::{Action, Restart};
 use super::keys::KeyStep;
@@ -17,7 +19,7 @@ use orion_plan::DatabaseAction;
 /// One Event.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Notice {
-    /// Whether a person should look.
+    /// Whether the Event is a warning.
     pub is_warning: bool,
     /// In one word.
     pub reason: String,
@@ -43,9 +45,10 @@ pub(super) fn warning(reason: impl Into<String>, action: &'static str, note: imp
     }
 }
 
-/// Conditions of a group that are told of when they turn, with what they are when all is well, and what is said when they
-/// are well again. Ready has rules of its own; Progressing and UpdateFinalized are told of as rolls.
-const TOLD: [(&str, Status, &str); 8] = [
+/// Conditions of a group that are told of when they turn, with what they are when all is well, and what is
+/// said when they are well again. Ready has rules of its own; Progressing and UpdateFinalized are told of as
+/// rolls.
+const REPORTED_CONDITIONS: [(&str, Status, &str); 8] = [
     (condition::QUORUM_HEALTHY, Status::True, "QuorumHealthy"),
     (
         condition::OBJECT_STORE_REACHABLE,
@@ -66,9 +69,9 @@ pub fn group_notices(before: &ReplicationGroupStatus, now: &ReplicationGroupStat
     let has_begun = before.group_id.is_some();
     let mut notices = Vec::new();
     if !has_begun && now.group_id.is_some() {
-        notices.push(normal("Bootstrapped", "Bootstrap", "the group has begun"));
+        notices.push(normal("Bootstrapped", "Bootstrap", "the group has bootstrapped"));
     }
-    for (type_, good, well) in TOLD {
+    for (type_, good, well) in REPORTED_CONDITIONS {
         notices.extend(turned(then, conditions, type_, good, well));
     }
     notices.extend(drain_notice(then, conditions));
@@ -100,7 +103,7 @@ fn turned(
     }
 }
 
-/// What nobody knows is not bad, nor is a beginning.
+/// An Unknown status is not a problem, and neither is waiting for the first members.
 fn is_bad(condition: &Condition, good: Status) -> bool {
     condition.status != good
         && condition.status != Status::Unknown
@@ -119,9 +122,9 @@ fn roll(then: &[Condition], now: &[Condition]) -> Option<Notice> {
         (false, false, true, _) => Some(normal(
             "RollBegun",
             "Roll",
-            "pods are restarted, one at a time, the leader last",
+            "restarting pods one at a time, the leader last",
         )),
-        (_, true, true, _) => Some(normal("RollGoesOn", "Roll", "pods are restarted again")),
+        (_, true, true, _) => Some(normal("RollGoesOn", "Roll", "the rolling restart has resumed")),
         (_, false, _, true) => Some(warning("RollHalted", "Roll", message(condition::READY))),
         (true, ..) | (_, true, ..) if !rolls(now) && !halts(now) => Some(normal(
             "RollDone",
@@ -133,7 +136,7 @@ fn roll(then: &[Condition], now: &[Condition]) -> Option<Notice> {
 }
 
 /// Reasons of Ready that no other condition tells of.
-const TROUBLES: [&str; 5] = [
+const PROBLEMS: [&str; 5] = [
     reason::RECOVERY_FAILED,
     reason::NAME_TAKEN,
     reason::REFUSED,
@@ -148,11 +151,11 @@ fn ready(then: &[Condition], now: &[Condition]) -> Option<Notice> {
         find(conditions, condition::UPDATE_FINALIZED).is_some_and(|found| found.status == Status::False)
     };
     let is_rolling = rolls(then) || rolls(now);
-    let is_trouble =
-        |reason: &str| TROUBLES.contains(&reason) && !(is_rolling && reason == reason::MEMBERS_NOT_READY);
+    let is_problem =
+        |reason: &str| PROBLEMS.contains(&reason) && !(is_rolling && reason == reason::MEMBERS_NOT_READY);
     let was = before.filter(|before| before.status == Status::False);
     match ready.status {
-        Status::False if is_trouble(&ready.reason) && was.is_none_or(|was| was.reason != ready.reason) => {
+        Status::False if is_problem(&ready.reason) && was.is_none_or(|was| was.reason != ready.reason) => {
             Some(warning(ready.reason.clone(), "Observe", ready.message.clone()))
         }
         Status::True if !is_rolling && before.is_some_and(|before| before.status != Status::True) => {
@@ -171,18 +174,18 @@ fn led(before: &ReplicationGroupStatus, now: &ReplicationGroupStatus) -> Option<
         Some(old) => Some(normal(
             "LeaderChanged",
             "Observe",
-            format!("{new} leads, after {old}"),
+            format!("{new} is the leader, replacing {old}"),
         )),
-        None => Some(normal("LeaderChanged", "Observe", format!("{new} leads"))),
+        None => Some(normal("LeaderChanged", "Observe", format!("{new} is the leader"))),
     }
 }
 
 fn lost(before: &[Member], now: &[Member]) -> Vec<Notice> {
     let is_lost = |member: &&Member| member.state == Some(MemberState::Lost);
     let was_lost = |pod: &str| before.iter().filter(is_lost).any(|member| member.pod == pod);
-    let fresh = now.iter().filter(is_lost).filter(|member| !was_lost(&member.pod));
-    let note = |member: &Member| format!("{} is lost for good: another member takes its place", member.pod);
-    fresh
+    let newly_lost = now.iter().filter(is_lost).filter(|member| !was_lost(&member.pod));
+    let note = |member: &Member| format!("{} is permanently lost; a new member replaces it", member.pod);
+    newly_lost
         .map(|member| warning("MemberLost", "Replace", note(member)))
         .collect()
 }
@@ -194,49 +197,53 @@ pub fn action_notice(observed: &Observed, action: &Action) -> Option<Notice> {
         Action::CreateMember { member, .. } if observed.members.contains_key(member) => (
             "MemberRestored",
             "AddMember",
-            of(member, "lacked its StatefulSet, which is made anew"),
+            of(member, "had no StatefulSet; it was recreated"),
         ),
-        Action::CreateMember { member, .. } => ("MemberAdded", "AddMember", of(member, "is added")),
+        Action::CreateMember { member, .. } => ("MemberAdded", "AddMember", of(member, "was added")),
         Action::DeleteMember { member } => (
             "MemberRemoved",
             "RemoveMember",
-            of(member, "is out of the group; its pod goes"),
+            of(member, "was removed from the group; its pod is being deleted"),
         ),
         Action::DeleteClaim { member } => (
             "DiskDeleted",
             "DeleteDisk",
             of(
                 member,
-                "is out of the group; its disk is deleted, as onScaleDown says",
+                "was removed from the group; its disk is being deleted because onScaleDown is Delete",
             ),
         ),
         Action::GrowClaim { member, size } => (
             "DiskGrown",
             "GrowDisk",
-            of(member, &format!("gets a disk of {size}")),
+            of(member, &format!("is having its disk expanded to {size}")),
         ),
         Action::RestartPod { member, how, .. } => match how {
             Restart::Evict => (
                 "PodRestarted",
                 "Restart",
-                of(member, "is restarted with the new template"),
+                of(member, "is being restarted with the new template"),
             ),
             Restart::Delete => (
                 "PodReplaced",
                 "Restart",
-                of(member, "did not run; its pod is made anew"),
+                of(member, "was not running; its pod is being recreated"),
             ),
         },
         Action::ChangeLeader { node } => {
             let membership = observed.membership.known();
             let member = membership.and_then(|known| known.members.get(node)?.member.clone());
             let who = member.map_or_else(|| node.to_string(), |member| format!("member {member}"));
-            ("HandOver", "HandOver", format!("{who} is asked to lead"))
+            (
+                "HandOver",
+                "HandOver",
+                format!("transferring leadership to {who}"),
+            )
         }
         Action::StartRecovery => (
             "RecoveryBegun",
             "Recover",
-            "the group is recovered from its object store".into(),
+            "the group is being recovered from its object store".into(),
         ),
         Action::StopRecovery { .. }
         | Action::UpdateMember { .. }
@@ -256,28 +263,28 @@ pub fn key_notice(step: KeyStep) -> Option<Notice> {
     let (reason, note) = match step {
         KeyStep::Announce => (
             "TokenKeyAnnounced",
-            "another key is to sign the tokens; it does when all nodes believe it",
+            "a new signing key was created; it is used once all nodes trust it",
         ),
         KeyStep::Sign => (
             "TokenKeyChanged",
-            "another key signs the tokens from now on; Secrets get new ones",
+            "the new key now signs the tokens; Secrets are being updated",
         ),
         KeyStep::Replace => (
             "TokenKeyReplaced",
-            "nobody has the key that signed the tokens; another one does from now on",
+            "the signing key was lost; a new key now signs the tokens",
         ),
         KeyStep::Forget => (
             "TokenKeyForgotten",
-            "the key before is believed no more; its tokens are worth nothing",
+            "the previous key is no longer trusted; its tokens are rejected",
         ),
         KeyStep::Count | KeyStep::Recount => return None,
     };
     Some(normal(reason, "RotateTokens", note))
 }
 
-/// Reasons of a database's Ready that a person has to do something about. That its group does not serve is told of the
-/// group, once, and not of each of its databases.
-const DATABASE_TROUBLES: [&str; 8] = [
+/// Reasons of a database's Ready that a person has to do something about. That its group does not serve is
+/// told of the group, once, and not of each of its databases.
+const DATABASE_PROBLEMS: [&str; 8] = [
     of_database::NAME_TAKEN,
     of_database::REFUSED,
     of_database::ADOPTION_REFUSED,
@@ -296,41 +303,46 @@ pub fn database_notices(before: &DatabaseStatus, now: &DatabaseStatus) -> Vec<No
         notices.push(normal(
             "DatabaseMade",
             "Create",
-            format!("the database {name} is there"),
+            format!("the database {name} was created or adopted"),
         ));
     }
-    let troubled = |conditions: &[Condition]| {
+    let affected = |conditions: &[Condition]| {
         let ready = find(conditions, condition::READY).filter(|ready| ready.status == Status::False);
         ready
-            .filter(|ready| DATABASE_TROUBLES.contains(&ready.reason.as_str()))
+            .filter(|ready| DATABASE_PROBLEMS.contains(&ready.reason.as_str()))
             .cloned()
     };
     let is_ready = find(&now.conditions, condition::READY).is_some_and(|ready| ready.status == Status::True);
-    // After any script the database serves a look later, when its Secret is made.
+    // After a script, the database becomes ready one reconcile later, when its Secret exists.
     let was_pending = find(&before.conditions, condition::READY)
         .is_some_and(|ready| ready.reason == of_database::SECRET_PENDING);
-    match (troubled(&before.conditions), troubled(&now.conditions)) {
+    match (affected(&before.conditions), affected(&now.conditions)) {
         (before, Some(now)) if before.as_ref().is_none_or(|before| before.reason != now.reason) => {
             notices.push(warning(now.reason, "Observe", now.message));
         }
         (before, None) if is_ready && (before.is_some() || was_pending) => {
-            notices.push(normal("Ready", "Observe", format!("{name} serves")));
+            notices.push(normal(
+                "Ready",
+                "Observe",
+                format!("the database {name} is ready"),
+            ));
         }
         _ => {}
     }
     notices.extend(placement_notices(before, now));
-    // How far a wish is that is carried out, its steps tell.
+    // Only refusals are reported here. A rotation in progress publishes an Event for each step.
     let refusal = |status: &DatabaseStatus, type_| {
-        let wish = find(&status.conditions, type_);
+        let found = find(&status.conditions, type_);
         let refusals = [of_database::NOT_SUPPORTED, of_database::NAME_TAKEN];
-        wish.filter(|wish| refusals.contains(&wish.reason.as_str()))
+        found
+            .filter(|found| refusals.contains(&found.reason.as_str()))
             .cloned()
     };
-    let wishes = [
+    let optional_conditions = [
         (of_databases::TOKENS_ROTATED, "RotateTokens"),
         (of_databases::SPEC_SUPPORTED, "Observe"),
     ];
-    for (type_, action) in wishes {
+    for (type_, action) in optional_conditions {
         if let (None, Some(refused)) = (refusal(before, type_), refusal(now, type_)) {
             notices.push(warning(refused.reason, action, refused.message));
         }
@@ -342,10 +354,10 @@ pub fn database_notices(before: &DatabaseStatus, now: &DatabaseStatus) -> Vec<No
 pub fn retained_notice(observed: &DatabaseObserved) -> Option<Notice> {
     let database = &observed.database;
     let id = database.status.as_ref()?.database_id.as_deref()?;
-    let is_left = match &observed.made {
-        Seen::Known(made) => made
+    let is_left = match &observed.actual {
+        Seen::Known(actual) => actual
             .as_ref()
-            .is_some_and(|made| made.state != DatabaseState::Dropped && made.id.to_string() == id),
+            .is_some_and(|actual| actual.state != DatabaseState::Dropped && actual.id.to_string() == id),
         Seen::Unknown => true,
     };
     let note =
@@ -358,7 +370,7 @@ pub fn retained_notice(observed: &DatabaseObserved) -> Option<Notice> {
 pub fn database_action_notice(action: &DatabaseAction) -> Option<Notice> {
     match action {
         DatabaseAction::Drop(name, _) => {
-            let note = format!("the database {name} is dropped, as deletionPolicy says");
+            let note = format!("the database {name} was dropped because deletionPolicy is Delete");
             Some(normal("DatabaseDropped", "Drop", note))
         }
         _ => None,

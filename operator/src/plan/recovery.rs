@@ -1,7 +1,7 @@
-//! A group that is begun again from what its object store has: a pod recovers that before the first member runs.
+//! Plans the recovery of a group from its object store. A recovery pod runs before the first member starts.
 //!
-//! The recovery is told to be one and the same by the group's uid, so it may be run again whenever nobody knows whether it was:
-//! what lives since then is not ended (`orion recover --operation`).
+//! The group's uid is the operation id (`orion recover --operation`). If the outcome is unknown, the recovery
+//! can be repeated without ending the group that it has already recovered.
 
 use super::action::Action;
 use super::group::Planner;
@@ -23,7 +23,7 @@ pub struct RecoverySeen {
     /// Hash of what it was made from.
     pub template: Option<String>,
     /// Why it is not done yet, where something is wrong.
-    pub trouble: Option<String>,
+    pub problem: Option<String>,
 }
 
 impl Planner<'_> {
@@ -37,7 +37,8 @@ impl Planner<'_> {
             && !self.observed.recovery.as_ref().is_some_and(is_done)
     }
 
-    /// A recovery that is not wished for any more must not end the old group behind the back of members that begin without it. True: they wait.
+    /// Stops a recovery that the spec no longer requests, so that it cannot end the old group while members
+    /// start without it. Returns whether the members must wait.
     pub(super) fn gives_up_recovery(&mut self) -> bool {
         let pod = self.observed.recovery.as_ref();
         let Some(pod) = pod.filter(|pod| !pod.is_done) else {
@@ -50,9 +51,11 @@ impl Planner<'_> {
         !self.has_begun()
     }
 
-    /// Members that run found the old group in the object store before the spec said Recover, and would go on to look for it.
+    /// Stops running members first. They found the old group in the object store before the spec said
+    /// Recover, and would keep searching for it.
     ///
-    /// INVARIANT: nothing is recovered while a member runs. Tested by `a_group_is_recovered_before_its_members_run`.
+    /// INVARIANT: no recovery runs while a member runs. Tested by
+    /// `a_group_is_recovered_before_its_members_run`.
     pub(super) fn recover(&mut self, entries: &[Entry<'_>]) {
         for entry in entries.iter().filter(|entry| entry.seen.has_statefulset) {
             if entry.seen.runs && !entry.seen.is_terminating {

@@ -1,4 +1,5 @@
-//! Restarts of pods that run another template than their StatefulSet has: one at a time, the leader last.
+//! Plans rolling restarts. Pods whose template differs from their StatefulSet's are restarted one at a time,
+//! the leader last.
 
 use super::action::{Action, Restart};
 use super::observed::Membership;
@@ -23,12 +24,14 @@ pub(super) enum Roll {
 
 /// The next restart.
 ///
-/// INVARIANT: a pod that runs is restarted only when all others are ready, Raft's membership is known and settled, and
-/// somebody leads; one that is not ready itself and does not vote, also where others are like it. One that does not run may be
-/// deleted at any time, unless it [is better off](is_better_off): so a bad image is always taken back. Tested by `a_bad_image_halts_the_roll_and_can_be_taken_back` and
-/// `those_that_cannot_join_get_the_mended_template`.
+/// INVARIANT: a running pod is restarted only when all others are ready, the Raft membership is known and
+/// settled, and there is a leader. An unready non-voter may also be restarted while others are in the same
+/// state. A pod that is not running may be deleted at any time, unless it [keeps its
+/// template](keeps_old_template), so a bad image can always be reverted. Tested by
+/// `a_bad_image_halts_the_roll_and_can_be_taken_back` and `those_that_cannot_join_get_the_mended_template`.
 pub(super) fn step(entries: &[Entry<'_>], membership: Option<&Membership>, is_settled: bool) -> Roll {
-    // Broken and outdated: nothing is taken away. Those that leave too: the others may need its vote to let it go.
+    // Broken and outdated: nothing is taken away. Those that leave too: the others may need its vote to let
+    // it go.
     let broken = entries
         .iter()
         .filter(|entry| entry.fate != Fate::Lost && is_outdated(entry))
@@ -38,7 +41,7 @@ pub(super) fn step(entries: &[Entry<'_>], membership: Option<&Membership>, is_se
                 .seen
                 .pod
                 .as_ref()
-                .is_some_and(|pod| is_broken(pod) && !is_better_off(pod, entries))
+                .is_some_and(|pod| is_broken(pod) && !keeps_old_template(pod, entries))
         });
     if let Some(entry) = broken {
         return restart(entry, Restart::Delete);
@@ -58,11 +61,12 @@ pub(super) fn step(entries: &[Entry<'_>], membership: Option<&Membership>, is_se
             by: entry.name.to_string(),
         };
     }
-    // Such a member is ready, and the template may be why. Where the others lack the store too, it may be the remedy.
+    // A member that cannot reach the store is still ready, and the new template may be the cause. If the
+    // outdated members cannot reach it either, the new template may be the fix.
     let lost_its_store = staying
         .iter()
-        .any(|entry| entry.lacks_store() && !is_outdated(entry));
-    if lost_its_store && outdated.iter().any(|entry| !entry.lacks_store()) {
+        .any(|entry| entry.has_store_problem() && !is_outdated(entry));
+    if lost_its_store && outdated.iter().any(|entry| !entry.has_store_problem()) {
         return Roll::Waiting;
     }
     let Some(membership) = membership.filter(|membership| membership.leader.is_some()) else {
@@ -81,14 +85,16 @@ pub(super) fn step(entries: &[Entry<'_>], membership: Option<&Membership>, is_se
     next(&staying, &candidates, membership)
 }
 
-/// Whether an outdated pod that does not run is to keep its template: that one works, as far as is known, and the newest has only failed.
+/// Whether an outdated pod that is not running keeps its template, because that one is known to work and the
+/// newest has only failed.
 ///
-/// INVARIANT: a roll that is halted takes no second voter, also when its container ends once. Tested by `a_halted_roll_leaves_a_pod_that_restarts_alone`.
-fn is_better_off(pod: &super::PodSeen, entries: &[Entry<'_>]) -> bool {
+/// INVARIANT: a halted roll does not take down a second voter, even if that voter's container exits once.
+/// Tested by `a_halted_roll_leaves_a_pod_that_restarts_alone`.
+fn keeps_old_template(pod: &super::PodSeen, entries: &[Entry<'_>]) -> bool {
     let ready = || entries.iter().filter(|entry| entry.is_ready());
     let only_fails =
         |failing: &Entry<'_>| !ready().any(|entry| entry.name.set == failing.name.set && !is_outdated(entry));
-    let own_works = pod.trouble.is_none() || ready().any(is_outdated);
+    let own_works = pod.problem.is_none() || ready().any(is_outdated);
     own_works && entries.iter().any(|entry| is_failing(entry) && only_fails(entry))
 }
 
@@ -112,10 +118,10 @@ fn next(staying: &[&Entry<'_>], candidates: &[&&Entry<'_>], membership: &Members
         .iter()
         .filter(|entry| entry.name != leader.name && entry.votes() && entry.is_ready())
         .filter(|entry| entry.wanted_role() == Role::Voter)
-        .min_by_key(|entry| entry.troubles.len());
+        .min_by_key(|entry| entry.problems.len());
     match successor.and_then(|entry| entry.node) {
         Some((node, _)) => Roll::Next(Action::ChangeLeader { node }),
-        // Alone: there is nobody to hand over to.
+        // The only voter has no successor.
         None if membership.members.values().filter(|node| node.votes).count() == 1 => {
             restart(leader, Restart::Evict)
         }
@@ -123,14 +129,15 @@ fn next(staying: &[&Entry<'_>], candidates: &[&&Entry<'_>], membership: &Members
     }
 }
 
-/// Whether the voters that are ready are a majority without this one too, and will be: half-way through a change it is not said who the
-/// old voters are. A group of one has no choice.
+/// Whether the ready voters are still a majority without this member. During a joint change the answer is no,
+/// because the old voters are not reported. A group of one is always allowed.
 fn leaves_majority(entry: &Entry<'_>, staying: &[&Entry<'_>], membership: &Membership) -> bool {
     let voters = membership.members.values().filter(|node| node.votes).count();
     let others = staying
         .iter()
         .filter(|other| other.name != entry.name && other.votes() && other.is_ready());
-    // One that is not ready counts too: if the ready ones are no majority without it and somebody leads, it is needed.
+    // This applies to an unready voter too. If there is a leader although the ready voters are no majority,
+    // that voter is needed.
     !entry.votes() || voters == 1 || (!membership.is_changing && 2 * others.count() > voters)
 }
 
@@ -155,6 +162,6 @@ pub(super) fn is_outdated(entry: &Entry<'_>) -> bool {
 fn is_failing(entry: &Entry<'_>) -> bool {
     let pod = entry.seen.pod.as_ref();
     pod.is_some_and(|pod| {
-        !pod.is_running && !pod.is_terminating && pod.trouble.is_some() && !is_outdated(entry)
+        !pod.is_running && !pod.is_terminating && pod.problem.is_some() && !is_outdated(entry)
     })
 }

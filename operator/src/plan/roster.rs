@@ -1,4 +1,5 @@
-//! What a group's status says of its members: who leads, the state of each, and whether they are a quorum.
+//! Builds the parts of a group's status that describe its members: the leader, each member's state and the
+//! quorum.
 
 use super::status::Report;
 use super::view::{Entry, Fate};
@@ -7,8 +8,9 @@ use orion_crds::condition::{Status, find};
 use orion_crds::group::{Lag, Leader, Member, MemberState, Phase, Role, condition, reason};
 use orion_plan::Finding;
 
-/// A follower that is well by its own word and the leader's, before the kubelet has probed it. One that joins as a voter votes that
-/// early; counted as missing, it would make a growing group look as if it had lost its quorum.
+/// Whether a follower is healthy according to itself and the leader, though the kubelet has not probed it
+/// yet. A new voter votes that early. Counting it as missing would make a growing group appear to have lost
+/// its quorum.
 pub(super) fn is_arriving(report: &Report<'_>, entry: &Entry<'_>) -> bool {
     let observed = report.observed;
     let leads = observed
@@ -40,7 +42,11 @@ pub(super) fn quorum(report: &Report<'_>) -> Finding {
     let finding =
         |status, reason, message: String| Finding::new(condition::QUORUM_HEALTHY, status, reason, message);
     let Some(membership) = report.observed.membership.known() else {
-        return finding(Status::Unknown, reason::UNKNOWN, "no node could be asked".into());
+        return finding(
+            Status::Unknown,
+            reason::UNKNOWN,
+            "no node could be queried".into(),
+        );
     };
     let voters = membership.members.values().filter(|node| node.votes).count();
     let ready = report
@@ -57,17 +63,17 @@ pub(super) fn quorum(report: &Report<'_>) -> Finding {
         false if is_young(report) => finding(
             Status::False,
             reason::WAITING_FOR_MEMBERS,
-            format!("{ready} of {voters} voters are ready yet"),
+            format!("{ready} of {voters} voters are ready so far"),
         ),
         false if 2 * ready > voters => finding(
             Status::False,
             reason::QUORUM_LOST,
-            "nobody leads; nothing can be written".into(),
+            "the group has no leader; writes are unavailable".into(),
         ),
         false => finding(
             Status::False,
             reason::QUORUM_LOST,
-            format!("{ready} of {voters} voters are ready; nothing can be written"),
+            format!("{ready} of {voters} voters are ready; writes are unavailable"),
         ),
     }
 }
@@ -88,7 +94,7 @@ pub(super) fn members(report: &Report<'_>, context: &Context<'_>) -> Vec<Member>
     let before = report.observed.group.status.as_ref();
     let member = |entry: &Entry<'_>| {
         let pod = entry.name.pod(context.name());
-        // What was known of it last, while nobody can say anything.
+        // While no node answers, the member keeps its last known values.
         let old = before
             .and_then(|status| status.members.iter().find(|old| old.pod == pod))
             .filter(|_| !is_known);

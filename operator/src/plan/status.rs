@@ -1,5 +1,5 @@
-//! What is said of a group: phase, conditions, members. Made from the same view as the plan, so that it never says what
-//! the plan does not know.
+//! Builds a group's status: phase, conditions and members. The [`Report`] uses the same view as the plan, so
+//! the two always agree.
 
 use super::action::Action;
 use super::drain::DrainPlan;
@@ -30,7 +30,7 @@ pub(super) struct Report<'a> {
     pub(super) observed: &'a Observed,
     pub(super) entries: &'a [Entry<'a>],
     pub(super) roll: &'a Roll,
-    /// Whether nobody comes or goes any more: in Raft, nor by a StatefulSet that is left.
+    /// Whether no member is joining or leaving, in Raft or through a remaining StatefulSet.
     pub(super) is_settled: bool,
     pub(super) is_paused: bool,
     /// Whether members wait for a recovery.
@@ -145,7 +145,7 @@ fn findings(report: &Report<'_>, has_begun: bool) -> Vec<Finding> {
     findings
 }
 
-/// Wishes that this version does not carry out, and that the group can do without; None where there are none.
+/// The condition for optional settings that this version does not support. None if the spec has none.
 fn unsupported(report: &Report<'_>) -> Option<Finding> {
     if store::is_private(&report.observed.group) {
         return Some(store::refusal(condition::SPEC_SUPPORTED));
@@ -161,7 +161,7 @@ fn unsupported(report: &Report<'_>) -> Option<Finding> {
     let level = status.and_then(|status| status.format_version);
     let is_unknown_limit =
         spec.limits.databases != databases && level.is_some_and(|level| level < POLICY_FORMAT);
-    let wishes = [
+    let requested = [
         (spec.mode == Mode::FollowTheTenant, "mode: FollowTheTenant"),
         (failover != Failover::default(), "failover"),
         (
@@ -169,11 +169,11 @@ fn unsupported(report: &Report<'_>) -> Option<Finding> {
             "limits.databases (the group writes an older format)",
         ),
     ];
-    let wishes = wishes.into_iter().filter(|(is_wished, _)| *is_wished);
-    let names: Vec<&str> = wishes.map(|(_, name)| name).collect();
+    let requested = requested.into_iter().filter(|(is_requested, _)| *is_requested);
+    let names: Vec<&str> = requested.map(|(_, name)| name).collect();
     (!names.is_empty()).then(|| {
         let message = format!(
-            "this version does not carry out {}; the group serves without it",
+            "this version does not support {}; the group serves without it",
             names.join(", ")
         );
         Finding::new(
@@ -195,22 +195,22 @@ fn is_ready(report: &Report<'_>, has_begun: bool) -> Finding {
     if store::is_refused(&observed.group) {
         return store::refusal(condition::READY);
     }
-    let in_the_way = match (observed.foreign.first(), &observed.refused) {
+    let conflict = match (observed.foreign.first(), &observed.refused) {
         (Some(name), _) => {
-            let message = format!("{name} belongs to somebody else; delete it or rename the group");
+            let message = format!("{name} has another owner; delete it or rename the group");
             Some(no(reason::NAME_TAKEN, message))
         }
         (None, Some(why)) => Some(no(reason::REFUSED, why.clone())),
         (None, None) => None,
     };
-    if let Some(finding) = in_the_way.clone().filter(|_| observed.is_held) {
+    if let Some(finding) = conflict.clone().filter(|_| observed.is_held) {
         return finding;
     }
     let of_secrets = [health::credentials(report), health::certificates(report)];
     let is_of_a_secret =
         |finding: &Finding| finding.status == Status::False && finding.reason != reason::OBJECT_STORE_DENIED;
-    if let Some(trouble) = of_secrets.into_iter().find(is_of_a_secret) {
-        return no(trouble.reason, trouble.message);
+    if let Some(problem) = of_secrets.into_iter().find(is_of_a_secret) {
+        return no(problem.reason, problem.message);
     }
     if observed.group.spec.hibernated {
         return no(
@@ -222,7 +222,7 @@ fn is_ready(report: &Report<'_>, has_begun: bool) -> Finding {
         return no(reason::FENCED, message);
     }
     if let Roll::Halted { by } = report.roll {
-        let why = trouble_of(report, by);
+        let why = problem_of(report, by);
         return no(
             reason::ROLL_HALTED,
             format!("member {by} does not start with the new template{why}"),
@@ -239,7 +239,7 @@ fn is_ready(report: &Report<'_>, has_begun: bool) -> Finding {
     if let Some(why) = report.refused {
         return no(
             reason::REFUSED,
-            format!("what the spec asks for is refused: {why}"),
+            format!("a change that the spec requires was refused: {why}"),
         );
     }
     if !serves {
@@ -249,10 +249,10 @@ fn is_ready(report: &Report<'_>, has_begun: bool) -> Finding {
         return unready(report, has_begun, reason::MEMBERS_NOT_READY);
     }
     if !report.is_settled {
-        return no(reason::SCALING, "members come or go".into());
+        return no(reason::SCALING, "members are being added or removed".into());
     }
     // What members can do without.
-    in_the_way.unwrap_or_else(|| {
+    conflict.unwrap_or_else(|| {
         Finding::new(
             condition::READY,
             Status::True,
@@ -262,7 +262,7 @@ fn is_ready(report: &Report<'_>, has_begun: bool) -> Finding {
     })
 }
 
-/// Who is held stopped, if anybody is.
+/// The message that names the fenced pods, if there are any.
 fn fenced(report: &Report<'_>) -> Option<String> {
     let (group, named) = (
         report.observed.group.name_any(),
@@ -275,49 +275,50 @@ fn fenced(report: &Report<'_>) -> Option<String> {
         .collect();
     (!pods.is_empty()).then(|| {
         format!(
-            "the annotation {} holds {} stopped",
+            "the annotation {} keeps {} stopped",
             names::FENCE,
             pods.join(", ")
         )
     })
 }
 
-/// Fewer members are ready than wished, for a reason that something names, or for this one.
+/// The condition Ready when too few members are ready. It uses `reason` unless a more specific cause is
+/// known.
 fn unready(report: &Report<'_>, has_begun: bool, reason: &'static str) -> Finding {
     let (ready, wanted) = (ready_count(report), wanted_count(report.observed));
     let (reason, why) = match health::cause(report, has_begun) {
         Some((reason, why)) => (reason, format!("; {why}")),
-        None => (reason, first_trouble(report)),
+        None => (reason, first_problem(report)),
     };
     let message = format!("{ready} of {wanted} members are ready{why}");
     Finding::new(condition::READY, Status::False, reason, message)
 }
 
-fn trouble_of(report: &Report<'_>, member: &str) -> String {
+fn problem_of(report: &Report<'_>, member: &str) -> String {
     let entry = report
         .entries
         .iter()
         .find(|entry| entry.name.to_string() == member);
-    let trouble = entry.and_then(|entry| entry.seen.pod.as_ref()?.trouble.clone());
-    trouble.map_or_else(String::new, |why| format!(": {}", why.message))
+    let problem = entry.and_then(|entry| entry.seen.pod.as_ref()?.problem.clone());
+    problem.map_or_else(String::new, |why| format!(": {}", why.message))
 }
 
 /// Of a member that is not ready: what the kubelet or the scheduler says, or the node itself, or the leader.
-fn first_trouble(report: &Report<'_>) -> String {
+fn first_problem(report: &Report<'_>) -> String {
     let mut unready = report.entries.iter().filter(|entry| !entry.is_ready());
-    let trouble = unready.find_map(|entry| {
-        let of_pod = entry.seen.pod.as_ref().and_then(|pod| pod.trouble.as_ref());
+    let problem = unready.find_map(|entry| {
+        let of_pod = entry.seen.pod.as_ref().and_then(|pod| pod.problem.as_ref());
         let of_node = report.observed.answers.get(entry.name);
-        let of_node = of_node.and_then(|troubles| troubles.first());
-        let words = of_pod.map(|trouble| &trouble.message);
-        let words = words.or(of_node.map(|trouble| &trouble.message));
+        let of_node = of_node.and_then(|problems| problems.first());
+        let words = of_pod.map(|problem| &problem.message);
+        let words = words.or(of_node.map(|problem| &problem.message));
         let is_cut_off = entry.is_reachable() == Some(false);
         let words = words
             .map(String::as_str)
             .or(is_cut_off.then_some("the leader gets no answer from it"))?;
         Some(format!("; {}: {words}", entry.name))
     });
-    trouble.unwrap_or_default()
+    problem.unwrap_or_default()
 }
 
 fn progressing(report: &Report<'_>) -> Finding {
@@ -341,19 +342,23 @@ fn progressing(report: &Report<'_>) -> Finding {
         ),
         _ if refused.is_some() => finding(Status::False, reason::REFUSED, refused.unwrap_or_default()),
         (_, Roll::Next(_) | Roll::Waiting, true, _) => {
-            finding(Status::True, reason::ROLLING, "pods are restarted, one at a time")
+            finding(Status::True, reason::ROLLING, "restarting pods one at a time")
         }
         (_, _, true, false) if rotates.is_some() => {
             finding(Status::True, reason::ROTATING_KEYS, &rotates.unwrap_or_default())
         }
-        (_, _, true, false) => finding(Status::False, reason::AS_WISHED, "nothing is to be done"),
+        (_, _, true, false) => finding(Status::False, reason::AS_WISHED, "the group matches its spec"),
         (.., false) if report.observed.group.spec.hibernated => {
             finding(Status::False, reason::HIBERNATED, "there are no pods")
         }
         (.., false) if fenced(report).is_some() => {
-            finding(Status::False, reason::FENCED, "pods are held stopped")
+            finding(Status::False, reason::FENCED, "pods are fenced by an annotation")
         }
-        _ => finding(Status::True, reason::SCALING, "members come or go"),
+        _ => finding(
+            Status::True,
+            reason::SCALING,
+            "members are being added or removed",
+        ),
     }
 }
 
@@ -372,7 +377,7 @@ fn update(report: &Report<'_>) -> Finding {
         (Roll::Halted { by }, _) => finding(
             Status::False,
             reason::ROLL_HALTED,
-            format!("member {by} does not start with the new template; no other one is restarted"),
+            format!("member {by} does not start with the new template; no other member will be restarted"),
         ),
         (Roll::Next(_) | Roll::Waiting, _) => finding(
             Status::False,
@@ -388,20 +393,21 @@ fn update(report: &Report<'_>) -> Finding {
         (Roll::Done, None) => finding(
             Status::Unknown,
             reason::UNKNOWN,
-            "no node could be asked which format is written".to_owned(),
+            "no node could be queried for the format level".to_owned(),
         ),
         (Roll::Done, Some(known)) if known.format_level < known.reads_level => finding(
             Status::False,
             reason::FORMAT_PENDING,
             format!(
-                "all members read the format {}, and {} is written: until then the older release can be started again",
+                "all members support format level {}, but the group still writes level {}; the older release can be restored until the level is raised",
                 known.reads_level, known.format_level
             ),
         ),
         (Roll::Done, Some(_)) => finding(
             Status::True,
             reason::AS_WISHED,
-            "all pods have the newest template, and the formats of their release are written".to_owned(),
+            "all pods have the newest template, and the group writes the format level of their release"
+                .to_owned(),
         ),
     }
 }
@@ -418,7 +424,7 @@ fn deletion(report: &Report<'_>) -> Finding {
         observed.referring.first(),
         observed.databases.known(),
     ) {
-        (false, ..) => finding(Status::False, reason::AS_WISHED, "nothing is in the way".into()),
+        (false, ..) => finding(Status::False, reason::AS_WISHED, "nothing blocks deletion".into()),
         (true, Some(name), _) => {
             let count = observed.referring.len();
             let message =
@@ -433,30 +439,34 @@ fn deletion(report: &Report<'_>) -> Finding {
             finding(Status::True, reason::DATABASES_REMAIN, message)
         }
         (true, None, None) if !keeps => {
-            let message = "no node could be asked which databases remain".to_owned();
+            let message = "no node could be queried for the remaining databases".to_owned();
             finding(Status::True, reason::UNKNOWN, message)
         }
-        (true, None, _) if let Some((reason, message)) = report.forwarding.hindrance() => {
+        (true, None, _) if let Some((reason, message)) = report.forwarding.blocker() => {
             finding(Status::True, reason, message)
         }
         (true, None, _) if super::group::awaits_store(observed) => {
-            let message = "its newest commits may not be in the object store yet; mend that, or give them up by the annotation orion-db.dev/abandon";
+            let message = "the newest commits may not be in the object store yet; restore access to the store, or set the annotation orion-db.dev/abandon to delete the group and lose them";
             finding(Status::True, reason::OBJECT_STORE_UNAVAILABLE, message.to_owned())
         }
-        (true, None, _) if keeps => finding(Status::False, reason::DELETING, "nothing is in the way".into()),
+        (true, None, _) if keeps => {
+            finding(Status::False, reason::DELETING, "nothing blocks deletion".into())
+        }
         (true, None, _) if report.is_paused => {
-            let message = "its data is deleted when the annotation orion-db.dev/paused is gone".to_owned();
+            let message =
+                "the group's data will be deleted when the annotation orion-db.dev/paused is removed"
+                    .to_owned();
             finding(Status::True, reason::PAUSED, message)
         }
         (true, None, _) => match observed.refusals.iter().find(|it| it.action == Action::EndGroup) {
             Some(refusal) => {
-                let message = format!("its nodes do not delete its data: {}", refusal.why);
+                let message = format!("the nodes cannot delete the group's data: {}", refusal.why);
                 finding(Status::True, reason::REFUSED, message)
             }
             None => finding(
                 Status::False,
                 reason::DELETING,
-                "what it has in the object store is being deleted".into(),
+                "the group's data in the object store is being deleted".into(),
             ),
         },
     }
@@ -492,7 +502,8 @@ fn phase(report: &Report<'_>, is_new: bool, ready: &Finding) -> Phase {
     }
 }
 
-/// The first moment of a group's growth, when new members are only wished, or the last, when only their probes are left.
+/// Whether the group is at the start of growing, when the new members do not exist yet, or at the end, when
+/// only their probes are pending.
 fn grows(report: &Report<'_>) -> bool {
     if report.entries.iter().all(Entry::is_ready) {
         return true;

@@ -1,8 +1,8 @@
-//! Object stores that a group in a cluster cannot use.
+//! Rejects object stores that a group on Kubernetes cannot use.
 //!
-//! Pods share no volume, so a `file://` URL names a folder that is read-only, ends with its pod (`/tmp`), or is private to one
-//! member. Even a group of one could never grow, replace its member or be recovered, as the URL cannot change. The schema admits
-//! such URLs for servers without a cluster.
+//! Pods share no volume, so a `file://` URL names a directory that is read-only, is lost with its pod
+//! (`/tmp`), or is private to one member. The URL cannot change, so even a group of one could never grow,
+//! replace its member or be recovered. The schema allows such URLs for standalone servers.
 
 use orion_crds::ReplicationGroup;
 use orion_crds::condition::Status;
@@ -14,7 +14,8 @@ pub(super) fn is_private(group: &ReplicationGroup) -> bool {
     group.spec.object_store.url.starts_with("file:")
 }
 
-/// Whether the group is not started at all. One that has begun goes on serving, so that its data can be exported.
+/// Whether the group is not started at all. One that has begun goes on serving, so that its data can be
+/// exported.
 pub(super) fn is_refused(group: &ReplicationGroup) -> bool {
     is_private(group) && !group.has_begun()
 }

@@ -1,4 +1,5 @@
-//! The configuration file of one node. All nodes' files are in the group's ConfigMap, under their members' names.
+//! Renders the configuration file of one node. The group's ConfigMap holds one file per member, under the
+//! member's name.
 
 use super::Context;
 use crate::names::{HTTP_PORT, MemberName, PEER_PORT};
@@ -24,8 +25,8 @@ pub(super) const PEERS: &str = "/var/run/secrets/orion-db.dev/peers";
 pub struct NodeConfig<'a> {
     /// Which member.
     pub member: &'a MemberName,
-    /// Whether its node asks to vote by itself: only those of the first hour do. Later ones begin to vote when the
-    /// operator says so, several at once, by one joint change.
+    /// Whether its node asks to vote by itself: only those of the first hour do. Later ones begin to vote
+    /// when the operator says so, several at once, by one joint change.
     pub joins_as_voter: bool,
 }
 
@@ -41,10 +42,10 @@ pub fn config_text(context: &Context<'_>, node: NodeConfig<'_>, peers: &[MemberN
     yaml::to_text(&config)
 }
 
-/// The limit of databases, where it is not the default. Nodes read it again while they run.
+/// The database limit, if it is not the default. Nodes reload it while they run.
 ///
-/// INVARIANT: no node gets a configuration that it may not know: it would not start with it, and not read its keys again. Tested by
-/// `a_limit_that_older_nodes_do_not_know_waits_for_the_format`.
+/// INVARIANT: a node never gets a setting that it may not know. It would fail to start, and would stop
+/// reloading its keys. Tested by `a_limit_that_older_nodes_do_not_know_waits_for_the_format`.
 fn databases(context: &Context<'_>) -> Option<u32> {
     let status = context.group.status.as_ref()?;
     let most = context.group.spec.limits.databases;
@@ -52,8 +53,9 @@ fn databases(context: &Context<'_>) -> Option<u32> {
     (is_known && most != GroupLimits::default().databases).then_some(most)
 }
 
-/// Hash of what a node reads at its start only. The peers' addresses are not in it: a node that was in the group knows
-/// them from its membership. Nor are the keys of tokens and the limit of databases, which it reads again while it runs.
+/// Hash of what a node reads at its start only. The peers' addresses are not in it: a node that was in the
+/// group knows them from its membership. Nor are the keys of tokens and the limit of databases, which it
+/// reads again while it runs.
 pub fn restart_hash(context: &Context<'_>, node: NodeConfig<'_>) -> String {
     let keyless = Context {
         public_keys: &[],
@@ -140,17 +142,18 @@ fn lasting(context: &Context<'_>, node: NodeConfig<'_>) -> Value {
     config
 }
 
-/// Only what is not the default, which nodes know: else the configuration of groups that wish for nothing would be another one than
-/// before, and their pods restarted.
+/// Only values that differ from the nodes' defaults. Writing the defaults would change the configuration of
+/// existing groups and restart their pods.
 fn archive(log: &Log) -> Map<String, Value> {
     let default = Log::default();
-    let wished = |time: &Duration, default: &Duration| time.std().filter(|time| Some(*time) != default.std());
+    let non_default =
+        |time: &Duration, default: &Duration| time.std().filter(|time| Some(*time) != default.std());
     let mut archive = Map::new();
-    if let Some(interval) = wished(&log.archive_interval, &default.archive_interval) {
+    if let Some(interval) = non_default(&log.archive_interval, &default.archive_interval) {
         let millis = u64::try_from(interval.as_millis()).unwrap_or(u64::MAX);
         archive.insert("interval_ms".into(), json!(millis.max(1)));
     }
-    if let Some(retention) = wished(&log.archive_retention, &default.archive_retention) {
+    if let Some(retention) = non_default(&log.archive_retention, &default.archive_retention) {
         // Whole hours: rather more than was asked for than less.
         let hours = retention.as_secs().div_ceil(3600).max(1);
         archive.insert("retention_hours".into(), json!(hours));

@@ -1,4 +1,4 @@
-//! The pod that recovers a group from its object store before the first member runs.
+//! Renders the pod that recovers a group from its object store before the first member starts.
 
 use super::statefulset::{DATA_VOLUME, hash_of, pod_template};
 use super::{Context, MemberTemplate, NodeConfig, config_text, merge};
@@ -9,11 +9,11 @@ use serde_json::{Value, json};
 /// Its configuration in the group's ConfigMap.
 const FILE: &str = "recovery.yaml";
 
-/// The file, while it may be needed: that of a voter whom nobody knows.
+/// The recovery's configuration, while it may be needed. It is that of a voter which is not a member.
 pub(super) fn config_file(context: &Context<'_>) -> Option<(String, Value)> {
     let group = context.group;
-    let is_wished = group.spec.bootstrap.policy == BootstrapPolicy::Recover && !group.has_begun();
-    let (_, member) = first_voter(context).filter(|_| is_wished)?;
+    let is_requested = group.spec.bootstrap.policy == BootstrapPolicy::Recover && !group.has_begun();
+    let (_, member) = first_voter(context).filter(|_| is_requested)?;
     let node = NodeConfig {
         member: &member,
         joins_as_voter: true,

@@ -1,7 +1,9 @@
-//! One StatefulSet for each member, with one pod. A StatefulSet of several pods could only drop its highest one; one for
-//! each member lets any member go, and keeps the name of each to one disk for ever.
+//! Renders one single-pod StatefulSet per member.
 //!
-//! INVARIANT: nothing but the operator restarts a pod on purpose (`OnDelete`), and nothing but the operator deletes a disk
+//! A StatefulSet with several pods can remove only its highest ordinal. One per member lets the operator
+//! remove any member, and ties each name to one disk permanently.
+//!
+//! INVARIANT: only the operator restarts a pod on purpose (`OnDelete`), and only the operator deletes a disk
 //! (both retention policies are `Retain`). Tested by `statefulsets_never_restart_or_delete_by_themselves`.
 
 use super::config::{CONFIG, CREDENTIALS, DATA, PEERS, STORE_CA};
@@ -36,7 +38,8 @@ pub(super) fn hash_of(value: &Value) -> String {
     blake3::hash(value.to_string().as_bytes()).to_hex()[..32].to_owned()
 }
 
-/// Hash of what makes a running pod outdated: its template as this revision renders it, and its configuration.
+/// Hash of what makes a running pod outdated: its template as this revision renders it, and its
+/// configuration.
 pub fn template_hash(context: &Context<'_>, member: MemberTemplate<'_>) -> String {
     hash_of(&pod_template(context, member))
 }
@@ -109,7 +112,8 @@ fn claim_template(context: &Context<'_>, member: MemberTemplate<'_>) -> Value {
 }
 
 pub(super) fn pod_template(context: &Context<'_>, member: MemberTemplate<'_>) -> Value {
-    // The first revision is the only one yet. A second one is chosen here by `context.revision`; the first stays as it is.
+    // The first revision is the only one yet. A second one is chosen here by `context.revision`; the first
+    // stays as it is.
     debug_assert_eq!(context.revision, super::TEMPLATE_REVISION);
     revision_1(context, member)
 }
@@ -126,7 +130,7 @@ fn revision_1(context: &Context<'_>, member: MemberTemplate<'_>) -> Value {
     labels[names::MEMBER] = json!(member.member.statefulset(context.name()));
     let mut annotations = json!(set.pod.annotations);
     annotations["orion-db.dev/config"] = json!(restart_hash(context, node));
-    // Here too: a pod can be all that is left while its StatefulSet is made anew.
+    // The pod has the annotation too, because it is all that remains while its StatefulSet is recreated.
     annotations[names::JOINS] = json!(if member.joins_as_voter {
         "voter"
     } else {
@@ -224,7 +228,8 @@ fn container(context: &Context<'_>, member: MemberTemplate<'_>) -> Value {
         "readinessProbe": probe("/readyz", 2, 3),
         // Reading back a long log is no reason to be killed.
         "startupProbe": probe("/livez", 2, 150),
-        // Services forget the pod while its node still serves: a connection that is sent here meanwhile is not refused.
+        // Services forget the pod while its node still serves: a connection that is sent here meanwhile is
+        // not refused.
         "lifecycle": { "preStop": { "sleep": { "seconds": FORGOTTEN_SECONDS } } },
         "securityContext": {
             "allowPrivilegeEscalation": false, "readOnlyRootFilesystem": true,
@@ -295,20 +300,23 @@ fn affinity(context: &Context<'_>, member: MemberTemplate<'_>) -> Value {
     if let Some(machines) = location(member.set) {
         affinity["nodeAffinity"] = machines;
     }
-    if let Some(wished) = &member.set.pod.affinity {
-        let wished = with_own_rules(wished.clone(), &affinity);
-        merge(&mut affinity, wished);
+    if let Some(desired_value) = &member.set.pod.affinity {
+        let desired_value = with_own_rules(desired_value.clone(), &affinity);
+        merge(&mut affinity, desired_value);
     }
     affinity
 }
 
-/// What a set wishes beside the group's own rules, which hold as well: lists would take their place.
-fn with_own_rules(mut wished: Value, own: &Value) -> Value {
+/// Combines a set's rules with the group's own. A plain merge would replace the group's lists.
+fn with_own_rules(mut desired_value: Value, own: &Value) -> Value {
     const TERMS: &str = "/nodeAffinity/requiredDuringSchedulingIgnoredDuringExecution/nodeSelectorTerms";
     let place = own
         .pointer(TERMS)
         .and_then(|terms| terms[0]["matchExpressions"].as_array());
-    if let (Some(place), Some(terms)) = (place, wished.pointer_mut(TERMS).and_then(Value::as_array_mut)) {
+    if let (Some(place), Some(terms)) = (
+        place,
+        desired_value.pointer_mut(TERMS).and_then(Value::as_array_mut),
+    ) {
         // One of the terms must hold, so the place is a part of each.
         for term in terms.iter_mut().filter_map(Value::as_object_mut) {
             let expressions = term.entry("matchExpressions").or_insert_with(|| json!([]));
@@ -320,12 +328,12 @@ fn with_own_rules(mut wished: Value, own: &Value) -> Value {
     for kind in ["required", "preferred"] {
         let rules = format!("/podAntiAffinity/{kind}DuringSchedulingIgnoredDuringExecution");
         let apart = own.pointer(&rules).and_then(Value::as_array);
-        let wished = wished.pointer_mut(&rules).and_then(Value::as_array_mut);
-        if let (Some(apart), Some(wished)) = (apart, wished) {
-            wished.extend(apart.iter().cloned());
+        let desired_value = desired_value.pointer_mut(&rules).and_then(Value::as_array_mut);
+        if let (Some(apart), Some(desired_value)) = (apart, desired_value) {
+            desired_value.extend(apart.iter().cloned());
         }
     }
-    wished
+    desired_value
 }
 
 fn location(set: &MemberSet) -> Option<Value> {
@@ -337,7 +345,7 @@ fn location(set: &MemberSet) -> Option<Value> {
     };
     let zones = (!location.zones.is_empty())
         .then(|| json!({ "key": "topology.kubernetes.io/zone", "operator": "In", "values": location.zones }));
-    let wishes: Vec<Value> = [
+    let requested: Vec<Value> = [
         one("orion-db.dev/cloud", &location.cloud),
         one("topology.kubernetes.io/region", &location.region),
         zones,
@@ -345,15 +353,15 @@ fn location(set: &MemberSet) -> Option<Value> {
     .into_iter()
     .flatten()
     .collect();
-    (!wishes.is_empty()).then(|| {
-        json!({ "requiredDuringSchedulingIgnoredDuringExecution": { "nodeSelectorTerms": [{ "matchExpressions": wishes }] } })
+    (!requested.is_empty()).then(|| {
+        json!({ "requiredDuringSchedulingIgnoredDuringExecution": { "nodeSelectorTerms": [{ "matchExpressions": requested }] } })
     })
 }
 
 fn spread(context: &Context<'_>, member: MemberTemplate<'_>) -> Value {
-    let wished = &member.set.pod.topology_spread_constraints;
-    if !wished.is_empty() {
-        return json!(wished);
+    let desired_value = &member.set.pod.topology_spread_constraints;
+    if !desired_value.is_empty() {
+        return json!(desired_value);
     }
     json!([{
         "maxSkew": 1,
@@ -368,20 +376,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_set_wishes_takes_no_rule_of_the_groups_away() {
+    fn the_rules_of_a_set_do_not_replace_those_of_the_group() {
         let zones = json!([{ "key": "zone", "operator": "In", "values": ["a"] }]);
         let own = json!({
             "podAntiAffinity": { "preferredDuringSchedulingIgnoredDuringExecution": [{ "weight": 100 }] },
             "nodeAffinity": { "requiredDuringSchedulingIgnoredDuringExecution": { "nodeSelectorTerms": [{ "matchExpressions": zones }] } }
         });
         let fast = json!({ "key": "disk", "operator": "In", "values": ["fast"] });
-        let wished = json!({
+        let desired_value = json!({
             "podAntiAffinity": { "preferredDuringSchedulingIgnoredDuringExecution": [{ "weight": 1 }] },
             "nodeAffinity": { "requiredDuringSchedulingIgnoredDuringExecution": { "nodeSelectorTerms": [
                 { "matchExpressions": [fast] }, { "matchFields": [] }
             ] } }
         });
-        let both = with_own_rules(wished, &own);
+        let both = with_own_rules(desired_value, &own);
         let terms =
             &both["nodeAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"]["nodeSelectorTerms"];
         assert_eq!(terms[0]["matchExpressions"], json!([fast, zones[0]]));

@@ -1,4 +1,5 @@
-//! Certificates of peers that cert-manager makes. It is not there: the test defines its kind, and puts the Secret as it would.
+//! Tests peer certificates from cert-manager. cert-manager is not installed: the test defines its CRD and
+//! writes the Secret in its place.
 
 use crate::certificates::{authority, certificate};
 use crate::stage::{Stage, define, until};
@@ -72,7 +73,7 @@ async fn cert_manager_makes_the_certificate_and_the_operator_leaves_it_alone() {
     assert_eq!(made.owner_references()[0].name, "main", "it goes with the group");
     let (type_, not) = (condition::CERTIFICATES_VALID, Status::False);
     let message = stage.group_has(type_, not, reason::SECRET_MISSING).await;
-    assert_eq!(message, "cert-manager has not made the Secret main-peers yet");
+    assert_eq!(message, "cert-manager has not created the Secret main-peers yet");
 
     let theirs = authority(-1, 3000);
     let [shown, key] = certificate(&theirs, -1, 2);
@@ -114,10 +115,14 @@ async fn nothing_is_made_beside_a_foreign_secret() {
         put.expect("it is taken");
         make_group(&stage).await;
         let operator = stage.operator(Writes::limited(0));
-        stage.group_says(reason::NAME_TAKEN).await;
-        let looks = operator.looks();
-        until("another look", || async {
-            if operator.looks() > looks { Ok(()) } else { Err(()) }
+        stage.group_reports(reason::NAME_TAKEN).await;
+        let reconciles = operator.reconciles();
+        until("another reconcile", || async {
+            if operator.reconciles() > reconciles {
+                Ok(())
+            } else {
+                Err(())
+            }
         })
         .await;
         assert!(stage.get("ConfigMap", "main").await.is_none(), "{name}");

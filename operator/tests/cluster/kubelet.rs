@@ -1,4 +1,4 @@
-//! What kubelets would do: each pod runs at once, and its node with it; one that is gone is stopped.
+//! A fake kubelet. It starts each pod and its fake node at once, and stops the node when the pod is deleted.
 
 use crate::nodes::{Cluster, Mishap, serve};
 use k8s_openapi::api::core::v1::Pod;
@@ -22,7 +22,8 @@ struct Running {
     server: JoinHandle<()>,
 }
 
-/// Addresses that pods get: each its own, of this machine, so that the operator's program finds them at their usual port.
+/// Addresses that pods get: each its own, of this machine, so that the operator's program finds them at their
+/// usual port.
 #[derive(Default)]
 pub struct Network;
 
@@ -46,11 +47,11 @@ pub struct Machine {
     pub urls: Urls,
     /// None: nodes listen anywhere, and `urls` says where.
     pub network: Option<Arc<Network>>,
-    /// Between two looks.
+    /// The polling interval.
     pub pause: Duration,
 }
 
-/// Runs for ever: looks at the pods of a namespace again and again.
+/// Polls the pods of a namespace forever.
 pub async fn run(machine: Machine) {
     let Machine {
         pods,
@@ -91,7 +92,7 @@ pub async fn run(machine: Machine) {
             let group = pod.labels().get(names::GROUP).cloned().unwrap_or_default();
             let name = pod.name_any();
             let mishap = cluster.lock().expect("no panic").mishap.clone();
-            if let Some(status) = mishap.as_ref().and_then(hindered) {
+            if let Some(status) = mishap.as_ref().and_then(blocked) {
                 // It may be gone again.
                 let _ = pods
                     .patch_status(&name, &PatchParams::default(), &Patch::Merge(&status))
@@ -200,7 +201,7 @@ async fn has_machine<'a>(
 }
 
 /// The status of a pod that does not run; None where it does.
-fn hindered(mishap: &Mishap) -> Option<Value> {
+fn blocked(mishap: &Mishap) -> Option<Value> {
     let waits = |reason: &str, message: &str, last: Value| {
         json!({"status": {
             "phase": "Pending",

@@ -1,4 +1,5 @@
-//! Machines that are gone for good take their members with them, whose disks are in them; machines that are only away do not.
+//! Tests that a member is replaced if the machine with its disk is permanently gone, and kept if the machine
+//! is only unavailable.
 
 use crate::stage::{Operator, Stage, until};
 use k8s_openapi::api::core::v1::{Node, PersistentVolume, PersistentVolumeClaim, Pod};
@@ -69,11 +70,11 @@ async fn a_machine_ends(stage: &Stage, operator: &Operator, machine: &str) {
         .expect("no panic")
         .dead
         .insert(machine.into());
-    stage.group_says(reason::MEMBERS_NOT_READY).await;
-    let looks = operator.looks();
-    until("some more looks", || async {
-        let now = operator.looks();
-        if now > looks + 3 { Ok(()) } else { Err(now) }
+    stage.group_reports(reason::MEMBERS_NOT_READY).await;
+    let reconciles = operator.reconciles();
+    until("more reconciles", || async {
+        let now = operator.reconciles();
+        if now > reconciles + 3 { Ok(()) } else { Err(now) }
     })
     .await;
     let group = stage.groups().get("main").await.expect("it is there");

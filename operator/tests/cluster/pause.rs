@@ -1,4 +1,5 @@
-//! A paused group. Its Services and certificates are written outside the plan, so tests of the planner do not cover them.
+//! A paused group. Its Services and certificates are written outside the plan, so tests of the planner do not
+//! cover them.
 
 use crate::stage::{Stage, until};
 use k8s_openapi::api::core::v1::{Secret, Service};
@@ -28,7 +29,7 @@ async fn nothing_of_a_paused_group_is_repaired_until_the_pause_ends() {
     secrets.delete("main-peers", &at_once).await.expect("it goes");
     let missing = [("Service", "main-rw"), ("Secret", "main-peers")];
 
-    // A new operator knows of both deletions from its first look, and repairs before it writes the status.
+    // A new operator sees both deletions in its first reconcile, and repairs before it writes the status.
     let _second = stage.operator(Writes::limited(0));
     stage
         .group_has(condition::PROGRESSING, Status::False, reason::PAUSED)

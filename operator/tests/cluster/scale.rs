@@ -1,5 +1,5 @@
-//! Many groups and databases: all become ready, and then the operator asks nobody for anything. The program runs as a
-//! process of its own, so that what it needs is measured apart from the nodes that are faked here.
+//! Tests many groups and databases: all become ready, and the idle operator then sends no requests. The
+//! operator runs as a separate process, so that its resource use is measured without the fake nodes.
 
 use crate::kubelet::{self, Machine, Network};
 use crate::nodes::Cluster;
@@ -17,7 +17,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// A burst of this size is far from done later.
-const PATIENCE: Duration = Duration::from_secs(300);
+const WAIT_MAX: Duration = Duration::from_secs(300);
 
 struct Scale {
     groups: usize,
@@ -30,8 +30,8 @@ struct Scale {
 struct Figures {
     groups_ready: Duration,
     databases_ready: Duration,
-    /// Looks at a group meanwhile, a second.
-    looks_at_a_group: f64,
+    /// Group reconciles per second during the measurement.
+    reconciles_of_a_group: f64,
     one_more_ready: Duration,
     refused: f64,
     cpu_of_a_core: f64,
@@ -49,7 +49,7 @@ async fn five_groups_and_500_databases_settle_and_then_nothing_is_asked() {
     let figures = run(&scale).await;
     assert_eq!(figures.refused, 0.0, "the server was asked for too much");
     // Two for each new count, which stays for two seconds.
-    assert!(figures.looks_at_a_group <= 1.5, "{figures:?}");
+    assert!(figures.reconciles_of_a_group <= 1.5, "{figures:?}");
     assert!(
         figures.one_more_ready <= Duration::from_secs(2),
         "{:?}",
@@ -57,8 +57,8 @@ async fn five_groups_and_500_databases_settle_and_then_nothing_is_asked() {
     );
 }
 
-/// The figures of docs/benchmarks.md: `cargo test --release --workspace --features orion/failpoints --test cluster -- --ignored
-/// --nocapture fifty_groups`.
+/// The figures of docs/benchmarks.md: `cargo test --release --workspace --features orion/failpoints --test
+/// cluster -- --ignored --nocapture fifty_groups`.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "takes many minutes"]
 async fn fifty_groups_and_5000_databases_by_hand() {
@@ -111,27 +111,25 @@ async fn run(scale: &Scale) -> Figures {
     }
     are_ready(&program, "ReplicationGroup", scale.groups).await;
     let groups_ready = begun.elapsed();
-    let looks = || program.metric("orion_operator_reconciles_total", "ReplicationGroup");
-    let (looked, begun) = (looks().await, Instant::now());
-    let wishes =
+    let reconciles = || program.metric("orion_operator_reconciles_total", "ReplicationGroup");
+    let (reconciled, begun) = (reconciles().await, Instant::now());
+    let requested =
         (0..scale.databases).map(|number| (&namespaces[number % scale.groups], format!("db-{number}")));
-    stream::iter(wishes)
+    stream::iter(requested)
         .for_each_concurrent(16, |(namespace, name)| make_database(&ground, namespace, name))
         .await;
     are_ready(&program, "Database", scale.databases).await;
     let databases_ready = begun.elapsed();
-    let looks_at_a_group = (looks().await - looked) / scale.groups as f64 / databases_ready.as_secs_f64();
+    let reconciles_of_a_group =
+        (reconciles().await - reconciled) / scale.groups as f64 / databases_ready.as_secs_f64();
 
-    // Groups say at their next look how many databases they have.
-    all_are_looked_at(&ground, &program, &namespaces, "first").await;
+    // Groups report their database count in their next reconcile.
+    all_are_reconciled(&ground, &program, &namespaces, "first").await;
     is_settled(&program).await;
     let before = asked(&program).await;
-    all_are_looked_at(&ground, &program, &namespaces, "second").await;
+    all_are_reconciled(&ground, &program, &namespaces, "second").await;
     let after = asked(&program).await;
-    assert_eq!(
-        after, before,
-        "looks that found nothing to do asked for something"
-    );
+    assert_eq!(after, before, "idle reconciles sent requests");
     let (cpu, begun) = (cpu_seconds(&program), Instant::now());
     tokio::time::sleep(scale.rest).await;
     let cpu_of_a_core = (cpu_seconds(&program) - cpu) / begun.elapsed().as_secs_f64().max(0.001);
@@ -140,7 +138,7 @@ async fn run(scale: &Scale) -> Figures {
     let begun = Instant::now();
     make_database(&ground, &namespaces[0], "one-more".into()).await;
     let databases: Api<Database> = Api::namespaced(ground.client.clone(), &namespaces[0]);
-    until_within(PATIENCE, "one more is ready", || async {
+    until_within(WAIT_MAX, "one more is ready", || async {
         let status = databases.get("one-more").await.expect("it is there").status;
         let phase = status.as_ref().and_then(|status| status.phase);
         if phase == Some(Phase::Ready) {
@@ -153,7 +151,7 @@ async fn run(scale: &Scale) -> Figures {
     Figures {
         groups_ready,
         databases_ready,
-        looks_at_a_group,
+        reconciles_of_a_group,
         one_more_ready: begun.elapsed(),
         refused: program
             .metric("orion_operator_api_requests_total", r#"code="429""#)
@@ -201,7 +199,7 @@ pub async fn make_database(ground: &Ground, namespace: &str, name: String) {
 
 pub async fn are_ready(program: &Program, kind: &str, count: usize) {
     let label = format!("kind=\"{kind}\",phase=\"Ready\"");
-    until_within(PATIENCE, "all are ready", || async {
+    until_within(WAIT_MAX, "all are ready", || async {
         let ready = program.metric("orion_operator_objects", &label).await;
         if ready >= count as f64 { Ok(()) } else { Err(ready) }
     })
@@ -217,7 +215,7 @@ async fn asked(program: &Program) -> f64 {
 /// Nothing is asked for a while: what was written last has come back from the watches.
 async fn is_settled(program: &Program) {
     let mut last = (asked(program).await, Instant::now());
-    let end = Instant::now() + PATIENCE;
+    let end = Instant::now() + WAIT_MAX;
     while last.1.elapsed() < Duration::from_secs(5) {
         assert!(Instant::now() < end, "requests go on");
         let now = asked(program).await;
@@ -228,10 +226,10 @@ async fn is_settled(program: &Program) {
     }
 }
 
-/// Changes what means nothing to the operator, on all groups and some of their databases, and waits until they were looked at.
-async fn all_are_looked_at(ground: &Ground, program: &Program, namespaces: &[String], value: &str) {
-    let looks = |kind: &'static str| program.metric("orion_operator_reconciles_total", kind);
-    let before = (looks("ReplicationGroup").await, looks("Database").await);
+/// Makes an irrelevant change to all groups and some of their databases, and waits until they are reconciled.
+async fn all_are_reconciled(ground: &Ground, program: &Program, namespaces: &[String], value: &str) {
+    let reconciles = |kind: &'static str| program.metric("orion_operator_reconciles_total", kind);
+    let before = (reconciles("ReplicationGroup").await, reconciles("Database").await);
     let touch = Patch::Merge(json!({"metadata": {"annotations": {"touched": value}}}));
     for namespace in namespaces {
         let groups: Api<ReplicationGroup> = Api::namespaced(ground.client.clone(), namespace);
@@ -249,10 +247,10 @@ async fn all_are_looked_at(ground: &Ground, program: &Program, namespaces: &[Str
         }
     }
     let groups = namespaces.len() as f64;
-    until_within(PATIENCE, "all were looked at", || async {
+    until_within(WAIT_MAX, "all were reconciled", || async {
         let now = (
-            looks("ReplicationGroup").await - before.0,
-            looks("Database").await - before.1,
+            reconciles("ReplicationGroup").await - before.0,
+            reconciles("Database").await - before.1,
         );
         if now.0 >= groups && now.1 >= 20.0 * groups {
             Ok(())
@@ -285,7 +283,7 @@ fn resident_mib(program: &Program) -> f64 {
     let line = status
         .lines()
         .find_map(|line| line.strip_prefix("VmRSS:"))
-        .expect("it is said");
+        .expect("it is reported");
     let kib: f64 = line.trim().trim_end_matches(" kB").parse().expect("a number");
     kib / 1024.0
 }

@@ -1,5 +1,7 @@
-//! What is rendered, as YAML that people can read, and the laws that it keeps. A change of a file here is a change of
-//! what runs in clusters: of a released revision's StatefulSet, never. `ORION_BLESS=1` writes the files.
+//! Compares the rendered objects with golden YAML files, and checks their invariants.
+//!
+//! A change of a golden file changes what runs in clusters. The StatefulSet of a released revision must never
+//! change. `ORION_BLESS=1` rewrites the files.
 
 use crate::world::member;
 use base64::Engine;
@@ -130,7 +132,8 @@ fn groups_are_rendered_as_before() {
     }
 }
 
-/// Pods restart when their hash changes. These are not in a golden file, which `ORION_BLESS` would write over.
+/// Pods restart when their hash changes. These are not in a golden file, which `ORION_BLESS` would write
+/// over.
 #[test]
 fn the_template_of_a_released_revision_never_changes() {
     const RELEASED: [[&str; 2]; TEMPLATE_REVISION as usize] = [[
@@ -150,7 +153,8 @@ fn the_template_of_a_released_revision_never_changes() {
     }
 }
 
-/// Nothing may choose it that chooses members: a Service would send it requests, a StatefulSet would take it for its own.
+/// Nothing may choose it that chooses members: a Service would send it requests, a StatefulSet would take it
+/// for its own.
 #[test]
 fn a_recovery_is_a_members_pod_that_nobody_takes_for_one() {
     let mut group = small();
@@ -192,7 +196,7 @@ fn a_budget_keeps_all_voters_but_one_and_lets_small_groups_be_drained() {
 }
 
 #[test]
-fn wishes_for_the_archive_reach_the_nodes_and_defaults_change_nothing() {
+fn archive_settings_reach_the_nodes_and_defaults_change_nothing() {
     let member = member("a", 0);
     let node = NodeConfig {
         member: &member,
@@ -200,17 +204,17 @@ fn wishes_for_the_archive_reach_the_nodes_and_defaults_change_nothing() {
     };
     let mut group = small();
     let before = restart_hash(&context(&group), node);
-    group.spec.log = serde_json::from_value(json!({"archiveRetention": "10080m"})).expect("a wish");
+    group.spec.log = serde_json::from_value(json!({"archiveRetention": "10080m"})).expect("a valid setting");
     assert_eq!(restart_hash(&context(&group), node), before, "a week, as ever");
-    group.spec.log =
-        serde_json::from_value(json!({"archiveInterval": "2s", "archiveRetention": "90m"})).expect("a wish");
+    group.spec.log = serde_json::from_value(json!({"archiveInterval": "2s", "archiveRetention": "90m"}))
+        .expect("a valid setting");
     let text = config_text(&context(&group), node, &[]);
     let wanted = "archive:\n  interval_ms: 2000\n  retention_hours: 2\n";
     assert!(text.starts_with(wanted), "{text}");
 }
 
 #[test]
-fn wishes_for_caches_and_peers_reach_the_nodes_by_a_restart() {
+fn cache_and_peer_settings_reach_the_nodes_by_a_restart() {
     let member = member("a", 0);
     let node = NodeConfig {
         member: &member,
@@ -219,11 +223,15 @@ fn wishes_for_caches_and_peers_reach_the_nodes_by_a_restart() {
     let mut group = small();
     let before = restart_hash(&context(&group), node);
     (group.spec.cache, group.spec.peers) = (Some(Default::default()), Some(Default::default()));
-    assert_eq!(restart_hash(&context(&group), node), before, "nothing is wished");
+    assert_eq!(
+        restart_hash(&context(&group), node),
+        before,
+        "nothing is requested"
+    );
     group.spec.cache =
         serde_json::from_value(json!({"pageBytes": "1Gi", "diskBytes": "16Gi", "wakingBytes": 0}))
-            .expect("a wish");
-    group.spec.peers = serde_json::from_value(json!({"timeout": "3s"})).expect("a wish");
+            .expect("a valid setting");
+    group.spec.peers = serde_json::from_value(json!({"timeout": "3s"})).expect("a valid setting");
     assert_ne!(restart_hash(&context(&group), node), before);
     let text = config_text(&context(&group), node, &[]);
     for wanted in [
@@ -242,7 +250,7 @@ fn certificates_of_cert_manager_are_rendered_as_before() {
     group.spec.tls = serde_json::from_value(json!({
         "peers": "Required", "issuer": "CertManager", "issuerRef": {"name": "ours"}
     }))
-    .expect("a wish");
+    .expect("a valid setting");
     let wanted = |group: &ReplicationGroup| -> Vec<Value> {
         let wanted = group_objects(&context(group), &[], 3).wanted.into_iter();
         wanted.filter(|object| object["kind"] == "Certificate").collect()

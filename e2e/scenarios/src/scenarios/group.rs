@@ -1,4 +1,4 @@
-//! A group, a database, and an application that uses it.
+//! Scenarios with a group, a database and an application that uses it.
 
 use crate::stage::{DATA, Stage, until};
 use anyhow::{Context, Result, bail, ensure};
@@ -49,7 +49,8 @@ pub async fn columns_tell_what_there_is(stage: &Stage) -> Result<String> {
     Ok(format!("{} · {}", group[..4].join(" "), database[..4].join(" ")))
 }
 
-/// What is written through `-rw` is read through `-ro`. Any node would answer either, so the pods behind them are checked too.
+/// What is written through `-rw` is read through `-ro`. Any node would answer either, so the pods behind them
+/// are checked too.
 pub async fn rw_leads_to_the_leader_and_ro_to_the_others(stage: &Stage) -> Result<String> {
     // Labels, endpoints and kube-proxy each follow with a delay.
     const ROUTED: Duration = Duration::from_secs(60);
@@ -85,7 +86,8 @@ pub async fn rw_leads_to_the_leader_and_ro_to_the_others(stage: &Stage) -> Resul
     Ok("written through -rw, read through -ro".into())
 }
 
-/// A pod in another namespace has its database by the Secret and the Service that came with it, and nothing else.
+/// A pod in another namespace has its database by the Secret and the Service that came with it, and nothing
+/// else.
 pub async fn an_application_elsewhere_uses_secret_and_service(stage: &Stage) -> Result<String> {
     let began = Instant::now();
     stage.apply("application")?;
@@ -109,14 +111,15 @@ pub async fn an_application_elsewhere_uses_secret_and_service(stage: &Stage) -> 
         },
     )
     .await?;
-    let said = stage.kubectl("-n application logs writer")?;
+    let reported = stage.kubectl("-n application logs writer")?;
     // One is from the dump that the database began with.
-    ensure!(said.trim() == "11 notes", "{said}");
+    ensure!(reported.trim() == "11 notes", "{reported}");
     let (all, database) = (began.elapsed().as_secs_f32(), database.as_secs_f32());
     Ok(format!("database after {database:.1} s, all after {all:.1} s"))
 }
 
-/// The commands of the README, as they stand there, from `kubectl apply` to a group of three with another image.
+/// The commands of the README, as they stand there, from `kubectl apply` to a group of three with another
+/// image.
 pub async fn the_readme_holds(stage: &Stage) -> Result<String> {
     let began = Instant::now();
     stage.kubectl("apply -k e2e/scenarios/manifests/readme")?;
@@ -132,12 +135,13 @@ pub async fn the_readme_holds(stage: &Stage) -> Result<String> {
         count += 1;
     }
     ensure!(count >= 4, "the README has other commands by now");
-    let look = "-n demo get pods -l orion-db.dev/group=main -o jsonpath={.items[*].spec.containers[0].image}";
+    let reconcile =
+        "-n demo get pods -l orion-db.dev/group=main -o jsonpath={.items[*].spec.containers[0].image}";
     until(
         "three pods have the other image",
         Duration::from_secs(120),
         || async {
-            let images = stage.kubectl(look)?;
+            let images = stage.kubectl(reconcile)?;
             ensure!(images == "orion:next orion:next orion:next", "{images}");
             Ok(())
         },

@@ -1,6 +1,6 @@
-//! The operator comes, is exchanged, and comes from elsewhere: by the chart, and by kustomize.
+//! Scenarios that install and replace the operator, with Helm and with kustomize.
 
-use crate::outcome::Lacks;
+use crate::outcome::MissingCapability;
 use crate::stage::{OPERATOR, Stage, until};
 use anyhow::{Result, bail, ensure};
 use k8s_openapi::api::apps::v1::Deployment;
@@ -76,9 +76,11 @@ async fn a_label_is_put_back(stage: &Stage) -> Result<()> {
     Ok(())
 }
 
-/// After a new operator has put a label back: its first look has changed no template and no pod.
+/// Checks, after a new operator has restored a label, that its first reconcile changed no template and no
+/// pod.
 async fn nothing_changed(stage: &Stage, before: &str, pods: &[(String, String)]) -> Result<()> {
-    // A look repairs Services before it writes the status and StatefulSets: after a second repair the first look has ended.
+    // A reconcile repairs Services before it writes the status and StatefulSets, so a second repair shows
+    // that the first reconcile has ended.
     a_label_is_put_back(stage).await?;
     let templates = templates(stage).await?;
     ensure!(templates == before, "{before} became {templates}");
@@ -86,8 +88,8 @@ async fn nothing_changed(stage: &Stage, before: &str, pods: &[(String, String)])
     Ok(())
 }
 
-/// A new release of the operator brings the kinds up to itself, which Helm does not, and has a new default image; groups that are
-/// there keep theirs.
+/// A new release of the operator brings the kinds up to itself, which Helm does not, and has a new default
+/// image; groups that are there keep theirs.
 pub async fn another_operator_restarts_nothing(stage: &Stage) -> Result<String> {
     let before = stage.identities().await?;
     // Only a group that names no image could be given the new default.
@@ -142,10 +144,16 @@ pub async fn kustomize_takes_over_from_the_chart(stage: &Stage) -> Result<String
     Ok("no pod changed".into())
 }
 
-/// After all scenarios: its role lacks nothing that it used.
+/// Checks after all scenarios that the operator's role allowed every request.
 pub async fn the_operator_was_refused_nothing(stage: &Stage) -> Result<String> {
-    let machines = stage.machines.as_ref().ok_or(Lacks("an audit log to read"))?;
+    let machines = stage
+        .machines
+        .as_ref()
+        .ok_or(MissingCapability("an audit log to read"))?;
     let refused = machines.refused()?;
-    ensure!(refused.is_empty(), "the operator's role lacks: {refused:?}");
+    ensure!(
+        refused.is_empty(),
+        "the operator's role denied these requests: {refused:?}"
+    );
     Ok("no request was Forbidden".into())
 }

@@ -1,4 +1,5 @@
-//! Keys and certificates are exchanged while they are used: kubelets bring changed files to pods that run.
+//! Scenarios that rotate keys and certificates under load. Real kubelets deliver the changed files to running
+//! pods.
 
 use crate::load::Load;
 use crate::stage::{DATA, Stage, until};
@@ -15,7 +16,7 @@ use tokio_util::sync::CancellationToken;
 /// Kubelets bring files when they like, and nodes read them some seconds later.
 const SPREAD: Duration = Duration::from_secs(90);
 
-/// How long the old key is believed, and an application may use a token of it.
+/// How long the old key stays trusted, so that an application may use its tokens.
 const OVERLAP: &str = "10s";
 
 /// Each connection may be another node's: of three, so many in a row leave none out.
@@ -38,7 +39,8 @@ async fn keys(stage: &Stage) -> Result<Vec<(&'static str, String)>> {
     Ok(keys)
 }
 
-/// An application that looks at its Secret before each request, and never repeats one. Returns how many it made.
+/// An application that reads its Secret before each request and never retries. Returns the number of
+/// requests.
 async fn application(stage: &Stage, stop: &CancellationToken) -> Result<u64> {
     let mut made = 0;
     while !stop.is_cancelled() {
@@ -50,7 +52,8 @@ async fn application(stage: &Stage, stop: &CancellationToken) -> Result<u64> {
     Ok(made)
 }
 
-/// Another key signs the tokens: who has the old token goes on until the overlap is over, who reads its Secret goes on for ever.
+/// Another key signs the tokens: who has the old token goes on until the overlap is over, who reads its
+/// Secret goes on for ever.
 pub async fn tokens_are_renewed_and_no_request_fails(stage: &Stage) -> Result<String> {
     let before = stage.identities().await?;
     let stop = CancellationToken::new();
@@ -59,11 +62,13 @@ pub async fn tokens_are_renewed_and_no_request_fails(stage: &Stage) -> Result<St
         stop.cancel();
         result
     };
-    let (made, said) = tokio::join!(application(stage, &stop), rotation);
-    let (said, made) = (said?, made?);
+    let (made, reported) = tokio::join!(application(stage, &stop), rotation);
+    let (reported, made) = (reported?, made?);
     stage.group_is_ready(before.len(), SPREAD).await?;
     ensure!(stage.identities().await? == before, "pods were made anew");
-    Ok(format!("{said}; {made} requests with the token of the Secret"))
+    Ok(format!(
+        "{reported}; {made} requests with the token of the Secret"
+    ))
 }
 
 async fn renew_tokens(stage: &Stage) -> Result<String> {
@@ -109,7 +114,8 @@ async fn no_node_takes(url: &str, token: &str) -> Result<()> {
     .map(drop)
 }
 
-/// The tokens of one Database are revoked: its old one is refused, who reads its Secret goes on, and no other Database notices.
+/// The tokens of one Database are revoked: its old one is refused, who reads its Secret goes on, and no other
+/// Database notices.
 pub async fn the_tokens_of_one_database_are_revoked_alone(stage: &Stage) -> Result<String> {
     let (pods, before) = (stage.identities().await?, keys(stage).await?);
     let (url, old) = stage.access("ledger").await?;
@@ -183,7 +189,8 @@ pub async fn certificates_are_renewed_and_no_request_fails(stage: &Stage) -> Res
     ))
 }
 
-/// The Secret of a database has all that its application needs: an https URL, and the authority to believe, also after somebody exchanged it.
+/// A database's Secret has everything that the application needs: an https URL and the CA to trust, also
+/// after the CA is replaced.
 pub async fn a_group_speaks_https(stage: &Stage) -> Result<String> {
     stage.apply("secure")?;
     let took = stage
@@ -194,7 +201,7 @@ pub async fn a_group_speaks_https(stage: &Stage) -> Result<String> {
     let plain = ask(&format!("http://{}:8091/vault/", address(stage).await?), "").await;
     let plain = plain.err().context("it answers in the clear")?;
     ensure!(plain.code().is_none(), "it answers in the clear: {plain}");
-    // Without overlap: for a moment nobody believes the nodes.
+    // There is no overlap, so for a moment no client trusts the nodes.
     stage.kubectl("-n data delete secret secure-authority secure-peers")?;
     let exchanged = until("the application has the other authority", SPREAD, || async {
         let now = ask_the_vault(stage).await?;
@@ -211,7 +218,7 @@ pub async fn a_group_speaks_https(stage: &Stage) -> Result<String> {
     ))
 }
 
-/// As an application that reads its Secret. Returns whom it believed.
+/// Connects like an application that reads its Secret. Returns the CA that it trusted.
 async fn ask_the_vault(stage: &Stage) -> Result<String> {
     let secrets: Api<Secret> = Api::namespaced(stage.client.clone(), DATA);
     let data = secrets.get("vault-db").await?.data.unwrap_or_default();

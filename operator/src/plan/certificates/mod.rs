@@ -1,30 +1,31 @@
-//! When the peers' certificates are made anew, without any node being restarted: nodes read their files again while they run.
+//! Plans the renewal of peer certificates. Nodes reload their files while they run, so no node restarts.
 //!
-//! All nodes of a group show one certificate, and believe the roots that lie beside it. A change reaches each of them at a time
-//! of its own, within minutes, so two versions that follow each other must believe each other. Hence a new authority
-//! takes three steps, and between two of them the time that a change needs to be everywhere:
+//! All nodes of a group present the same certificate and trust the roots that are stored with it. An update
+//! reaches each node at a different time, within minutes, so consecutive versions must trust each other.
+//! Replacing the CA therefore takes three steps, with enough time between them for an update to reach every
+//! node:
 //!
-//! 1. It is made, and believed beside the old one ([`Step::Trust`]).
-//! 2. When all nodes believe it, the certificate is made by it ([`Step::Sign`]).
-//! 3. When all nodes show that one, the old authority is believed no more ([`Step::Forget`]).
+//! 1. The new CA is created, and trusted alongside the old one ([`Step::Trust`]).
+//! 2. When all nodes trust it, it signs a new certificate ([`Step::Sign`]).
+//! 3. When all nodes present that certificate, the old CA is removed ([`Step::Forget`]).
 //!
-//! How far it is follows from the certificates alone, by when each begins to be good; nothing else is remembered, so an operator
-//! that is ended between two writes goes on where it was; an authority that waited too long to be believed is made anew. The old
-//! authority's key is gone with step 1: a certificate of it lasts far longer than the change.
+//! The progress follows from the certificates' start times alone, so an operator that is killed between two
+//! writes resumes correctly. A new CA that was not added to the roots in time is created again. The old CA's
+//! key is discarded in step 1, because its certificate outlasts the procedure by far.
 //!
-//! INVARIANTS, tested by `versions_that_follow_each_other_believe_each_other`:
-//! 1. A certificate is of an authority that the version before it believed.
-//! 2. No authority is believed no more while the version before showed a certificate of it.
+//! INVARIANTS, tested by `consecutive_versions_trust_each_other`:
+//! 1. A certificate is signed by a CA that the previous version trusted.
+//! 2. A CA is not removed if the previous version presented a certificate that it signed.
 //!
-//! LIMIT: no node is asked whether it has read its files: it is given [`Lives::overlap`]. A running node that is not ready halts the
-//! change, because it may be the change that hurts it.
+//! LIMIT: nodes are not asked whether they have reloaded their files. They are given [`Lifetimes::overlap`]
+//! to do so. A running node that is not ready halts the procedure, because the procedure may be the cause.
 
 #[cfg(test)]
 mod tests;
 
 /// How long things are good, in seconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Lives {
+pub struct Lifetimes {
     /// An authority.
     pub authority: i64,
     /// A certificate.
@@ -37,9 +38,9 @@ pub struct Lives {
 
 const DAY: i64 = 86_400;
 
-impl Default for Lives {
-    fn default() -> Lives {
-        Lives {
+impl Default for Lifetimes {
+    fn default() -> Lifetimes {
+        Lifetimes {
             authority: 3650 * DAY,
             certificate: 90 * DAY,
             overlap: DAY,
@@ -48,7 +49,7 @@ impl Default for Lives {
     }
 }
 
-impl Lives {
+impl Lifetimes {
     /// So many overlaps after something was made that is good since `from`.
     fn after(&self, from: i64, overlaps: i64) -> i64 {
         from + self.early + overlaps * self.overlap
@@ -81,15 +82,15 @@ impl Span {
 pub struct PeersSeen {
     /// The authority whose key is there.
     pub authority: Option<Span>,
-    /// Whom nodes are to believe.
+    /// The roots that nodes are to trust.
     pub roots: Option<Roots>,
     /// What they are to show.
     pub certificate: Option<Shown>,
     /// Whether all nodes that run are ready.
-    pub is_calm: bool,
+    pub all_ready: bool,
 }
 
-/// Whom nodes believe.
+/// The root certificates that nodes trust.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Roots {
     /// The authority is among them.
@@ -136,7 +137,7 @@ impl Step {
 }
 
 /// The next step, if it is time for one.
-pub fn plan_certificates(seen: &PeersSeen, lives: &Lives, now: i64) -> Option<Step> {
+pub fn plan_certificates(seen: &PeersSeen, lifetimes: &Lifetimes, now: i64) -> Option<Step> {
     let Some(authority) = seen.authority else {
         return Some(Step::Authority);
     };
@@ -145,7 +146,7 @@ pub fn plan_certificates(seen: &PeersSeen, lives: &Lives, now: i64) -> Option<St
     };
     if !roots.has_authority {
         let is_its_own = |shown: Shown| shown.is_of_authority;
-        let is_late = now >= lives.after(authority.from, 1) && !seen.certificate.is_some_and(is_its_own);
+        let is_late = now >= lifetimes.after(authority.from, 1) && !seen.certificate.is_some_and(is_its_own);
         return Some(if is_late { Step::Authority } else { Step::Trust });
     }
     // Nodes do not take what they cannot read: they have the one before.
@@ -153,12 +154,12 @@ pub fn plan_certificates(seen: &PeersSeen, lives: &Lives, now: i64) -> Option<St
         return Some(Step::Sign);
     };
     if !shown.is_of_authority {
-        // It is believed since one overlap at least: it was not too late for that.
-        let may_sign = seen.is_calm && now >= lives.after(authority.from, 2);
+        // The CA was added to the roots in time, so it has been trusted for at least one overlap by then.
+        let may_sign = seen.all_ready && now >= lifetimes.after(authority.from, 2);
         return (may_sign || shown.span.is_urgent(now)).then_some(Step::Sign);
     }
     if let Some(others_until) = roots.others_until {
-        let may_forget = seen.is_calm && now >= lives.after(shown.span.from, 1);
+        let may_forget = seen.all_ready && now >= lifetimes.after(shown.span.from, 1);
         return (may_forget || now >= others_until).then_some(Step::Forget);
     }
     if authority.is_due(now) {

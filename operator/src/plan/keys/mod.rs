@@ -1,27 +1,31 @@
-//! When the key that signs a group's tokens is replaced, so that no request fails and no pod is restarted.
+//! Plans the rotation of a token signing key, so that no request fails and no pod restarts.
 //!
-//! Nodes believe the keys that their configuration lists, and read it again while they run; applications have tokens in
-//! Secrets, and read those when they like. Hence a new key takes four steps:
+//! Nodes trust the keys in their configuration, which they reload while they run. Applications read their
+//! tokens from Secrets at times of their own choosing. A rotation therefore takes four steps:
 //!
-//! 1. It is made, and listed in the nodes' configuration ([`KeyStep::Announce`]).
-//! 2. When all nodes that run say that they believe it, it signs; the old one is believed beside it ([`KeyStep::Sign`]).
-//! 3. Databases get tokens of it in their Secrets, some at a time. When all have, the overlap begins ([`KeyStep::Count`]).
-//! 4. When the overlap is over the old key leaves the configuration, and its tokens are worth nothing ([`KeyStep::Forget`]).
+//! 1. The new key is created and added to the nodes' configuration ([`KeyStep::Announce`]).
+//! 2. When all running nodes report that they trust it, it becomes the signing key. The old key stays trusted
+//!    ([`KeyStep::Sign`]).
+//! 3. The Databases' Secrets get new tokens, a few at a time. When all have them, the overlap starts
+//!    ([`KeyStep::Count`]).
+//! 4. After the overlap the old key is removed from the configuration, which invalidates its tokens
+//!    ([`KeyStep::Forget`]).
 //!
-//! How far it is stands in the Secret of the keys, which is written whole at each step: an operator that is ended anywhere goes
-//! on where it was. The old key's private part is gone with step 2.
+//! The progress is stored in the key Secret, which each step writes as a whole, so an operator that is killed
+//! resumes correctly. The old private key is discarded in step 2.
 //!
-//! Who does not serve is waited for [`PATIENCE`], because a pod or a Database that is broken for good must not keep a key alive
-//! that somebody stole: kubelets bring a pod its files within two minutes, and a Database that serves again gets its token at once.
-//! A Database that does not serve because its whole group does not, or cannot be asked, is waited for without end. One whose status
-//! cannot be written is taken for broken.
+//! The rotation waits at most [`WAIT_MAX`] for a pod or a Database that is not serving, because a permanently
+//! broken one must not keep a stolen key valid. Kubelets deliver files within two minutes, and a Database
+//! that recovers gets its token at once. If a Database is not serving because its whole group is down or
+//! unreachable, the rotation waits without limit. A Database whose status cannot be written counts as broken.
 //!
-//! A Database that asks for other tokens gets a key of its own by the same steps. Its group's key signs until the first one does, nodes have the
-//! public halves from the group's catalog instead of their configuration, and of Databases it is the only one that is waited for.
+//! A Database that requests new tokens gets its own key through the same steps. The group's key signs until
+//! the first own key takes over, nodes read the public keys from the group's catalog instead of their
+//! configuration, and the rotation waits only for that Database.
 //!
 //! INVARIANTS, tested by `no_token_is_refused_before_its_time`:
-//! 1. The key that signs is believed by every node that runs.
-//! 2. A key is believed for the whole overlap after the last Database that serves got a token of its successor.
+//! 1. Every running node trusts the signing key.
+//! 2. A key stays trusted for the whole overlap after the last serving Database got a token of its successor.
 
 use k8s_openapi::jiff::Timestamp;
 use orion_plan::Rotation;
@@ -30,18 +34,18 @@ use orion_plan::Rotation;
 mod tests;
 
 /// So long those that do not serve are waited for, in seconds.
-pub const PATIENCE: i64 = 600;
+pub const WAIT_MAX: i64 = 600;
 
 /// Times of a group's keys, in seconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct KeyTimes {
-    /// How long a key signs; None: until somebody asks for another one.
+    /// How long a key signs. None means until a user requests a rotation.
     pub lifetime: Option<i64>,
     /// How long its tokens are good when all have others.
     pub overlap: i64,
 }
 
-/// Who is not as far as wished: some nodes, or some Databases.
+/// The nodes or Databases that a rotation is waiting for.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Behind {
     /// Those that serve.
@@ -59,14 +63,14 @@ impl Behind {
             true => self.serving += 1,
             false => self.others += 1,
         }
-        // Who serves is the better example: it is waited for without end.
+        // A serving one is the better example, because the rotation waits for it without limit.
         if self.first.is_none() || (is_serving && self.serving == 1) {
             self.first = Some(name.to_string());
         }
     }
 
     fn is_over(&self, since: i64, now: i64) -> bool {
-        self.serving == 0 && (self.others == 0 || now >= since.saturating_add(PATIENCE))
+        self.serving == 0 && (self.others == 0 || now >= since.saturating_add(WAIT_MAX))
     }
 
     fn text(&self, what: &str) -> Option<String> {
@@ -81,7 +85,7 @@ impl Behind {
 pub struct NextKey {
     /// Since when it is listed, in seconds of Unix.
     pub since: i64,
-    /// Nodes that do not say that they believe it.
+    /// The nodes that do not report that they trust the key.
     pub nodes: Behind,
 }
 
@@ -99,13 +103,14 @@ pub struct KeysSeen {
     pub since: i64,
     /// The next one, if one is to come.
     pub next: Option<NextKey>,
-    /// The one before, as long as it is believed.
+    /// The previous key, while it is still trusted.
     pub old: Option<OldKey>,
     /// Databases whose Secrets have no token of the present key yet.
     pub databases: Behind,
     /// Whether a person asks for another key.
     pub is_asked: bool,
-    /// Nodes believe a key that nobody has: the Secret of a Database's own keys is gone, or was that of an object before this one.
+    /// Nodes trust a key whose private half is lost: the Database's key Secret was deleted, or belonged to an
+    /// earlier object.
     pub is_lost: bool,
 }
 
@@ -113,15 +118,15 @@ impl KeysSeen {
     /// What is waited for, in words; None where nothing is, or only time.
     pub fn waiting(&self) -> Option<String> {
         if let Some(next) = &self.next {
-            let who = next.nodes.text("nodes that do not say yet that they believe it");
-            let who = who.unwrap_or_else(|| "all nodes believe it".to_owned());
-            return Some(format!("another key is to sign the tokens; {who}"));
+            let who = next.nodes.text("nodes that do not trust it yet");
+            let who = who.unwrap_or_else(|| "all nodes trust it".to_owned());
+            return Some(format!("a new signing key is being distributed; {who}"));
         }
         let is_replacing = self.old.is_some_and(|old| old.replaced_since.is_none());
         is_replacing.then(|| {
-            let who = self.databases.text("Databases with tokens of the old one");
-            let who = who.unwrap_or_else(|| "all Databases have tokens of it".to_owned());
-            format!("another key signs the tokens; {who}")
+            let who = self.databases.text("Databases with tokens of the old key");
+            let who = who.unwrap_or_else(|| "all Databases have new tokens".to_owned());
+            format!("the new key signs the tokens; {who}")
         })
     }
 
@@ -135,11 +140,11 @@ impl KeysSeen {
             let end = Timestamp::from_second(since.saturating_add(times.overlap));
             let end = end.map_or_else(|_| "the overlap ends".to_owned(), |end| end.to_string());
             return Rotation::UnderWay(format!(
-                "another key signs its tokens; those of before are good until {end}"
+                "the new key signs the database's tokens; older tokens are valid until {end}"
             ));
         }
         match self.is_asked || self.is_lost {
-            true => Rotation::UnderWay("another key is to sign its tokens".to_owned()),
+            true => Rotation::UnderWay("a key rotation for the database is pending".to_owned()),
             false => Rotation::Done,
         }
     }
@@ -156,9 +161,9 @@ pub enum KeyStep {
     Count,
     /// A Database has one of the old key after all: the overlap begins later.
     Recount,
-    /// The old key is believed no more.
+    /// The old key is no longer trusted.
     Forget,
-    /// A new key signs at once, because nobody has the one that is believed.
+    /// A new key signs at once, because the trusted one is lost.
     Replace,
 }
 

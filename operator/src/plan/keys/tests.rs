@@ -1,4 +1,5 @@
-//! When each step is due, and random histories of nodes that read late, Databases that come and go, and people who ask.
+//! Tests when each rotation step is due, and runs random histories with slow nodes, changing Databases and
+//! rotation requests.
 
 use super::*;
 use proptest::prelude::*;
@@ -58,9 +59,14 @@ fn each_step_has_its_time() {
         ("a key without an end", alone(0, false), never, None),
         ("somebody asks", alone(2999, true), TIMES, Some(KeyStep::Announce)),
         ("nobody has it", lost, TIMES, Some(KeyStep::Replace)),
-        ("a node lacks it", with_next(0, behind(1, 0)), TIMES, None),
         (
-            "no node lacks it",
+            "a node does not have the key",
+            with_next(0, behind(1, 0)),
+            TIMES,
+            None,
+        ),
+        (
+            "all nodes have the key",
             with_next(2999, behind(0, 0)),
             TIMES,
             Some(KeyStep::Sign),
@@ -144,19 +150,17 @@ fn it_says_whom_it_waits_for() {
     nodes.add(true, "a-3");
     assert_eq!(
         waiting(with_next(0, nodes)).as_deref(),
-        Some(
-            "another key is to sign the tokens; nodes that do not say yet that they believe it: 3, such as a-2"
-        )
+        Some("a new signing key is being distributed; nodes that do not trust it yet: 3, such as a-2")
     );
     assert_eq!(
         waiting(with_old(None, 0, behind(0, 1))).as_deref(),
-        Some("another key signs the tokens; Databases with tokens of the old one: 1, such as a-0")
+        Some("the new key signs the tokens; Databases with tokens of the old key: 1, such as a-0")
     );
     assert_eq!(waiting(with_old(Some(1), 0, behind(0, 0))), None, "only for time");
 }
 
 #[test]
-fn a_wish_is_carried_out_when_the_tokens_of_before_are_refused() {
+fn a_rotation_is_complete_when_the_old_tokens_are_refused() {
     let rotation = |seen: KeysSeen| seen.rotation(&TIMES);
     let under_way = |seen: KeysSeen| match rotation(seen) {
         Rotation::UnderWay(what) => what,
@@ -167,16 +171,16 @@ fn a_wish_is_carried_out_when_the_tokens_of_before_are_refused() {
         is_asked: true,
         ..KeysSeen::default()
     };
-    assert_eq!(under_way(asked), "another key is to sign its tokens");
-    assert!(under_way(with_next(0, behind(1, 0))).contains("nodes that do not say yet"));
-    assert!(under_way(with_old(None, 0, behind(1, 0))).contains("tokens of the old one"));
+    assert_eq!(under_way(asked), "a key rotation for the database is pending");
+    assert!(under_way(with_next(0, behind(1, 0))).contains("nodes that do not trust it yet"));
+    assert!(under_way(with_old(None, 0, behind(1, 0))).contains("tokens of the old key"));
     assert_eq!(
         under_way(with_old(Some(3550), 0, behind(0, 0))),
-        "another key signs its tokens; those of before are good until 1970-01-01T01:00:00Z"
+        "the new key signs the database's tokens; older tokens are valid until 1970-01-01T01:00:00Z"
     );
 }
 
-/// What happens between two looks.
+/// An event between two reconciles.
 #[derive(Clone, Copy, Debug)]
 enum Event {
     /// Time passes.
@@ -185,12 +189,12 @@ enum Event {
     Read(usize),
     /// A node ends, or begins with the configuration of now.
     Toggle(usize),
-    /// A Database is looked at, if it serves: its Secret is written and its status says so.
+    /// A serving Database is reconciled: its Secret is written and its status records that.
     Serve(usize),
-    /// A Database is in trouble, or out of it.
+    /// A Database fails or recovers.
     Break(usize),
-    /// The operator looks at the group.
-    Look,
+    /// The operator reconciles the group.
+    Reconciler,
     /// A person asks for another key.
     Ask,
 }
@@ -202,8 +206,8 @@ fn event() -> impl Strategy<Value = Event> {
         (0usize..3).prop_map(Event::Toggle),
         (0usize..4).prop_map(Event::Serve),
         (0usize..4).prop_map(Event::Break),
-        Just(Event::Look),
-        Just(Event::Look),
+        Just(Event::Reconciler),
+        Just(Event::Reconciler),
         Just(Event::Ask),
     ]
 }
@@ -211,7 +215,7 @@ fn event() -> impl Strategy<Value = Event> {
 #[derive(Clone, Debug, Default)]
 struct Node {
     runs: bool,
-    believes: Vec<u32>,
+    trusts: Vec<u32>,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -233,7 +237,7 @@ struct World {
     signs: (u32, i64),
     next: Option<(u32, i64)>,
     old: Option<(u32, Option<i64>)>,
-    made: u32,
+    actual: u32,
     is_asked: bool,
     forgotten: u32,
 }
@@ -242,7 +246,7 @@ impl World {
     fn new() -> World {
         let node = Node {
             runs: true,
-            believes: vec![0],
+            trusts: vec![0],
         };
         World {
             nodes: vec![node; 3],
@@ -267,7 +271,7 @@ impl World {
         let next = self.next.map(|(key, since)| {
             let mut nodes = Behind::default();
             for (name, node) in self.nodes.iter().enumerate() {
-                if !(node.runs && node.believes.contains(&key)) {
+                if !(node.runs && node.trusts.contains(&key)) {
                     nodes.add(node.runs, name);
                 }
             }
@@ -286,8 +290,8 @@ impl World {
     fn step(&mut self, step: KeyStep) {
         match step {
             KeyStep::Announce => {
-                self.made += 1;
-                self.next = Some((self.made, self.now));
+                self.actual += 1;
+                self.next = Some((self.actual, self.now));
                 self.is_asked = false;
             }
             KeyStep::Sign => {
@@ -309,12 +313,12 @@ impl World {
         let listed = self.listed();
         match event {
             Event::Wait(seconds) => self.now += seconds,
-            Event::Read(node) if self.nodes[node].runs => self.nodes[node].believes = listed,
+            Event::Read(node) if self.nodes[node].runs => self.nodes[node].trusts = listed,
             Event::Read(_) => {}
             Event::Toggle(node) => {
                 let node = &mut self.nodes[node];
                 node.runs = !node.runs;
-                node.believes = listed;
+                node.trusts = listed;
             }
             Event::Serve(base) => self.serve(base),
             Event::Break(base) => {
@@ -323,7 +327,7 @@ impl World {
                 base.was_broken = true;
                 base.before = None;
             }
-            Event::Look => {
+            Event::Reconciler => {
                 if let Some(step) = plan_keys(&self.seen(), &TIMES, self.now) {
                     self.step(step);
                 }
@@ -344,12 +348,12 @@ impl World {
     fn check(&self) {
         let running = || self.nodes.iter().filter(|node| node.runs);
         for node in running() {
-            assert!(node.believes.contains(&self.signs.0), "the operator is refused");
+            assert!(node.trusts.contains(&self.signs.0), "the operator is refused");
         }
         for base in self.bases.iter().filter(|base| !base.is_broken) {
             let before = base.before.filter(|before| self.now < before.1);
             for key in before.map(|before| before.0).into_iter().chain([base.key]) {
-                let are_all = running().all(|node| node.believes.contains(&key));
+                let are_all = running().all(|node| node.trusts.contains(&key));
                 assert!(are_all, "{key} is refused: {self:#?}");
             }
         }
@@ -383,7 +387,7 @@ proptest! {
         world.is_asked = true;
         let before = world.forgotten;
         for _ in 0..200 {
-            for event in [Event::Look, Event::Wait(20)] {
+            for event in [Event::Reconciler, Event::Wait(20)] {
                 world.happen(event);
             }
             (0..3).for_each(|node| world.happen(Event::Read(node)));

@@ -1,7 +1,8 @@
-//! Bad days: processes are killed, machines are cut off or emptied, and what the group needs is away for a while.
+//! Failure scenarios: processes are killed, machines are partitioned or drained, and dependencies are
+//! temporarily unavailable.
 
 use crate::load::Load;
-use crate::outcome::Lacks;
+use crate::outcome::MissingCapability;
 use crate::stage::{OPERATOR, Stage, until};
 use anyhow::{Context, Result, bail, ensure};
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
@@ -14,7 +15,8 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 const MENDED: Duration = Duration::from_secs(120);
-const NOT_OURS: Lacks = Lacks("machines that scenarios may cut off, or kill processes on");
+const NOT_OURS: MissingCapability =
+    MissingCapability("machines that scenarios may cut off, or kill processes on");
 
 fn node_of(pod: &Pod) -> Result<String> {
     let node = pod.spec.as_ref().and_then(|spec| spec.node_name.clone());
@@ -122,7 +124,7 @@ pub async fn a_cut_off_node_is_done_without(stage: &Stage) -> Result<String> {
     let written = until("a write is acknowledged during the cut", MENDED, || {
         attempt(stage, &write)
     });
-    let noticed = until("the group says that a member lacks", MENDED, || async {
+    let noticed = until("the group reports a missing member", MENDED, || async {
         let status = stage.group().await?.status.unwrap_or_default();
         ensure!(status.ready.as_deref() != Some("3/3"), "all are ready");
         Ok(())
@@ -167,7 +169,8 @@ pub async fn a_lost_disk_is_replaced(stage: &Stage) -> Result<String> {
     Ok(format!("replaced in {:.1} s; {seen}", took.as_secs_f32()))
 }
 
-/// A disk is destroyed with all that was on it, and nobody says anything: its member begins with nothing, and is made up for.
+/// A disk is destroyed with all that was on it, and nobody says anything: its member begins with nothing, and
+/// is made up for.
 pub async fn a_destroyed_disk_is_made_up_for(stage: &Stage) -> Result<String> {
     let leads = stage.pods("data", "orion-db.dev/leader=true").await?;
     let lost = leads.first().context("nobody leads")?.name_any();
@@ -193,8 +196,8 @@ pub async fn a_destroyed_disk_is_made_up_for(stage: &Stage) -> Result<String> {
     ))
 }
 
-/// While the drained machine is cordoned its member cannot run, and no second one may be evicted. A dry run, which is refused in
-/// the same way and does no harm where it is not.
+/// While the drained machine is cordoned its member cannot run, and no second one may be evicted. A dry run,
+/// which is refused in the same way and does no harm where it is not.
 async fn the_budget_keeps(pod: &str) -> Result<()> {
     let mut config = kube::Config::infer().await?;
     // The expected answer is one that clients retry.
@@ -209,8 +212,9 @@ async fn the_budget_keeps(pod: &str) -> Result<()> {
     }
 }
 
-/// `kubectl drain` of a machine after the other goes on only when the group can do without. Of machines with one member:
-/// where two are, the budget keeps the second one while the first one's disk, which is local, keeps it from running elsewhere.
+/// `kubectl drain` of a machine after the other goes on only when the group can do without. Of machines with
+/// one member: where two are, the budget keeps the second one while the first one's disk, which is local,
+/// keeps it from running elsewhere.
 pub async fn a_drain_waits_for_the_group(stage: &Stage) -> Result<String> {
     let mut members: BTreeMap<String, u32> = BTreeMap::new();
     let pods = stage.named_members().await?;

@@ -1,7 +1,8 @@
-//! Operators that die at every step.
+//! Runs a sequence of operators that each crash after one write.
 //!
-//! Each has one write. Some steps are repeated by the next one unless they were finished: a member's number is used only by who reserved
-//! it, and a database is asked for until its id is in the status. So after a life in vain the next has one write more.
+//! The next operator repeats some unfinished steps: a member number is used only by the operator that
+//! reserved it, and a database is requested until its id is in the status. So after an operator has made no
+//! progress, the next one is allowed one more write.
 
 use crate::stage::{Stage, until};
 use futures::future::join_all;
@@ -10,7 +11,7 @@ use kube::api::ListParams;
 use orion_operator::effects::Writes;
 use std::collections::BTreeMap;
 
-const LIVES_MAX: usize = 250;
+const RESTARTS_MAX: usize = 250;
 
 const KINDS: [&str; 11] = [
     "ConfigMap",
@@ -58,9 +59,9 @@ impl Left {
 
 impl Stage {
     /// One after the other, until all is done.
-    pub async fn until_done_by_mortals(&self, is_done: impl AsyncFn() -> bool) {
+    pub async fn until_done_with_crashes(&self, is_done: impl AsyncFn() -> bool) {
         let (mut writes, mut before) = (1, Left::on(self).await);
-        for life in 0..LIVES_MAX {
+        for life in 0..RESTARTS_MAX {
             tracing::info!(life, writes, "an operator begins");
             let operator = self.operator(Writes::limited(writes));
             let done = until("a life is over", || async {
@@ -68,7 +69,7 @@ impl Stage {
                 if done || operator.writes.is_over() {
                     Ok(done)
                 } else {
-                    Err(operator.looks())
+                    Err(operator.reconciles())
                 }
             })
             .await;
@@ -81,6 +82,6 @@ impl Stage {
             writes = if left.was_in_vain(&before) { writes + 1 } else { 1 };
             before = left;
         }
-        panic!("{LIVES_MAX} lives were not enough");
+        panic!("{RESTARTS_MAX} lives were not enough");
     }
 }

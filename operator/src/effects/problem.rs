@@ -1,8 +1,10 @@
-//! Why a pod does not run: from its status, which the scheduler and the kubelet write, and from the way in which its node
-//! ended. Words are for people; what follows from them follows from reasons and exit codes.
+//! Determines why a pod is not running, from the pod's status and its container's exit code.
+//!
+//! A [`PodProblem`] is classified by reasons and exit codes only. Message texts are passed on to users and
+//! never interpreted.
 
 use crate::names;
-use crate::plan::{PodTrouble, PodTroubleKind};
+use crate::plan::{PodProblem, PodProblemKind};
 use k8s_openapi::api::core::v1::{ContainerStateTerminated, ContainerStatus, Pod};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use orion_api::exit;
@@ -11,14 +13,14 @@ use orion_api::exit;
 const RECENT: SignedDuration = SignedDuration::from_mins(5);
 
 /// What is known; None where nothing is wrong, or nothing more than that it begins.
-pub(super) fn of(pod: &Pod, now: Timestamp) -> Option<PodTrouble> {
+pub(super) fn of(pod: &Pod, now: Timestamp) -> Option<PodProblem> {
     container_of(pod)
         .and_then(|container| of_container(container, now))
         .or_else(|| unscheduled(pod))
 }
 
 /// How a container ended last, if that was recently; also of one that runs again.
-pub(super) fn last_end(pod: &Pod, now: Timestamp) -> Option<PodTrouble> {
+pub(super) fn last_end(pod: &Pod, now: Timestamp) -> Option<PodProblem> {
     let last = container_of(pod)?.last_state.as_ref()?.terminated.as_ref()?;
     is_recent(last, now).then(|| of_end(last))
 }
@@ -28,25 +30,26 @@ fn is_recent(ended: &ContainerStateTerminated, now: Timestamp) -> bool {
     time.is_some_and(|time| now.duration_since(time) < RECENT)
 }
 
-/// The node's own container: others may be put beside it (a service mesh), and the kubelet sorts them by name.
+/// The node's own container: others may be put beside it (a service mesh), and the kubelet sorts them by
+/// name.
 pub(super) fn container_of(pod: &Pod) -> Option<&ContainerStatus> {
     let all = pod.status.as_ref()?.container_statuses.as_ref()?;
     all.iter().find(|container| container.name == names::CONTAINER)
 }
 
-fn unscheduled(pod: &Pod) -> Option<PodTrouble> {
+fn unscheduled(pod: &Pod) -> Option<PodProblem> {
     let conditions = pod.status.as_ref()?.conditions.as_ref()?;
     let condition = conditions
         .iter()
         .find(|condition| condition.type_ == "PodScheduled" && condition.status == "False")?;
     let message = condition.message.as_deref().unwrap_or_default();
-    Some(PodTrouble {
-        kind: PodTroubleKind::Unschedulable,
+    Some(PodProblem {
+        kind: PodProblemKind::Unschedulable,
         message: format!("Unschedulable: {message}"),
     })
 }
 
-fn of_container(container: &ContainerStatus, now: Timestamp) -> Option<PodTrouble> {
+fn of_container(container: &ContainerStatus, now: Timestamp) -> Option<PodProblem> {
     let state = container.state.as_ref()?;
     let last = container
         .last_state
@@ -68,7 +71,7 @@ fn of_container(container: &ContainerStatus, now: Timestamp) -> Option<PodTroubl
             if let Some(ended) = last {
                 return Some(of_end(ended));
             }
-            PodTroubleKind::Crash
+            PodProblemKind::Crash
         }
         "ErrImagePull"
         | "ImagePullBackOff"
@@ -76,33 +79,39 @@ fn of_container(container: &ContainerStatus, now: Timestamp) -> Option<PodTroubl
         | "ErrImageNeverPull"
         | "ImageInspectError"
         | "RegistryUnavailable"
-        | "SignatureValidationFailed" => PodTroubleKind::Image,
-        _ => PodTroubleKind::Other,
+        | "SignatureValidationFailed" => PodProblemKind::Image,
+        _ => PodProblemKind::Other,
     };
     let message = waiting.message.as_deref().unwrap_or_default();
-    Some(PodTrouble {
+    Some(PodProblem {
         kind,
         message: format!("{reason}: {message}"),
     })
 }
 
 /// By the number that it ended with: see `orion_api::exit`.
-fn of_end(ended: &ContainerStateTerminated) -> PodTrouble {
+fn of_end(ended: &ContainerStateTerminated) -> PodProblem {
     let code = u8::try_from(ended.exit_code).ok();
     let kind = match code {
-        Some(exit::OBJECT_STORE_UNAVAILABLE) => PodTroubleKind::ObjectStoreUnavailable,
-        Some(exit::OBJECT_STORE_DENIED) => PodTroubleKind::ObjectStoreDenied,
-        Some(exit::GROUP_ELSEWHERE) => PodTroubleKind::GroupElsewhere,
-        _ => PodTroubleKind::Crash,
+        Some(exit::OBJECT_STORE_UNAVAILABLE) => PodProblemKind::ObjectStoreUnavailable,
+        Some(exit::OBJECT_STORE_DENIED) => PodProblemKind::ObjectStoreDenied,
+        Some(exit::GROUP_ELSEWHERE) => PodProblemKind::GroupElsewhere,
+        _ => PodProblemKind::Crash,
     };
     let words = ended.message.as_deref().unwrap_or_default().lines();
     let last = words.map(str::trim).rfind(|line| !line.is_empty());
     let message = match (last, ended.reason.as_deref()) {
-        (Some(words), Some("Error") | None) => format!("it ended with {}: {words}", ended.exit_code),
+        (Some(words), Some("Error") | None) => {
+            format!("the container exited with code {}: {words}", ended.exit_code)
+        }
         (Some(words), Some(reason)) => format!("{reason}: {words}"),
-        (None, reason) => format!("{}: it ended with {}", reason.unwrap_or("Error"), ended.exit_code),
+        (None, reason) => format!(
+            "{}: the container exited with code {}",
+            reason.unwrap_or("Error"),
+            ended.exit_code
+        ),
     };
-    PodTrouble { kind, message }
+    PodProblem { kind, message }
 }
 
 #[cfg(test)]
@@ -110,10 +119,10 @@ mod tests {
     use super::*;
     use serde_json::{Value, json};
 
-    fn seen(status: Value) -> Option<(PodTroubleKind, String)> {
+    fn seen(status: Value) -> Option<(PodProblemKind, String)> {
         let pod: Pod = serde_json::from_value(json!({ "status": status })).expect("a pod");
         let now = "2026-01-01T00:10:00Z".parse().expect("a time");
-        of(&pod, now).map(|trouble| (trouble.kind, trouble.message))
+        of(&pod, now).map(|problem| (problem.kind, problem.message))
     }
 
     fn container(state: Value, last: Value) -> Value {
@@ -131,8 +140,8 @@ mod tests {
     }
 
     #[test]
-    fn each_trouble_is_known_by_what_programs_may_rely_on() {
-        use PodTroubleKind as K;
+    fn each_problem_is_classified_by_reason_or_exit_code() {
+        use PodProblemKind as K;
         let waits =
             |reason: &str| container(json!({"waiting": {"reason": reason, "message": "m"}}), json!({}));
         assert_eq!(seen(json!({})), None);
@@ -152,7 +161,7 @@ mod tests {
 
     #[test]
     fn a_node_that_ended_says_why_by_its_number_and_its_last_line() {
-        use PodTroubleKind as K;
+        use PodProblemKind as K;
         let backs_off = || json!({"waiting": {"reason": "CrashLoopBackOff", "message": "back-off 10s"}});
         let at = "2026-01-01T00:09:00Z";
         for (code, kind) in [
@@ -162,7 +171,7 @@ mod tests {
             (1, K::Crash),
             (137, K::Crash),
         ] {
-            let words = format!("it ended with {code}: orion: object x: access denied");
+            let words = format!("the container exited with code {code}: orion: object x: access denied");
             assert_eq!(
                 seen(container(backs_off(), ended(code, at))),
                 Some((kind, words.clone()))
