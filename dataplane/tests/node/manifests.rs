@@ -159,7 +159,7 @@ async fn a_database_is_made_changed_left_alone_adopted_and_dropped() {
     server.apply(&database("greedy", greedy)).await;
     let refused = server.until_phase("greedy", "Failed").await;
     let why = refused["status"]["message"].as_str().unwrap_or_default();
-    assert!(why.contains("another object has"), "{refused:#}");
+    assert!(why.contains("another Database object manages"), "{refused:#}");
     // An object that is called otherwise from now on: the data goes over, whatever the old one says.
     let deleted = server.client.delete_object(DATABASES, "app").await;
     deleted.expect("marked");
@@ -397,7 +397,7 @@ async fn the_script_of_a_deleted_object_does_not_run() {
 async fn a_database_that_holds_something_is_not_said_to_be_without_its_script() {
     let held = Held::start().await;
     for (name, path, why) in [
-        ("early", "/held.sql", "an empty database only"),
+        ("early", "/held.sql", "only in an empty database"),
         ("lost", "/lost.sql", "404"),
     ] {
         held.apply(name, path).await;
@@ -537,7 +537,7 @@ async fn a_groups_object_says_what_it_is_and_stays_while_databases_refer_to_it()
         late["status"]["message"]
             .as_str()
             .unwrap_or_default()
-            .contains("takes no new databases")
+            .contains("accepts no new databases")
     );
     server.apply(&group(1)).await;
     server.until_phase("late", "Ready").await;

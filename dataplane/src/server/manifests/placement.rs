@@ -97,7 +97,7 @@ impl Reconciler {
         }
         match self.start(name, operation, request).await? {
             Ok(record) => {
-                if let Seen::Known(Some(made)) = &mut observed.made {
+                if let Seen::Known(Some(made)) = &mut observed.actual {
                     made.operation = Some(record.id);
                 }
                 observed.placement.operations = Seen::Known(vec![record]);

@@ -307,7 +307,7 @@ impl Reconciler {
                     }),
                 is_deleting: group.as_ref().is_some_and(is_deleting),
             },
-            made,
+            actual: made,
             objects: None,
             source: self.scripts.seen(&database),
             token_keys: None,
@@ -381,7 +381,7 @@ impl Reconciler {
                 created.map(|(Created::New(made) | Created::Existing(made))| made)
             }
             DatabaseAction::Change(name, change) => {
-                let made = observed.made.known().and_then(Option::as_ref);
+                let made = observed.actual.known().and_then(Option::as_ref);
                 let id = made.map(|made| made.id);
                 let changed = self.admin.change_database(name, id, change.clone()).await;
                 if changed.is_ok() {
@@ -403,7 +403,7 @@ impl Reconciler {
                 self.admin.drop_database(name, Some(id)).await
             }
             DatabaseAction::Load(_) => {
-                if let Seen::Known(Some(made)) = &observed.made {
+                if let Seen::Known(Some(made)) = &observed.actual {
                     let (group, key) = (Arc::clone(&hosted.group), object.key.clone());
                     let uid = value(object)["metadata"]["uid"].take();
                     self.scripts.begin(&observed.database, made, move || {
@@ -431,7 +431,7 @@ impl Reconciler {
                     let status = observed.database.status.get_or_insert_default();
                     status.database_id = Some(made.id.to_string());
                 }
-                observed.made = Seen::Known(Some(made));
+                observed.actual = Seen::Known(Some(made));
                 Ok(())
             }
             Err(error) => match error.code.kind() {
