@@ -1,62 +1,17 @@
-//! Orion's data plane. The way in is "Life of a write" in DESIGN.md: it names a file for each step.
+//! Orion's server and command line. DESIGN.md describes the crates below this one and the life of a write.
+//!
+//! The modules of those crates that belong to the library's public API are re-exported here.
 
-pub(crate) mod alone;
-pub(crate) mod archive;
-pub mod auth;
-#[cfg(test)]
-#[path = "../tests/support/authority.rs"]
-#[allow(dead_code, reason = "shared with the tests of several nodes")]
-mod authority;
-#[cfg(test)]
-#[path = "../tests/support/away.rs"]
-#[allow(dead_code, reason = "shared with other tests")]
-mod away;
-mod background_io;
-mod backoff;
-pub mod base;
-pub mod bench;
-pub(crate) mod causes;
-mod certificates;
 pub mod cli;
-pub(crate) mod clock;
 pub mod config;
-mod cores;
-pub mod database;
-pub(crate) mod durable;
-pub mod entry;
-#[cfg(feature = "failpoints")]
-pub(crate) mod failpoints;
-pub(crate) mod group;
-pub mod hrana;
-pub mod http;
-pub(crate) mod lapse;
-#[cfg(test)]
-mod layers;
-pub(crate) mod listener;
-pub mod log;
-pub(crate) mod materialize;
-pub(crate) mod metrics;
-#[cfg(test)]
-mod model;
-pub mod node;
-pub(crate) mod overlay;
-pub mod owner;
-pub mod page;
-pub(crate) mod peer;
-pub(crate) mod placement;
-mod port;
-pub(crate) mod raft;
-pub mod room;
-pub mod secret;
-#[cfg(test)]
-mod seed;
+mod metrics;
+mod placement;
 pub mod server;
-mod signals;
-pub mod sql;
-pub mod store;
-#[cfg(test)]
-#[path = "../tests/support/tier.rs"]
-mod tier;
-mod token_bucket;
-pub mod vfs;
-pub mod views;
+
+pub use orion_bench as bench;
+pub use orion_core::{entry, page, room, secret};
+pub use orion_engine::{database, node, views};
+pub use orion_http::{auth, hrana, http};
+pub use orion_raft::log;
+pub use orion_sqlite::{sql, vfs};
+pub use orion_storage::{base, owner, store};

@@ -4,10 +4,10 @@
 //! names the line, because a guess would put values into the wrong columns.
 
 use super::input::{Decoded, decoded};
-use crate::sql::quoted;
 use anyhow::{Context, bail, ensure};
 use csv::{ByteRecord, Reader, ReaderBuilder};
 use encoding_rs::Encoding;
+use orion_sqlite::sql::quoted;
 use std::collections::HashSet;
 use std::fs::File;
 use std::io::{self, BufRead, Chain, Cursor, Read};

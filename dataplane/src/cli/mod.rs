@@ -56,7 +56,7 @@ enum Command {
     /// Make keys, and tokens that they sign.
     Token(token::Options),
     /// Measure a server.
-    Bench(crate::bench::Options),
+    Bench(orion_bench::Options),
     /// Print a script that lets a shell complete these commands.
     Completions {
         /// The shell.
@@ -79,7 +79,7 @@ pub fn main() -> ExitCode {
         Command::InitConfig(options) => init_config::run(&options, &mut out),
         Command::Recover(options) => recover::run(options, &mut out),
         Command::Token(options) => token::run(&options, &mut out),
-        Command::Bench(options) => crate::bench::run(&options, &mut out),
+        Command::Bench(options) => orion_bench::run(&options, &mut out),
         Command::Completions { shell } => {
             // The generator panics if a write fails.
             let mut script = Vec::new();
@@ -95,7 +95,7 @@ pub fn main() -> ExitCode {
             let _ = writeln!(
                 Harmless::new(std::io::stderr()),
                 "orion: {}{}",
-                crate::causes::text(&*error),
+                orion_core::causes::text(&*error),
                 hint::of(&error)
             );
             let of_server = error.downcast_ref::<crate::server::Error>();

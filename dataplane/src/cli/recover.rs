@@ -3,7 +3,7 @@
 //!
 //! Nothing here can know for certain that nobody of the old group is left: a machine that was cut off looks like one that is
 //! gone. It asks the addresses that are known, and then a person must say it. What is left of the old group finds out by
-//! itself ([`crate::archive`]); what it acknowledged since, only its disks have.
+//! itself ([`orion_group::archive`]); what it acknowledged since, only its disks have.
 
 use std::io::Write;
 use std::path::PathBuf;
@@ -19,20 +19,21 @@ use tokio::net::TcpStream;
 use uuid::Uuid;
 
 use super::output::{Format, Rows, size};
-use crate::archive::{End, Recovery, Replayed};
-use crate::base::Bases;
-use crate::clock::now_ms;
 use crate::config::{Config, Overrides};
-use crate::entry::FORMAT_LEVEL;
-use crate::group::Database;
-use crate::log::Disk;
-use crate::node::Cluster;
-use crate::overlay::{PageCache, Pages};
-use crate::owner::{Chains, Incarnation, Life};
-use crate::peer::wire::KnownGroup;
-use crate::peer::{self, Peers};
-use crate::store::Store;
-use crate::{archive, base, overlay};
+use orion_core::clock::now_ms;
+use orion_core::entry::FORMAT_LEVEL;
+use orion_engine::node::Cluster;
+use orion_group::archive;
+use orion_group::archive::{End, Recovery, Replayed};
+use orion_group::group::Database;
+use orion_raft::log::Disk;
+use orion_raft::peer::wire::KnownGroup;
+use orion_raft::peer::{self, Peers};
+use orion_storage::base::Bases;
+use orion_storage::overlay::{PageCache, Pages};
+use orion_storage::owner::{Chains, Incarnation, Life};
+use orion_storage::store::Store;
+use orion_storage::{base, overlay};
 
 /// How long an address may take to answer.
 const CONNECT: Duration = Duration::from_secs(1);
@@ -126,7 +127,7 @@ struct Recovered {
 /// Looks, and recovers if told to.
 pub(super) fn run(options: Options, out: &mut impl Write) -> anyhow::Result<()> {
     #[cfg(feature = "failpoints")]
-    crate::failpoints::arm()?;
+    orion_core::failpoints::arm()?;
     let overrides = Overrides {
         data_dir: options.data_dir.clone(),
         listen: None,
@@ -421,8 +422,8 @@ fn rows(report: &Report) -> Rows {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::authority::Authority;
-    use crate::certificates;
+    use orion_core::certificates;
+    use orion_testkit::authority::Authority;
     use rustls::ServerConfig;
     use tokio::net::TcpListener;
     use tokio_rustls::TlsAcceptor;

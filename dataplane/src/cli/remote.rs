@@ -44,8 +44,8 @@ impl Remote {
         let Some(file) = file else {
             return Ok(Trust::default());
         };
-        let pem =
-            crate::certificates::read_pem(&file).with_context(|| format!("--ca-cert {}", file.display()))?;
+        let pem = orion_core::certificates::read_pem(&file)
+            .with_context(|| format!("--ca-cert {}", file.display()))?;
         Trust::with_pem(&pem).with_context(|| format!("--ca-cert {}", file.display()))
     }
 }

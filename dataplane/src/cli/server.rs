@@ -39,9 +39,9 @@ fn serve(
 ) -> anyhow::Result<()> {
     init_log(&config.log)?;
     #[cfg(feature = "failpoints")]
-    crate::failpoints::arm()?;
+    orion_core::failpoints::arm()?;
     small_pages();
-    let runtime = crate::cores::runtime("orion-io", crate::cores::count()).build()?;
+    let runtime = orion_core::cores::runtime("orion-io", orion_core::cores::count()).build()?;
     let result = runtime.block_on(crate::server::run(config, load));
     // Whatever still waits for an object store must not hold up the end.
     runtime.shutdown_timeout(Duration::from_secs(5));

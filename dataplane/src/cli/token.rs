@@ -10,7 +10,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use anyhow::Context;
 use orion_api::{DatabaseName, InvalidName};
 
-use crate::auth::{Claims, Right, SigningKey};
+use orion_http::auth::{Claims, Right, SigningKey};
 
 /// Options of `orion token`.
 #[derive(Debug, clap::Args)]
@@ -155,9 +155,9 @@ fn read_key(path: &Path) -> anyhow::Result<SigningKey> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::auth::{PublicKey, Verifier};
-    use crate::database::Access as Allowed;
     use orion_api::DatabaseId;
+    use orion_engine::database::Access as Allowed;
+    use orion_http::auth::{PublicKey, Verifier};
 
     #[test]
     fn no_private_key_is_left_beside_the_public_key_of_another() {

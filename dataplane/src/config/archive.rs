@@ -2,7 +2,7 @@
 
 use super::Error;
 use super::raw::{at_least, time};
-use crate::archive::Options;
+use orion_group::archive::Options;
 use serde::Deserialize;
 use std::time::Duration;
 

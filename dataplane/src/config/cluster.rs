@@ -1,8 +1,8 @@
 //! `cluster`: how a node is one of several.
 
 use super::Error;
-use crate::node::Cluster;
-use crate::peer::{Caller, Tls};
+use orion_engine::node::Cluster;
+use orion_raft::peer::{Caller, Tls};
 use serde::Deserialize;
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -94,7 +94,7 @@ impl RawCluster {
             votes: self.role == Role::Voter,
             tls: tls
                 .transpose()
-                .map_err(|error| Error::value("cluster.tls", crate::causes::text(&error)))?,
+                .map_err(|error| Error::value("cluster.tls", orion_core::causes::text(&error)))?,
         }))
     }
 }

@@ -3,9 +3,10 @@
 use std::path::PathBuf;
 
 use super::{Http, Limits, Log, LogFormat, Materialize, Transactions, memory};
-use crate::hrana::StreamLimits;
-use crate::http::connections;
-use crate::{database, node, store};
+use orion_engine::{database, node};
+use orion_http::hrana::StreamLimits;
+use orion_http::http::connections;
+use orion_storage::store;
 
 /// Below the working directory: `orion server` alone must work without rights elsewhere.
 pub(super) const DATA_DIR: &str = "orion-data";

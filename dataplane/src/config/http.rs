@@ -2,8 +2,8 @@
 
 use super::raw::{at_least, http_url, time, written};
 use super::{Error, defaults};
-use crate::http::connections;
-use crate::http::{Certificate, HttpSettings, Pace};
+use orion_http::http::connections;
+use orion_http::http::{Certificate, HttpSettings, Pace};
 use serde::Deserialize;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -85,7 +85,7 @@ impl RawHttp {
         }
         let read = tls.map(|tls| Certificate::read(&tls.certificate, &tls.key));
         read.transpose()
-            .map_err(|error| Error::value("http.tls", crate::causes::text(&error)))
+            .map_err(|error| Error::value("http.tls", orion_core::causes::text(&error)))
     }
 
     pub(super) fn check(self, limits: NodeWide, result_bytes: u64) -> Result<Http, Error> {

@@ -25,11 +25,11 @@ use std::time::Duration;
 use orion_api::{DatabaseName, GroupName};
 use url::Url;
 
-use crate::auth::Auth;
-use crate::http::Certificate;
-use crate::node::Cluster;
-use crate::store;
-use crate::vfs::Quota;
+use orion_engine::node::Cluster;
+use orion_http::auth::Auth;
+use orion_http::http::Certificate;
+use orion_sqlite::vfs::Quota;
+use orion_storage::store;
 
 pub use error::Error;
 pub use http::Http;
@@ -74,7 +74,7 @@ pub struct Config {
     /// When pages go to the object store.
     pub materialize: Materialize,
     /// How the log is archived; none: it is not.
-    pub archive: Option<crate::archive::Options>,
+    pub archive: Option<orion_group::archive::Options>,
     /// Who may do what; everybody everything where nothing is configured.
     pub auth: Auth,
     /// Whether `/metrics` is served without a token.
@@ -223,9 +223,9 @@ impl Config {
     }
 
     /// How the node is run.
-    pub fn node_options(&self) -> crate::node::Options {
+    pub fn node_options(&self) -> orion_engine::node::Options {
         let (data_dir, store) = (self.data_dir.clone(), self.object_store.clone());
-        let mut options = crate::node::Options::new(data_dir, self.group.clone(), store);
+        let mut options = orion_engine::node::Options::new(data_dir, self.group.clone(), store);
         options.more_groups = self.more_groups.clone();
         options.topology = self.topology.clone();
         options.page_cache_bytes = self.page_cache_bytes;
@@ -251,14 +251,15 @@ impl Config {
     }
 
     /// How databases are run, with temporary files below the data directory.
-    fn database_options(&self) -> crate::database::Options {
-        let mut options = crate::database::Options::new(self.data_dir.join("temp"));
+    fn database_options(&self) -> orion_engine::database::Options {
+        let mut options = orion_engine::database::Options::new(self.data_dir.join("temp"));
         options.database_bytes = self.limits.size_bytes;
         options.sql.transaction_bytes = self.limits.transaction_bytes;
         options.sql.statement_time = self.limits.statement_time;
         options.sql.result_bytes = self.limits.result_bytes;
         options.streams_max = self.limits.streams;
-        options.cpu_quota_cores = crate::cores::count() as f64 * f64::from(self.limits.cpu_percent) / 100.0;
+        options.cpu_quota_cores =
+            orion_core::cores::count() as f64 * f64::from(self.limits.cpu_percent) / 100.0;
         options.heap_quota = Quota::new(self.limits.heap_bytes_total, None);
         options.transaction_idle = self.transactions.idle;
         options.transaction_total = self.transactions.total;

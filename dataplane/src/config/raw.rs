@@ -11,9 +11,9 @@ use url::Url;
 
 use super::http::NodeWide;
 use super::{Error, Limits, Log, LogFormat, Materialize, Transactions, defaults};
-use crate::store;
+use orion_storage::store;
 
-const GROUPS_MAX: usize = crate::node::Options::GROUPS_MAX;
+const GROUPS_MAX: usize = orion_engine::node::Options::GROUPS_MAX;
 
 /// A key without a value, as where the last line below it was deleted, is empty and not none.
 pub(super) fn written<'de, D, T>(value: D) -> Result<Option<T>, D::Error>

@@ -1,7 +1,7 @@
 //! The YAML that `orion init-config` prints: every key with its default and what it means.
 
 use super::defaults;
-use crate::store;
+use orion_storage::store;
 
 /// A commented configuration that says what the defaults are.
 pub fn template() -> String {
@@ -9,7 +9,7 @@ pub fn template() -> String {
     let http = defaults::http();
     let transactions = defaults::transactions();
     let materialize = defaults::materialize();
-    let archive = crate::archive::Options::default();
+    let archive = orion_group::archive::Options::default();
     let retry = store::Retry::default();
     format!(
         r#"# Configuration of `orion server`. Every key is optional; the values here are the defaults.
@@ -165,7 +165,7 @@ log:
         cpu_percent = limits.cpu_percent,
         background_io = limits.background_io_bytes_per_second,
         stuck_threads = limits.stuck_threads,
-        connections = crate::http::connections::Limits::default().most,
+        connections = orion_http::http::connections::Limits::default().most,
         streams_total = http.streams_total,
         replies = http.reply_bytes_total,
         heap = limits.heap_bytes_total,

@@ -248,7 +248,7 @@ fn tokens_and_keys_turn_auth_on_and_are_never_shown() {
     assert!(matches!(Config::parse("").expect("valid").auth, Auth::Disabled));
     let config = Config::parse("auth: {tokens: [{token: 0123456789abcdef, access: ro}]}").expect("valid");
     let grant = config.auth.verify(Some("0123456789abcdef")).expect("good");
-    assert!(grant.admin(crate::database::Access::Read).is_err());
+    assert!(grant.admin(orion_engine::database::Access::Read).is_err());
     assert!(config.auth.verify(None).is_err());
     assert!(!format!("{config:?}").contains("0123456789abcdef"));
 }
@@ -319,7 +319,7 @@ fn an_error_shows_no_token() {
         "hunter2",
     ] {
         let error = Config::parse(&format!("auth:\n  tokens:\n  - {token}\n")).expect_err("it is none");
-        let error = crate::causes::text(&error);
+        let error = orion_core::causes::text(&error);
         assert!(
             error.contains("auth.tokens") && !error.contains("hunter2"),
             "{error}"

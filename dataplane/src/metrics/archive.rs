@@ -1,8 +1,8 @@
 //! Numbers of the log archive, of all groups together; of the time, the longest. All are 0 on a node that does not lead.
 
 use super::{counter, gauge};
-use crate::archive::Counters;
-use crate::node::Node;
+use orion_engine::node::Node;
+use orion_group::archive::Counters;
 use prometheus_client::encoding::DescriptorEncoder;
 use std::fmt;
 use std::sync::atomic::AtomicU64;

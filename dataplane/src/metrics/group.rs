@@ -1,9 +1,9 @@
 //! Numbers of the groups: how far its members are, and what they are sent.
 
 use super::{counter, gauge};
-use crate::node::Node;
 use openraft::ServerState;
 use orion_api::NodeId;
+use orion_engine::node::Node;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
 use prometheus_client::metrics::counter::ConstCounter;

@@ -6,14 +6,14 @@ mod archive;
 mod group;
 mod transport;
 
-use crate::database::Databases;
-use crate::http::Http;
-use crate::http::connections::Connections;
-use crate::node::Node;
-use crate::store::{Area, Operation};
 use axum::Router;
 use axum::routing::get;
 use http::header;
+use orion_engine::database::Databases;
+use orion_engine::node::Node;
+use orion_http::http::Http;
+use orion_http::http::connections::Connections;
+use orion_storage::store::{Area, Operation};
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
 use prometheus_client::metrics::counter::ConstCounter;
@@ -218,7 +218,7 @@ impl Numbers {
             encoder,
             "orion_background_io_throttled_microseconds",
             "Time that background writes waited for limits.background_io_bytes_per_second",
-            crate::background_io::waited_micros(),
+            orion_core::background_io::waited_micros(),
         )?;
         errors(encoder, &counters.statements.errors())?;
         gauge(
@@ -353,7 +353,7 @@ impl Numbers {
 
     fn object_store(&self, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
         let metrics = self.node.store().metrics();
-        type Read = fn(crate::store::Count) -> u64;
+        type Read = fn(orion_storage::store::Count) -> u64;
         let kinds: [(&str, &str, Read); 3] = [
             ("orion_object_store_requests", "Requests begun", |count| {
                 count.requests

@@ -1,8 +1,8 @@
 //! Numbers of the connections and of what they bring and take.
 
 use super::{counter, gauge};
-use crate::http::connections::Connections;
-use crate::room::Room;
+use orion_core::room::Room;
+use orion_http::http::connections::Connections;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::DescriptorEncoder;
 use std::fmt;

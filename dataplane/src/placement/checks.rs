@@ -1,14 +1,14 @@
 //! What is checked before a move starts, so that one that cannot work never fences its database.
 
 use super::{ClientTransport, DEFAULT_TIMEOUT_MS, Error, Placement, endpoint, failed};
-use crate::group::{Database, Group};
-use crate::node::Hosted;
 use orion_api::admin::RefusalReason::{
     AlreadyThere, Corrupt, FormatPending, MoveRunning, NoRoom, NoSuchGroup, NotSchedulable, OtherAuth,
     OtherRoot,
 };
 use orion_api::admin::{Arrival, MOVE_FORMAT, MovePlan, Refusal, StartMove};
 use orion_api::{DatabaseName, GroupName, NodeId};
+use orion_engine::node::Hosted;
+use orion_group::group::{Database, Group};
 use std::sync::atomic::Ordering;
 
 impl Placement {

@@ -3,12 +3,12 @@
 use super::Placement;
 use super::checks::check_capacity;
 use super::driver::wait_for_record;
-use crate::group::Database;
-use crate::group::moves::{Side, Stage};
-use crate::node::{Hosted, Node};
 use futures::{StreamExt, stream};
 use orion_api::GroupName;
 use orion_api::admin::{DrainStatus, OperationId, Refusal, StartMove};
+use orion_engine::node::{Hosted, Node};
+use orion_group::group::Database;
+use orion_group::group::moves::{Side, Stage};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;

@@ -1,14 +1,15 @@
 //! The task that takes one group's side of one move to its end, with deadlines and retries.
 
 use super::{Placement, shortened};
-use crate::clock::now_ms;
-use crate::entry::{self, MoveStep, Offer};
-use crate::group::moves::{MoveRecord, Side, Stage};
-use crate::group::{self, Database, Group};
-use crate::node::Hosted;
-use crate::owner::{self, Cause, Claim, Mailbox, Owner};
-use crate::{base, causes};
 use orion_api::admin::OperationId;
+use orion_core::causes;
+use orion_core::clock::now_ms;
+use orion_core::entry::{self, MoveStep, Offer};
+use orion_engine::node::Hosted;
+use orion_group::group::moves::{MoveRecord, Side, Stage};
+use orion_group::group::{self, Database, Group};
+use orion_storage::base;
+use orion_storage::owner::{self, Cause, Claim, Mailbox, Owner};
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::{Arc, Weak};
@@ -39,7 +40,7 @@ pub(super) enum StepError {
     #[error("the base cannot be read")]
     Base(#[from] base::Error),
     #[error("the database's write lock was not granted")]
-    WriteLock(#[from] crate::database::Error),
+    WriteLock(#[from] orion_engine::database::Error),
     #[error("{0}")]
     State(&'static str),
 }
@@ -160,7 +161,7 @@ impl Driver {
         if let StepError::Group(group::Error::Refused(_) | group::Error::NotLeader) = error {
             return;
         }
-        let text = shortened(crate::store::Error::lasting_text(error));
+        let text = shortened(orion_storage::store::Error::lasting_text(error));
         if record.error.as_ref() != Some(&text) {
             let error = causes::text(error);
             tracing::warn!(database = %record.name, operation = %self.id, error, "a step of a move failed; retrying");

@@ -33,14 +33,6 @@ mod target;
 #[cfg(test)]
 mod tests;
 
-use crate::auth::SharedAuth;
-use crate::database::Databases;
-use crate::entry::{self, Endpoint, MoveStep, MoveTerms};
-use crate::group::moves::{MoveRecord, Side, Stage};
-use crate::group::{self, Database};
-use crate::http::HttpError as Error;
-use crate::node::{Hosted, LifecycleError, Node};
-use crate::raft::Refused;
 use axum::body::Body;
 use driver::Signals;
 use orion_api::admin::{
@@ -49,6 +41,14 @@ use orion_api::admin::{
 };
 use orion_api::client::{Relay, Trust};
 use orion_api::{Code, DatabaseName, GroupName};
+use orion_core::entry::{self, Endpoint, MoveStep, MoveTerms};
+use orion_engine::database::Databases;
+use orion_engine::node::{Hosted, LifecycleError, Node};
+use orion_group::group::moves::{MoveRecord, Side, Stage};
+use orion_group::group::{self, Database};
+use orion_http::auth::SharedAuth;
+use orion_http::http::HttpError as Error;
+use orion_raft::raft::Refused;
 use std::sync::Arc;
 use tokio::sync::watch;
 

@@ -1,13 +1,13 @@
 //! The steps of a move at the group that the database leaves.
 
 use super::driver::{Driver, StepError};
-use crate::auth::PublicKey;
-use crate::entry::{self, MoveStep, Offer, TokenKeys};
-use crate::group::Database;
-use crate::group::moves::{DATABASE_OBJECTS, MoveRecord};
-use crate::owner::{self, Answer, Cause};
 use bytes::Bytes;
 use orion_api::Version;
+use orion_core::entry::{self, MoveStep, Offer, TokenKeys};
+use orion_group::group::Database;
+use orion_group::group::moves::{DATABASE_OBJECTS, MoveRecord};
+use orion_http::auth::PublicKey;
+use orion_storage::owner::{self, Answer, Cause};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;

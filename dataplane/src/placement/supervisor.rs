@@ -2,11 +2,11 @@
 
 use super::driver::Driver;
 use super::{Placement, drain, target};
-use crate::group::moves::{MoveRecord, Side, Stage};
-use crate::node::Hosted;
 use futures::future::BoxFuture;
 use futures::{FutureExt, StreamExt};
 use orion_api::admin::OperationId;
+use orion_engine::node::Hosted;
+use orion_group::group::moves::{MoveRecord, Side, Stage};
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;

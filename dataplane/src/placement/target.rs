@@ -2,13 +2,13 @@
 
 use super::driver::{Driver, StepError, wait_for_record};
 use super::{ClientTransport, Placement};
-use crate::entry::{self, MoveStep, Offer};
-use crate::group::Database;
-use crate::group::moves::{MoveRecord, Side, Stage};
-use crate::node::Hosted;
-use crate::owner::{Answer, Cause};
 use orion_api::Code;
 use orion_api::admin::Arrival;
+use orion_core::entry::{self, MoveStep, Offer};
+use orion_engine::node::Hosted;
+use orion_group::group::Database;
+use orion_group::group::moves::{MoveRecord, Side, Stage};
+use orion_storage::owner::{Answer, Cause};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};

@@ -3,15 +3,16 @@
 use super::driver::Driver;
 use super::source::keys_at_target;
 use super::*;
-use crate::auth::{Auth, SigningKey};
-use crate::database::RequestOptions;
-use crate::entry::{Limits, TokenKeys};
-use crate::group::State;
-use crate::node::Options;
-use crate::node::tests::{Script, options, recovery, run, started, until};
 use bytes::Bytes;
 use orion_api::admin::OperationStatus;
 use orion_api::{Epoch, Value};
+use orion_core::entry::{Limits, TokenKeys};
+use orion_engine::database::RequestOptions;
+use orion_engine::node::Options;
+use orion_engine::node::testing::{Script, options, recovery, run, started};
+use orion_group::group::State;
+use orion_http::auth::{Auth, SigningKey};
+use orion_testkit::wait::until;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use tokio_util::sync::CancellationToken;
@@ -335,7 +336,7 @@ async fn a_source_whose_archive_lacks_its_cancel_recovers_the_database() {
 #[test]
 fn the_keys_of_the_source_group_travel_only_where_they_counted() {
     let [a, b, own] = [(); 3].map(|()| SigningKey::generate().expect("a key").public());
-    let keys = |keys: &[&crate::auth::PublicKey], with_group| TokenKeys {
+    let keys = |keys: &[&orion_http::auth::PublicKey], with_group| TokenKeys {
         own: keys
             .iter()
             .map(|key| Bytes::copy_from_slice(key.as_bytes()))

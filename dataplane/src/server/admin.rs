@@ -5,17 +5,7 @@ mod placement;
 use super::imports::Imports;
 use super::limits;
 use super::manifests::Manifests;
-use crate::auth::{PublicKey, SharedAuth};
-use crate::causes;
-use crate::clock::now_ms;
-use crate::database::Databases;
-use crate::entry::Policy;
-use crate::group::{NameLocks, place, to_its_end};
-use crate::http::admin::{Admin, Copy, Created, Error, ImportAdmin, PlacementAdmin};
-use crate::node::{DatabaseInfo, Hosted, LifecycleError, Meant, Node};
 use crate::placement::{Placement, drain_status};
-use crate::store::{Area, Operation};
-use crate::{entry, group};
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
@@ -27,6 +17,17 @@ use orion_api::admin::{
     PlacementMetrics, RaftMetrics, RaftState, Role, StorageMetrics, TOKEN_KEYS_MAX, TokenKeys,
 };
 use orion_api::{Code, DatabaseId, DatabaseName, GroupName, LogIndex, NodeId};
+use orion_core::causes;
+use orion_core::clock::now_ms;
+use orion_core::entry;
+use orion_core::entry::Policy;
+use orion_engine::database::Databases;
+use orion_engine::node::{DatabaseInfo, Hosted, LifecycleError, Meant, Node};
+use orion_group::group;
+use orion_group::group::{NameLocks, place, to_its_end};
+use orion_http::auth::{PublicKey, SharedAuth};
+use orion_http::http::admin::{Admin, Copy, Created, Error, ImportAdmin, PlacementAdmin};
+use orion_storage::store::{Area, Operation};
 use serde_json::Value;
 use std::io;
 use std::sync::Arc;
@@ -176,7 +177,7 @@ impl NodeAdmin {
     fn group(&self, hosted: &Hosted) -> Group {
         let group = &hosted.group;
         let metrics = group.metrics();
-        let index = |id: Option<crate::raft::LogId>| LogIndex(id.map_or(0, |id| id.index));
+        let index = |id: Option<orion_raft::raft::LogId>| LogIndex(id.map_or(0, |id| id.index));
         let membership = metrics.membership_config.membership().clone();
         let voters: Vec<u64> = membership.voter_ids().collect();
         let matched = |member: u64| {

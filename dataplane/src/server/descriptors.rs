@@ -5,8 +5,8 @@
 //! a statement must bring about. Tests: `connections_leave_descriptors_to_the_log`, `temporary_files_leave_descriptors_to_the_log`.
 
 use super::Error;
-use crate::http::connections::Limits;
-use crate::vfs::Quota;
+use orion_http::http::connections::Limits;
+use orion_sqlite::vfs::Quota;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use std::sync::Arc;
 

@@ -6,15 +6,15 @@
 
 use super::admin::error;
 use super::limits;
-use crate::http::admin::{Error, ImportAdmin};
-use crate::node::{FileImport, Hosted, ImportError, LifecycleError, Node};
-use crate::sql::{self, FileError};
-use crate::{causes, durable, entry};
 use async_trait::async_trait;
 use bytes::Bytes;
 use orion_api::admin::{IMPORT_PART_BYTES, Import, ImportPhase, StartImport};
 use orion_api::error::ErrorBody;
 use orion_api::{Code, DatabaseId, DatabaseName, GroupName};
+use orion_core::{causes, durable, entry};
+use orion_engine::node::{FileImport, Hosted, ImportError, LifecycleError, Node};
+use orion_http::http::admin::{Error, ImportAdmin};
+use orion_sqlite::sql::{self, FileError};
 use parking_lot::Mutex;
 use std::collections::{HashMap, HashSet};
 use std::fs::File;

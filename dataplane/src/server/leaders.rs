@@ -1,10 +1,10 @@
 //! Where the leaders of this node's groups are, for the requests that only they can answer.
 
-use crate::http::{Leader, Leaders};
-use crate::node::Node;
-use crate::peer::{Link, Peers};
 use async_trait::async_trait;
 use orion_api::{GroupName, NodeId};
+use orion_engine::node::Node;
+use orion_http::http::{Leader, Leaders};
+use orion_raft::peer::{Link, Peers};
 use std::sync::Arc;
 
 pub(super) struct NodeLeaders {

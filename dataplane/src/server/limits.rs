@@ -1,9 +1,10 @@
 //! A database's limits, as the admin API says them and as entries hold them: there 0 is the node's default.
 
-use crate::http::admin::Error;
-use crate::{database, entry};
 use orion_api::Code;
 use orion_api::admin::Limits;
+use orion_core::entry;
+use orion_engine::database;
+use orion_http::http::admin::Error;
 
 /// Refuses a limit of 0: nothing could be done then, and in entries it means the node's default.
 pub(super) fn check(limits: &Limits) -> Result<(), Error> {

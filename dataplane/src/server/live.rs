@@ -1,8 +1,8 @@
 //! What is read again while the server runs: keys of tokens, which are rotated without a restart, and the limit of databases.
 
-use crate::auth::NeedsRestart;
-use crate::causes;
 use crate::config::{self, Live};
+use orion_core::causes;
+use orion_http::auth::NeedsRestart;
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 

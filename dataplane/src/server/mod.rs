@@ -11,19 +11,9 @@ mod limits;
 mod live;
 mod manifests;
 
-use crate::auth::{Auth, SharedAuth};
 use crate::config::{self, Config, Live};
-use crate::database::Databases;
-use crate::hrana::{Service, StreamLimits};
-use crate::http::admin::Admin;
-use crate::http::connections::{self, Connections, Loops};
-use crate::http::{Encrypted, Front, Http, HttpSettings};
-use crate::node::{self, LifecycleError, Node};
+use crate::metrics;
 use crate::placement::{ClientTransport, Placement};
-use crate::room::{GRAIN, Room};
-use crate::signals::Signals;
-use crate::store::{ConfigError, Kind};
-use crate::{causes, http, metrics, views};
 use admin::NodeAdmin;
 use futures::StreamExt;
 use futures::future::{self, OptionFuture};
@@ -31,6 +21,19 @@ use leaders::NodeLeaders;
 pub(crate) use manifests::check_is_for_here;
 use manifests::{Manifests, Reconciler, Scripts};
 use orion_api::exit;
+use orion_core::causes;
+use orion_core::room::{GRAIN, Room};
+use orion_core::signals::Signals;
+use orion_engine::database::Databases;
+use orion_engine::node::{self, LifecycleError, Node};
+use orion_engine::views;
+use orion_http::auth::{Auth, SharedAuth};
+use orion_http::hrana::{Service, StreamLimits};
+use orion_http::http;
+use orion_http::http::admin::Admin;
+use orion_http::http::connections::{self, Connections, Loops};
+use orion_http::http::{Encrypted, Front, Http, HttpSettings};
+use orion_storage::store::{ConfigError, Kind};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -183,7 +186,7 @@ impl Server {
             .local_addr()
             .map_err(|source| Error::Listen { address, source })?;
         let loops = Arc::new(Loops::per_core().map_err(Error::Threads)?);
-        crate::background_io::set_bytes_per_second(config.limits.background_io_bytes_per_second);
+        orion_core::background_io::set_bytes_per_second(config.limits.background_io_bytes_per_second);
         let mut options = config.node_options();
         options.database.temp_files = descriptors::temp_files(descriptors);
         let node = Node::start(options).await?;
@@ -394,7 +397,7 @@ fn front(
             body_bytes_max as u64 + GRAIN,
             ROOM_WAIT,
         ),
-        requests: crate::hrana::Seats::new(usize::MAX, most - most / 4),
+        requests: orion_http::hrana::Seats::new(usize::MAX, most - most / 4),
         errors: Default::default(),
         has_warned_of_default: Default::default(),
         settings: HttpSettings {
@@ -450,7 +453,7 @@ async fn begin_with_default(
     }
     let (is_alone, catalog) = (node.peers().is_none(), &node.home.group.catalog);
     if is_alone && catalog.served() == 0 && !catalog.has_ended() && !node.databases.exists(&name) {
-        let made = node.create(None, &name, crate::entry::Limits::default(), None);
+        let made = node.create(None, &name, orion_core::entry::Limits::default(), None);
         return made.await.map(drop);
     }
     let making = tokio::spawn(
@@ -479,7 +482,7 @@ async fn make_default(node: Arc<Node>, name: String) {
                 return;
             }
             match node
-                .create(None, &name, crate::entry::Limits::default(), None)
+                .create(None, &name, orion_core::entry::Limits::default(), None)
                 .await
             {
                 Ok(_) => return,

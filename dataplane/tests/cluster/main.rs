@@ -11,8 +11,6 @@
 #[path = "../support/admitted.rs"]
 mod admitted;
 mod archive;
-#[path = "../support/authority.rs"]
-mod authority;
 mod certificates;
 mod chaos;
 mod commands;
@@ -24,8 +22,6 @@ mod laggards;
 mod large;
 mod laws;
 mod links;
-#[path = "../support/lists.rs"]
-mod lists;
 mod manifest_moves;
 mod manifests;
 mod members;
@@ -33,17 +29,17 @@ mod moves;
 mod names;
 mod nemesis;
 mod nodes;
-#[path = "../../src/port.rs"]
-mod port;
 mod reads;
 mod releases;
 #[path = "../support/s3.rs"]
 #[allow(dead_code, reason = "shared with the tests of the store")]
 mod s3;
-#[path = "../support/seed.rs"]
-mod seed;
 mod stalls;
 mod streams;
-#[path = "../support/tier.rs"]
-mod tier;
 mod tokens;
+
+use orion_core::port;
+use orion_testkit::authority;
+use orion_testkit::lists;
+use orion_testkit::seed;
+use orion_testkit::tier;

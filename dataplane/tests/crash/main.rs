@@ -14,9 +14,6 @@
     reason = "seeds and counts, for whoever reads a failed run"
 )]
 
-#[path = "../support/away.rs"]
-#[allow(dead_code, reason = "shared with other tests")]
-mod away;
 mod full;
 mod imports;
 mod manifests;
@@ -24,15 +21,14 @@ mod names;
 mod oracle;
 mod panics;
 mod parts;
-#[path = "../../src/port.rs"]
-mod port;
-#[path = "../support/seed.rs"]
-mod seed;
 mod server;
 mod stale;
 mod stops;
-#[path = "../support/tier.rs"]
-mod tier;
+
+use orion_core::port;
+use orion_testkit::away;
+use orion_testkit::seed;
+use orion_testkit::tier;
 
 use oracle::Oracle;
 use rand::RngExt;

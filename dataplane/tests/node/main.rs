@@ -11,12 +11,6 @@
 #[path = "../support/admitted.rs"]
 mod admitted;
 mod auth;
-#[path = "../support/authority.rs"]
-#[allow(dead_code, reason = "shared with the tests of several nodes")]
-mod authority;
-#[path = "../support/away.rs"]
-#[allow(dead_code, reason = "shared with other tests")]
-mod away;
 mod clouds;
 mod descriptors;
 mod files;
@@ -30,19 +24,19 @@ mod manifests;
 mod moves;
 mod observed;
 mod outage;
-#[path = "../../src/port.rs"]
-mod port;
 #[path = "../support/race.rs"]
 mod race;
 mod running;
 #[path = "../support/s3.rs"]
 #[allow(dead_code, reason = "shared with the S3 tests")]
 mod s3;
-#[path = "../support/seed.rs"]
-mod seed;
-#[path = "../support/tier.rs"]
-mod tier;
 mod tls;
 mod troubles;
+
+use orion_core::port;
+use orion_testkit::authority;
+use orion_testkit::away;
+use orion_testkit::seed;
+use orion_testkit::tier;
 
 pub use seed::seeded;

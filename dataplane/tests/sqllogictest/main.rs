@@ -8,13 +8,13 @@
 #![allow(clippy::print_stdout, reason = "of the crash tests' server")]
 
 mod plain;
-#[path = "../../src/port.rs"]
-mod port;
 #[allow(dead_code, reason = "the crash tests use more of it")]
 #[path = "../crash/server.rs"]
 mod server;
 mod streams;
 mod text;
+
+use orion_core::port;
 
 use orion_api::admin::CreateDatabase;
 use orion_api::client::{Client, SqlOptions};

@@ -25,6 +25,5 @@ mod reconcile;
 mod roles;
 mod scale;
 mod stage;
-#[path = "../../../dataplane/tests/support/tier.rs"]
-#[allow(dead_code, reason = "shared with other tests")]
-mod tier;
+
+use orion_testkit::tier;

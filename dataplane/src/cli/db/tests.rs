@@ -2,9 +2,9 @@
 
 use super::groups::change_of_members;
 use super::*;
-use crate::auth::SigningKey;
 use orion_api::admin::{DatabaseState, Limits, Role};
 use orion_api::{Epoch, NodeId, Version};
+use orion_http::auth::SigningKey;
 
 fn sample() -> Database {
     Database {

@@ -2,10 +2,10 @@
 
 use super::session::Session;
 use crate::cli::csv_file::{CsvFile, CsvOptions, create_table};
-use crate::sql::quoted;
 use anyhow::Context;
 use orion_api::Value;
 use orion_api::hrana::Statement;
+use orion_sqlite::sql::quoted;
 use std::path::PathBuf;
 
 const COLUMNS: &str = "SELECT name FROM pragma_table_info(?)";

@@ -4,10 +4,10 @@
 //! come before the BEGIN, so the statements of a transaction that may be a dump are held until that is clear.
 
 use super::session::Session;
-use crate::sql::words;
 use orion_api::Value;
 use orion_api::hrana::Statement;
 use orion_plan::{DumpOpening, DumpShape};
+use orion_sqlite::sql::words;
 use std::io::Write;
 
 /// A transaction that has looked like a dump for this long is taken for one.

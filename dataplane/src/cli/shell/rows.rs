@@ -1,8 +1,8 @@
 //! INSERTs of a script's transaction that go in one request. By a round trip each, a dump of some hundred thousand rows would outlast
 //! the time that a transaction has.
 
-use crate::sql::words;
 use orion_api::hrana::{Batch, Condition, Statement, Step};
+use orion_sqlite::sql::words;
 
 /// LIMIT: of one request, but for the statement that passes it.
 const BYTES_MAX: usize = 256 << 10;

@@ -17,8 +17,8 @@ use super::dumps::Dump;
 use super::render::{self, Header, Mode};
 use super::rows::Rows;
 use crate::cli::db;
-use crate::sql::{Splitter, terminator, words};
-use crate::views;
+use orion_engine::views;
+use orion_sqlite::sql::{Splitter, terminator, words};
 
 const TABLES: &str = "SELECT name FROM sqlite_schema WHERE type IN ('table', 'view') AND name NOT LIKE 'sqlite!_%' ESCAPE '!' ORDER BY name";
 /// Without what SQLite makes by itself, and would refuse to be told: its own tables, and those of virtual ones.

@@ -38,7 +38,7 @@ impl Server {
                 }
             },
             None => {
-                crate::vfs::start().expect("SQLite starts");
+                orion_sqlite::vfs::start().expect("SQLite starts");
                 rusqlite::Connection::open(self.path.as_ref().expect("a path")).expect("opened")
             }
         };

@@ -1,11 +1,11 @@
 //! `orion db export`.
 
 use super::{byte_progress, show_total};
-use crate::durable::{folder_of, sync_name};
-use crate::signals::Signals;
 use anyhow::Context;
 use orion_api::client::Client;
 use orion_api::{DatabaseName, Kind};
+use orion_core::durable::{folder_of, sync_name};
+use orion_core::signals::Signals;
 use std::io::Write;
 use std::path::Path;
 
@@ -38,7 +38,7 @@ pub(in crate::cli) async fn export(client: &Client, name: &DatabaseName, path: &
             Err(error) if error.kind() == Kind::CommitUnknown => {
                 anyhow::bail!(
                     "{}; no file was made: run it again, and if it ends so again the server's log says why",
-                    crate::causes::text(&error)
+                    orion_core::causes::text(&error)
                 )
             }
             copied => Ok(copied?),

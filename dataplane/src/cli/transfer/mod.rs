@@ -9,13 +9,13 @@ mod pages;
 mod replay;
 
 use super::csv_file::CsvOptions;
-use crate::signals::Signals;
 use anyhow::Context;
 use convert::FileKind;
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 use orion_api::Kind;
 use orion_api::admin::{CreateDatabase, Database};
 use orion_api::client::{Client, Error};
+use orion_core::signals::Signals;
 use pages::Outcome;
 use std::io::Write;
 use std::path::PathBuf;

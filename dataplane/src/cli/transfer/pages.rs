@@ -1,9 +1,6 @@
 //! Uploads an SQLite file page for page, and follows the import to its end.
 
 use super::{byte_progress, repeated};
-use crate::durable::folder_of;
-use crate::signals::Signals;
-use crate::sql;
 use anyhow::{Context, anyhow};
 use bytes::Bytes;
 use futures::{TryStreamExt, stream};
@@ -11,6 +8,9 @@ use indicatif::ProgressBar;
 use orion_api::admin::{CreateDatabase, Database, IMPORT_PART_BYTES, Import, ImportPhase, StartImport};
 use orion_api::client::{Client, Error};
 use orion_api::{Code, Kind};
+use orion_core::durable::folder_of;
+use orion_core::signals::Signals;
+use orion_sqlite::sql;
 use parking_lot::Mutex;
 use rusqlite::Connection;
 use rusqlite::backup::{Backup, StepResult};
@@ -166,7 +166,7 @@ fn check(state: Import) -> anyhow::Result<()> {
     };
     let code = Code::from_name(&error.code).unwrap_or(Code::Internal);
     Err(anyhow!(Error::Refused {
-        status: crate::http::status(code.kind()),
+        status: orion_http::http::status(code.kind()),
         code: Some(error.code),
         message: error.error,
     }))

@@ -11,8 +11,8 @@ use tokio::sync::mpsc;
 use uuid::Uuid;
 
 use super::{byte_progress, repeated};
-use crate::signals::Signals;
-use crate::sql;
+use orion_core::signals::Signals;
+use orion_sqlite::sql;
 
 /// SQL in one transaction: enough that its own cost does not count, and little beside what others do.
 const PART_BYTES: usize = 4 << 20;

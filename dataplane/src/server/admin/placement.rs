@@ -1,9 +1,6 @@
 //! The placement part of the admin API on a node.
 
 use super::{NodeAdmin, error};
-use crate::database::Databases;
-use crate::http::admin::{Admin, Error, PlacementAdmin};
-use crate::node::{Hosted, LifecycleError};
 use crate::placement::no_operation;
 use async_trait::async_trait;
 use orion_api::admin::{
@@ -12,6 +9,9 @@ use orion_api::admin::{
     StartMove,
 };
 use orion_api::{Code, DatabaseName, GroupName, NodeId};
+use orion_engine::database::Databases;
+use orion_engine::node::{Hosted, LifecycleError};
+use orion_http::http::admin::{Admin, Error, PlacementAdmin};
 use std::time::Duration;
 
 /// How long the answer to a create waits until the new group can take databases.

@@ -1,10 +1,11 @@
 //! The admin API on a whole node.
 
 use super::*;
-use crate::auth::Auth;
-use crate::database::{IdempotencyKey, RequestOptions};
-use crate::node::Options;
-use crate::node::tests::{Script, options, until, until_first_entries_are_written};
+use orion_engine::database::{IdempotencyKey, RequestOptions};
+use orion_engine::node::Options;
+use orion_engine::node::testing::{Script, options, until_first_entries_are_written};
+use orion_http::auth::Auth;
+use orion_testkit::wait::until;
 use std::path::Path;
 
 /// A node, and the API on it.
@@ -86,7 +87,7 @@ async fn a_create_or_drop_waits_for_the_one_whose_client_left() {
     until_first_entries_are_written(&node).await;
     let create = || admin.create_database(wish("app"));
     let drop_it = || admin.drop_database("app".parse().expect("a name"), None);
-    let stall = || crate::failpoints::Fault::inject("log::sync_error", "pause", dir.path());
+    let stall = || orion_core::failpoints::Fault::inject("log::sync_error", "pause", dir.path());
     let is_proposed = || until("it is on its way", || node.home.group.on_their_way() > 0);
 
     let stalls = stall();
@@ -256,7 +257,7 @@ async fn no_database_is_named_as_the_id_of_another() {
     let (node, admin) = start(dir.path()).await;
     admin.create_database(wish("app")).await.expect("created");
     let id = node.get("app").expect("there").id.to_string();
-    for id in [id, crate::group::Database::VIEWS.to_string()] {
+    for id in [id, orion_group::group::Database::VIEWS.to_string()] {
         let refused = admin
             .create_database(wish(&id))
             .await

@@ -7,12 +7,12 @@
 use super::object::is_deleting;
 use super::reconcile::{Next, Reconciler, read, reference};
 use super::{database_key, value};
-use crate::group::Object;
-use crate::http::admin::Error;
-use crate::node::Hosted;
 use orion_api::{Code, DatabaseId, DatabaseName};
 use orion_crds::PlacementMove;
 use orion_crds::placement_move::reason;
+use orion_engine::node::Hosted;
+use orion_group::group::Object;
+use orion_http::http::admin::Error;
 use orion_plan::{
     MoveAction, MoveObserved, Obstacle, Seen, SubjectSeen, is_finished, now, operation_of, plan_move,
 };

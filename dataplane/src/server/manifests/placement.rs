@@ -2,12 +2,12 @@
 
 use super::reconcile::{Reconciler, group_key};
 use super::value;
-use crate::http::admin::Error;
-use crate::node::Hosted;
 use orion_api::admin::{Database as Made, Operation, OperationId, StartMove};
 use orion_api::{Code, DatabaseName, Kind};
 use orion_crds::Database;
 use orion_crds::placement_move::reason;
+use orion_engine::node::Hosted;
+use orion_http::http::admin::Error;
 use orion_plan::{DatabaseObserved, Obstacle, PlacementSeen, Seen, TargetSeen, wants_move};
 
 impl Reconciler {

@@ -3,9 +3,6 @@
 
 use super::object::{finalizers, is_deleting, with_finalizer, with_finalizers};
 use super::{DATABASES, GROUPS, MOVES, Manifests, Scripts, broken, group_status, is_frozen, title, value};
-use crate::group::{Object, ObjectKey};
-use crate::http::admin::{Admin, Created, Error};
-use crate::node::Hosted;
 use crate::placement::Placement;
 use orion_api::admin::{Database as Made, DatabaseState, MOVE_FORMAT};
 use orion_api::{Code, DatabaseName, Kind, NodeId};
@@ -14,6 +11,9 @@ use orion_crds::database::Phase;
 use orion_crds::database::condition::READY;
 use orion_crds::reference::GroupRef;
 use orion_crds::{Database, ReplicationGroup};
+use orion_engine::node::Hosted;
+use orion_group::group::{Object, ObjectKey};
+use orion_http::http::admin::{Admin, Created, Error};
 use orion_plan::{
     DatabaseAction, DatabaseObserved, FINALIZER, GroupSeen, Rotation, Seen, is_adopted, is_made_for,
     name_in_group, note_limits, now, plan_database, plan_settings, recorded_id, shortened, wants_move,

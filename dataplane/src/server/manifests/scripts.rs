@@ -1,15 +1,15 @@
 //! Scripts that databases begin with (`source.sqlDump.url`), read and run beside the looks at objects: one may take a minute, and other objects do
 //! not wait for it. What is sent, and what the answer means, is said by [`Load`].
 
-use crate::alone;
-use crate::database::{Databases, Error, RequestOptions};
-use crate::hrana::{Outcomes, Service, StreamLimits, idempotency_key};
-use crate::room::Room;
 use orion_api::admin::Database as Made;
 use orion_api::client::{DownloadError, Downloads};
 use orion_api::hrana::Outcome;
 use orion_api::{Code, NodeId};
+use orion_core::alone;
+use orion_core::room::Room;
 use orion_crds::Database;
+use orion_engine::database::{Databases, Error, RequestOptions};
+use orion_http::hrana::{Outcomes, Service, StreamLimits, idempotency_key};
 use orion_plan::{Load, SourceSeen, refused_script, script_of};
 use parking_lot::Mutex;
 use std::collections::HashMap;
@@ -32,7 +32,7 @@ const REPLY_BYTES: u64 = 1 << 20;
 /// The scripts of all groups' databases on this node.
 pub(in crate::server) struct Scripts {
     databases: Arc<Databases>,
-    service: Service<Arc<crate::database::Database>>,
+    service: Service<Arc<orion_engine::database::Database>>,
     downloads: Downloads,
     runs: Mutex<Runs>,
     /// One of them was loaded or refused.
@@ -176,7 +176,11 @@ impl Scripts {
         }
     }
 
-    async fn run(&self, load: &Load, target: &Arc<crate::database::Database>) -> Result<SourceSeen, Error> {
+    async fn run(
+        &self,
+        load: &Load,
+        target: &Arc<orion_engine::database::Database>,
+    ) -> Result<SourceSeen, Error> {
         let before = target.position().version;
         let key = idempotency_key(load.idempotency_key.clone(), &load.request)?;
         let options = RequestOptions {

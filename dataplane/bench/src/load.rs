@@ -1,0 +1,138 @@
+//! Runs a workload. Two ways to send:
+//! - *closed loop*: each connection sends its next request when the last one is answered. Shows what can be
+//!   reached; its latencies are kind to a server that stalls, because a stalled client asks nothing.
+//! - *open loop*: requests are due at a fixed rate, and latency counts from when a request was *due*, so that a
+//!   stall is charged to every request that would have come in it (no coordinated omission).
+//!
+//! Each thread has a runtime of its own with its share of the connections and of the rate; nothing is shared on the way.
+
+use std::cell::RefCell;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, anyhow};
+use tokio::task::LocalSet;
+
+use super::connection::Connection;
+use super::outcome::Outcome;
+use super::pace::Pace;
+use super::tally::{Tally, Window};
+use super::target::Target;
+use super::workload::{Generator, Workload};
+
+/// How long a request that was due before the end may still take.
+const GRACE: Duration = Duration::from_secs(30);
+
+/// A run.
+#[derive(Clone, Debug)]
+pub struct Load {
+    pub target: Target,
+    pub(crate) workload: Workload,
+    pub connections: usize,
+    pub threads: usize,
+    pub(crate) warm_up: Duration,
+    pub(crate) duration: Duration,
+    /// Requests a second of an open loop.
+    pub(crate) rate: Option<f64>,
+}
+
+impl Load {
+    /// Runs to the end.
+    pub fn run(&self) -> anyhow::Result<Tally> {
+        // Time for every connection to be made before the first request of any.
+        let begin = Instant::now() + Duration::from_millis(50 + self.connections as u64 / 4);
+        let start = begin + self.warm_up;
+        let window = Window {
+            start,
+            end: start + self.duration,
+        };
+        let shared = Arc::new(Shared {
+            load: self.clone(),
+            heads: Generator::heads(&self.workload, &self.target),
+            begin,
+            window,
+        });
+        let threads = self.threads.clamp(1, self.connections.max(1));
+        let workers: Vec<_> = (0..threads)
+            .map(|thread| {
+                let shared = shared.clone();
+                std::thread::Builder::new()
+                    .name(format!("bench-{thread}"))
+                    .spawn(move || work(&shared, thread, threads))
+            })
+            .collect::<Result<_, _>>()?;
+        let mut sum = Tally::new();
+        for worker in workers {
+            sum.add(&worker.join().map_err(|_| anyhow!("a worker panicked"))??);
+        }
+        Ok(sum)
+    }
+}
+
+struct Shared {
+    load: Load,
+    heads: Arc<Vec<super::target::Head>>,
+    begin: Instant,
+    window: Window,
+}
+
+/// The share of one of so many threads.
+fn work(shared: &Arc<Shared>, thread: usize, threads: usize) -> anyhow::Result<Tally> {
+    let runtime = super::runtime().context("cannot start a runtime")?;
+    let _entered = runtime.enter();
+    let pace = |rate| Pace::new(rate, shared.begin..shared.window.end, thread, threads);
+    let pace = shared.load.rate.map(pace).transpose();
+    let pace = pace.context("cannot make a timer")?;
+    let tally = RefCell::new(Tally::new());
+    let own = Rc::new((pace, tally));
+    let local = LocalSet::new();
+    let connections: Vec<_> = (thread..shared.load.connections)
+        .step_by(threads)
+        .map(|number| {
+            let (shared, own) = (shared.clone(), own.clone());
+            local.spawn_local(async move { drive(&shared, number, own.0.as_ref(), &own.1).await })
+        })
+        .collect();
+    for ended in local.block_on(&runtime, futures::future::try_join_all(connections))? {
+        ended.context("the timer failed")?;
+    }
+    let tally = own.1.borrow().clone();
+    Ok(tally)
+}
+
+/// One connection from the beginning to the end.
+async fn drive(
+    shared: &Shared,
+    number: usize,
+    pace: Option<&Pace>,
+    tally: &RefCell<Tally>,
+) -> std::io::Result<()> {
+    let load = &shared.load;
+    let mut connection = Connection::new(&load.target.address);
+    let mut generator = Generator::new(&load.workload, shared.heads.clone(), number, load.connections);
+    let mut request = Vec::new();
+    // A failure shows again, and is counted, at the first request.
+    let _ = connection.connect().await;
+    tokio::time::sleep_until(shared.begin.into()).await;
+    let last = tokio::time::Instant::from(shared.window.end + GRACE);
+    loop {
+        let sent = match pace {
+            None => Instant::now(),
+            Some(pace) => pace.next().await?,
+        };
+        if sent >= shared.window.end {
+            return Ok(());
+        }
+        let asked = generator.next(&mut request);
+        let exchange = tokio::time::timeout_at(last, connection.exchange(&request));
+        let outcome = exchange
+            .await
+            .unwrap_or_else(|_| Outcome::Unknown("CLIENT_TIMEOUT".into()));
+        let is_late = matches!(&outcome, Outcome::Unknown(code) if code == "CLIENT_TIMEOUT");
+        tally.borrow_mut().count(asked, outcome, sent, shared.window);
+        if is_late {
+            return Ok(());
+        }
+    }
+}

@@ -1,0 +1,144 @@
+//! Certificates and keys as PEM files, which are read again while the process runs: certificates end.
+
+mod ends;
+
+use crate::causes;
+use rustls::crypto::{CryptoProvider, aws_lc_rs};
+use rustls::pki_types::pem::{self, PemObject};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
+use std::error::Error;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio_util::sync::CancellationToken;
+
+/// How soon a change of the files is seen.
+const LOOK: Duration = Duration::from_secs(5);
+
+/// Why a file does not serve.
+#[derive(Debug, thiserror::Error)]
+pub enum FileError {
+    /// It cannot be read.
+    #[error("read {path}")]
+    Read {
+        /// The file.
+        path: PathBuf,
+        /// What the system said.
+        #[source]
+        source: std::io::Error,
+    },
+    /// It is not what it should be. Without the parser's reason, which quotes a line: that may be the whole key.
+    #[error("{0} is not the PEM that it should be")]
+    Pem(PathBuf),
+    /// It holds no certificate.
+    #[error("{0} holds no certificate")]
+    Empty(PathBuf),
+    /// Its time is past.
+    #[error("the certificate in {0} is over, and nobody accepts it: renew it")]
+    Over(PathBuf),
+    /// Its time has not come.
+    #[error("the certificate in {0} is not good yet, by this machine's clock")]
+    Early(PathBuf),
+}
+
+pub fn provider() -> Arc<CryptoProvider> {
+    Arc::new(aws_lc_rs::default_provider())
+}
+
+/// Reads a PEM file as UTF-8. Comments between its blocks may be in any code page.
+pub fn read_pem(path: &Path) -> std::io::Result<Vec<u8>> {
+    Ok(orion_api::text::transcode(&std::fs::read(path)?)?)
+}
+
+pub fn read(path: &Path) -> Result<Vec<u8>, FileError> {
+    read_pem(path).map_err(|source| FileError::Read {
+        path: path.to_owned(),
+        source,
+    })
+}
+
+/// The certificates of a file, one at least.
+pub fn chain(path: &Path, pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, FileError> {
+    let all: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem).collect();
+    let all = all.map_err(of(path))?;
+    match all.is_empty() {
+        true => Err(FileError::Empty(path.to_owned())),
+        false => Ok(all),
+    }
+}
+
+/// How long the first one of a chain is still good, if it says so: zero when it is over.
+pub fn ends_in(chain: &[CertificateDer<'_>]) -> Option<Duration> {
+    let end = ends::not_after(chain.first()?)?;
+    Some(Duration::from_secs(end.saturating_sub(UnixTime::now().as_secs())))
+}
+
+/// Refuses a file whose first certificate is not good now.
+pub fn check_time(path: &Path, pem: &[u8]) -> Result<(), FileError> {
+    let (own, now) = (&chain(path, pem)?[0], UnixTime::now().as_secs());
+    match (ends::not_before(own), ends::not_after(own)) {
+        (_, Some(last)) if last < now => Err(FileError::Over(path.to_owned())),
+        (Some(first), _) if now < first => Err(FileError::Early(path.to_owned())),
+        _ => Ok(()),
+    }
+}
+
+/// The key of a file.
+pub fn key(path: &Path, pem: &[u8]) -> Result<PrivateKeyDer<'static>, FileError> {
+    PrivateKeyDer::from_pem_slice(pem).map_err(of(path))
+}
+
+fn of(path: &Path) -> impl FnOnce(pem::Error) -> FileError {
+    let path = path.to_owned();
+    move |_| FileError::Pem(path)
+}
+
+/// Looks at files again and again, until `stop`. `look` takes what they say, and answers whether that is something else than before. Why they
+/// do not serve is said once, as long as it stays the same.
+pub async fn follow<E: Error + Send + 'static>(
+    whose: &'static str,
+    look: impl Fn() -> Result<bool, E> + Clone + Send + 'static,
+    stop: CancellationToken,
+) {
+    let mut said = String::new();
+    let mut looks = tokio::time::interval(LOOK);
+    while stop.run_until_cancelled(looks.tick()).await.is_some() {
+        // Who stops waits for no file system that hangs.
+        let looking = tokio::task::spawn_blocking(look.clone());
+        let Some(looked) = stop.run_until_cancelled(looking).await else {
+            return;
+        };
+        let trouble = match looked {
+            Ok(Ok(is_new)) => {
+                if is_new {
+                    tracing::info!("the certificates for {whose} have changed");
+                }
+                String::new()
+            }
+            Ok(Err(error)) => causes::text(&error),
+            // The runtime ends.
+            Err(_) => return,
+        };
+        if trouble != said && !trouble.is_empty() {
+            tracing::warn!(error = trouble, "the certificates for {whose} stay as they were");
+        }
+        said = trouble;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_error_shows_nothing_of_a_key_on_one_line() {
+        let error = key(
+            Path::new("tls.key"),
+            b"-----BEGIN PRIVATE KEY----- c2VjcmV0 -----END PRIVATE KEY-----",
+        );
+        assert_eq!(
+            crate::causes::text(&error.expect_err("no PEM")),
+            "tls.key is not the PEM that it should be"
+        );
+    }
+}

@@ -1,0 +1,101 @@
+//! Deaths and stops on order, for crash tests: only in builds with the feature `failpoints`.
+//!
+//! `ORION_DIE_AT=<failpoint>:<n>` kills the process, as kill -9 does, when it passes the point for the n-th
+//! time. `ORION_STOP_AT` stops it there, as SIGSTOP does, until somebody sends SIGCONT. Names are
+//! `module::step`; the crash tests list those on the way of data. `ORION_SLOW_AT=<failpoint>:<ms>` makes it take
+//! so much longer each time. [`clocks`] and the speed of the [`disk`] can be set, too.
+
+pub(crate) mod clocks;
+mod disk;
+
+use parking_lot::Mutex;
+use rustix::process::{Signal, getpid, kill_process};
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU64, Ordering};
+
+/// Arms what the environment orders.
+pub fn arm() -> anyhow::Result<()> {
+    *ONLY_UNDER.lock() = Some(PathBuf::new());
+    clocks::follow()?;
+    disk::follow()?;
+    let mut orders: BTreeMap<String, Vec<(u64, Signal)>> = BTreeMap::new();
+    for (variable, signal) in [("ORION_DIE_AT", Signal::KILL), ("ORION_STOP_AT", Signal::STOP)] {
+        if let Some((point, n)) = ordered(variable)? {
+            orders.entry(point).or_default().push((n, signal));
+        }
+    }
+    for (point, signals) in orders {
+        let passed = AtomicU64::new(0);
+        let pass = move || {
+            let now = passed.fetch_add(1, Ordering::Relaxed) + 1;
+            for (_, signal) in signals.iter().filter(|(n, _)| *n == now) {
+                // What a failure of this call would mean, nobody is left to say.
+                let _ = kill_process(getpid(), *signal);
+            }
+        };
+        fail::cfg_callback(point, pass).map_err(anyhow::Error::msg)?;
+    }
+    if let Some((point, millis)) = ordered("ORION_SLOW_AT")? {
+        fail::cfg(point, &format!("sleep({millis})")).map_err(anyhow::Error::msg)?;
+    }
+    Ok(())
+}
+
+/// `ORION_FORMAT_LEVEL=<level>`: the newest format level that this process says it reads, as one of another release would.
+pub fn format_level() -> Option<u32> {
+    std::env::var("ORION_FORMAT_LEVEL").ok()?.parse().ok()
+}
+
+/// The point and the number in an environment variable.
+fn ordered(variable: &str) -> anyhow::Result<Option<(String, u64)>> {
+    let Ok(order) = std::env::var(variable) else {
+        return Ok(None);
+    };
+    let parsed = order
+        .rsplit_once(':')
+        .and_then(|(point, n)| Some((point.to_owned(), n.parse().ok()?)));
+    let parsed = parsed.ok_or_else(|| anyhow::anyhow!("{variable}={order:?} is not <failpoint>:<number>"))?;
+    Ok(Some(parsed))
+}
+
+/// The directory below which faults strike. [`arm`] sets the empty path, which is a prefix of every path.
+static ONLY_UNDER: Mutex<Option<PathBuf>> = Mutex::new(None);
+
+/// Whether a fault that is ordered for one directory concerns this file: tests in one process must not meet
+/// each other's faults.
+pub fn strikes(path: &Path) -> bool {
+    let only = ONLY_UNDER.lock();
+    only.as_ref().is_some_and(|dir| path.starts_with(dir))
+}
+
+/// A fault in one directory, until it is dropped. One at a time in a process.
+pub struct Fault {
+    point: &'static str,
+    _alone: parking_lot::MutexGuard<'static, ()>,
+}
+
+impl Fault {
+    /// Orders `action` (`return`, `pause`) at `point` for files under `dir`.
+    pub fn inject(point: &'static str, action: &str, dir: &Path) -> Fault {
+        static ALONE: Mutex<()> = Mutex::new(());
+        let alone = ALONE.lock();
+        *ONLY_UNDER.lock() = Some(dir.to_owned());
+        fail::cfg(point, action).expect("a valid action");
+        Fault { point, _alone: alone }
+    }
+
+    /// Another fault in its place, with no moment in between.
+    pub fn turn_into(mut self, point: &'static str, action: &str) -> Fault {
+        fail::cfg(point, action).expect("a valid action");
+        fail::remove(std::mem::replace(&mut self.point, point));
+        self
+    }
+}
+
+impl Drop for Fault {
+    fn drop(&mut self) {
+        fail::remove(self.point);
+        *ONLY_UNDER.lock() = None;
+    }
+}

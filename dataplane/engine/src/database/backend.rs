@@ -1,0 +1,256 @@
+//! What a connection of a database reads and commits to: the published snapshot, or with the writer's turn
+//! the head.
+
+use super::Error;
+use super::brief::Stalls;
+use super::overrun;
+use super::queue::Queue;
+use super::settings::Quotas;
+use super::throttle::CpuMeter;
+use orion_api::Version;
+use orion_sqlite::sql::{self, Connection};
+use orion_sqlite::vfs::{Backend, Batch, ReadError, Refusal, View};
+use orion_storage::overlay::{Footprint, Patience, SnapshotView};
+use parking_lot::Mutex;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::{Duration, Instant};
+
+/// Backend of one connection.
+pub(super) struct ConnectionBackend {
+    queue: Arc<Queue>,
+    has_turn: AtomicBool,
+    /// How long the throttle has slept in the current task, or since the connection took the write lock.
+    slept_micros: AtomicU64,
+    /// Present while a task runs on an SQL thread.
+    meter: Mutex<Option<CpuMeter>>,
+    /// Views must not wait for the object store.
+    is_brief: AtomicBool,
+    /// A write was refused because something came between where its transaction began and it.
+    is_overtaken: AtomicBool,
+    /// A commit found no room beside those of other databases.
+    is_crowded: AtomicBool,
+    began: Mutex<Began>,
+    /// Why no transaction may begin.
+    unconfirmed: Mutex<Option<String>>,
+}
+
+/// Where the connection's present transaction began.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Began {
+    /// None began in this unit.
+    Nowhere,
+    /// On a published version.
+    Published(Version, Footprint),
+    /// On the writer's newest step.
+    Head { generation: u64, step: u64 },
+}
+
+impl ConnectionBackend {
+    pub(super) fn new(queue: Arc<Queue>) -> Arc<ConnectionBackend> {
+        Arc::new(ConnectionBackend {
+            queue,
+            has_turn: AtomicBool::new(false),
+            slept_micros: AtomicU64::new(0),
+            meter: Mutex::default(),
+            is_brief: AtomicBool::new(false),
+            is_overtaken: AtomicBool::new(false),
+            is_crowded: AtomicBool::new(false),
+            began: Mutex::new(Began::Nowhere),
+            unconfirmed: Mutex::default(),
+        })
+    }
+
+    /// What the connections to its database share.
+    pub(super) fn quotas(&self) -> &Quotas {
+        &self.queue.quotas
+    }
+
+    /// Those of its database.
+    pub(super) fn stalls(&self) -> &Stalls {
+        &self.queue.stalls
+    }
+
+    /// Gives or takes the writer's turn. Only while nothing runs on the connection.
+    pub(super) fn set_turn(&self, has_turn: bool) {
+        self.has_turn.store(has_turn, Ordering::Release);
+        if !has_turn {
+            self.slept_micros.store(0, Ordering::Relaxed);
+        }
+    }
+
+    /// Says whether transactions that begin from now on may wait for the object store.
+    pub(super) fn set_brief(&self, is_brief: bool) {
+        self.is_brief.store(is_brief, Ordering::Relaxed);
+    }
+
+    /// With a reason, the open transaction goes on and no other one begins. Answers the reason before.
+    pub(super) fn set_unconfirmed(&self, why: Option<String>) -> Option<String> {
+        std::mem::replace(&mut self.unconfirmed.lock(), why)
+    }
+
+    /// A unit begins outside of a transaction: what was read before is not what it sees. Some statements read nothing.
+    pub(super) fn begin_unit(&self) {
+        *self.began.lock() = Began::Nowhere;
+    }
+
+    /// The newest published version that the unit read, if it did not read the head.
+    pub(super) fn read_version(&self) -> Option<Version> {
+        match *self.began.lock() {
+            Began::Published(version, _) => Some(version),
+            Began::Nowhere | Began::Head { .. } => None,
+        }
+    }
+
+    /// What that version keeps in memory.
+    pub(super) fn footprint(&self) -> Option<Footprint> {
+        match *self.began.lock() {
+            Began::Published(_, footprint) => Some(footprint),
+            Began::Nowhere | Began::Head { .. } => None,
+        }
+    }
+
+    /// Whether a write was refused, since the last call, because something came before it.
+    pub(super) fn take_overtaken(&self) -> bool {
+        self.is_overtaken.swap(false, Ordering::Relaxed)
+    }
+
+    /// Whether one was refused, since the last call, for want of room beside those of other databases.
+    pub(super) fn take_crowded(&self) -> bool {
+        self.is_crowded.swap(false, Ordering::Relaxed)
+    }
+
+    fn refused(&self, why: Refusal) -> Refusal {
+        match why {
+            Refusal::Stale => self.is_overtaken.store(true, Ordering::Relaxed),
+            Refusal::Crowded => self.is_crowded.store(true, Ordering::Relaxed),
+            _ => {}
+        }
+        why
+    }
+
+    fn patience(&self) -> Patience {
+        if self.is_brief.load(Ordering::Relaxed) {
+            Patience::None
+        } else {
+            Patience::ForBase
+        }
+    }
+
+    /// On an SQL thread: opens its connection. That reads the schema, which may be long.
+    pub(super) fn open(self: &Arc<Self>, mut options: sql::Options) -> Result<Connection, Error> {
+        options.observer = Some(self.queue.observer());
+        let opened = self.spend(|| Connection::open(Arc::clone(self) as _, options));
+        opened.map_err(|error| Error::sql(&error))
+    }
+
+    /// Runs `work` on this SQL thread, charged to the database's CPU quota and within the statement time limit.
+    pub(super) fn spend<T>(&self, work: impl FnOnce() -> T) -> T {
+        self.spend_for(None, work)
+    }
+
+    /// Like [`Self::spend`], for work that may have a time limit of its own.
+    pub(super) fn spend_for<T>(&self, time: Option<Duration>, work: impl FnOnce() -> T) -> T {
+        if !self.holds_turn() {
+            self.slept_micros.store(0, Ordering::Relaxed);
+        }
+        let time = time.unwrap_or_else(|| self.queue.statement_time());
+        let _timed = overrun::timed(self.queue.database.id, time, self.queue.options.overrun);
+        *self.meter.lock() = Some(CpuMeter::start());
+        let done = work();
+        // SQLite does not call the progress handler during one long operation, so charge the remainder.
+        self.throttle();
+        *self.meter.lock() = None;
+        done
+    }
+
+    /// Charges for the time slice that has ended, if any, and sleeps while the database is over its quota.
+    ///
+    /// INVARIANT: a request sleeps for at most half of its time limit, so throttling alone never fails a query
+    /// that needs less than the other half. Tested by `throttling_leaves_a_query_half_of_its_time`.
+    /// INVARIANT: the holder of the write lock sleeps for at most a tenth of the time that other writes may
+    /// wait for it. Tested by `the_holder_of_the_write_lock_sleeps_for_a_bounded_time`.
+    fn throttle(&self) {
+        let Some(used) = self.meter.lock().as_mut().and_then(CpuMeter::end_slice) else {
+            return;
+        };
+        let debt = self.queue.throttle.charge(used, Instant::now());
+        if debt.is_zero() {
+            return;
+        }
+        let mut most = self.queue.statement_time() / 2;
+        if self.holds_turn() {
+            most = most.min(self.queue.options.writer_sleep_max());
+        }
+        let slept = Duration::from_micros(self.slept_micros.load(Ordering::Relaxed));
+        let sleep = debt.min(most.saturating_sub(slept));
+        // A sleeping thread must not occupy a place in the pool.
+        if !sleep.is_zero() && self.queue.threads.step_aside() {
+            self.queue.counters.count_throttled(sleep);
+            self.slept_micros
+                .fetch_add(sleep.as_micros() as u64, Ordering::Relaxed);
+            std::thread::sleep(sleep);
+        }
+    }
+
+    fn holds_turn(&self) -> bool {
+        self.has_turn.load(Ordering::Acquire)
+    }
+}
+
+impl Backend for ConnectionBackend {
+    fn begin(&self) -> Result<Arc<dyn View>, ReadError> {
+        if let Some(why) = &*self.unconfirmed.lock() {
+            return Err(ReadError::Unconfirmed(why.clone()));
+        }
+        if self.holds_turn() {
+            let (view, began) = self.queue.head_view(self.patience()).ok_or(ReadError::Gone)?;
+            *self.began.lock() = began;
+            return Ok(Arc::new(view));
+        }
+        let snapshot = self.queue.database.newest().ok_or(ReadError::Gone)?;
+        *self.began.lock() = Began::Published(snapshot.version, snapshot.footprint());
+        Ok(Arc::new(SnapshotView {
+            snapshot,
+            pages: Arc::clone(&self.queue.group.pages),
+            patience: self.patience(),
+        }))
+    }
+
+    fn reserve(&self, _view: &Arc<dyn View>) -> Result<(), Refusal> {
+        if !self.holds_turn() {
+            return Err(Refusal::NoTurn);
+        }
+        let newest = self.queue.check_newest(*self.began.lock());
+        newest.map_err(|why| self.refused(why))
+    }
+
+    fn lacks_turn(&self) -> bool {
+        !self.holds_turn() && self.unconfirmed.lock().is_none()
+    }
+
+    fn commit(&self, batch: Batch) -> Result<Arc<dyn View>, Refusal> {
+        fail::fail_point!("queue::commit");
+        if !self.holds_turn() {
+            return Err(Refusal::NoTurn);
+        }
+        let bytes = batch.pages.iter().map(|(_, image)| image.len() as u64);
+        self.queue.throttle.charge_commit(bytes.sum());
+        let mut began = self.began.lock();
+        let step = overrun::unless_dismissed(|| self.queue.step(*began, batch, self.patience()));
+        // Nobody hears why.
+        let step = step.unwrap_or(Err(Refusal::ReadOnly));
+        let (view, now) = step.map_err(|why| self.refused(why))?;
+        *began = now;
+        Ok(Arc::new(view))
+    }
+
+    fn release(&self) {}
+
+    fn goes_on(&self) {
+        if self.holds_turn() {
+            self.queue.goes_on();
+        }
+        self.throttle();
+    }
+}

@@ -1,0 +1,263 @@
+//! The databases of this node that are in use.
+//!
+//! A database that nobody used for a while is let go: its connections are closed, and what is left of it is
+//! its entry in the group's catalog.
+
+use super::RequestOptions;
+use super::counters::Counters;
+use super::handle::Database;
+use super::hints::Hints;
+use super::threads::SqlThreads;
+use super::{Elsewhere, Error, Options, Redirect};
+use futures::future::try_join_all;
+use orion_api::{Code, DatabaseId, Epoch};
+use orion_core::durable;
+use orion_group::group::{self, Group, Groups};
+use orion_sqlite::vfs::Table;
+use parking_lot::Mutex;
+use std::collections::HashMap;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+
+/// Finds databases by name and keeps those that are in use.
+#[derive(Debug)]
+pub struct Databases {
+    groups: Arc<Groups>,
+    threads: Arc<SqlThreads>,
+    hints: Arc<Hints>,
+    options: Arc<Options>,
+    tasks: TaskTracker,
+    counters: Arc<Counters>,
+    open: Mutex<HashMap<(DatabaseId, Epoch), Arc<Database>>>,
+    views: OnceLock<Arc<Database>>,
+}
+
+/// Time without a request after which a database's readers, or its writer, are closed, while the node has nearly as many as it keeps.
+const IDLE_WHERE_SCARCE: Duration = Duration::from_secs(5);
+
+/// Checkpoints that are open for reading take several requests to open again: they stay so many times as long as connections.
+const IDLE_BASES_TIMES: u32 = 10;
+
+impl Databases {
+    /// None open yet.
+    pub fn new(
+        groups: Arc<Groups>,
+        threads: Arc<SqlThreads>,
+        options: Options,
+        tasks: TaskTracker,
+    ) -> Arc<Databases> {
+        let counters = Counters::default();
+        Arc::new(Databases {
+            groups,
+            threads,
+            hints: Arc::new(Hints::new()),
+            options: Arc::new(options),
+            tasks,
+            counters: Arc::new(counters),
+            open: Mutex::default(),
+            views: OnceLock::new(),
+        })
+    }
+
+    /// The database with this name.
+    pub fn find(&self, name: &str) -> Result<Arc<Database>, Error> {
+        if let Some(views) = self.views.get().filter(|views| views.name() == name) {
+            return Ok(Arc::clone(views));
+        }
+        if let Some((group, entry)) = self.groups.find(name) {
+            return Ok(self.open(group, &entry));
+        }
+        if self.groups.is_claiming(name) {
+            return Err(Error::moving());
+        }
+        // A group may have attached it between the two lookups above.
+        match self.groups.find(name) {
+            Some((group, entry)) => Ok(self.open(group, &entry)),
+            None => Err(self.missing(name)),
+        }
+    }
+
+    /// The handle of a catalog entry. Each epoch has its own, because a move changes the group.
+    pub fn open(&self, group: Arc<Group>, entry: &Arc<group::Database>) -> Arc<Database> {
+        let mut open = self.open.lock();
+        let database = open
+            .entry((entry.id, entry.epoch))
+            .or_insert_with(|| self.database(group, entry));
+        Arc::clone(database)
+    }
+
+    /// Why no group of this node serves the name.
+    fn missing(&self, name: &str) -> Error {
+        if let Some(destination) = self.groups.destination(name)
+            && let Some(endpoint) = &destination.endpoint
+        {
+            let redirect = Redirect {
+                name: name.to_owned(),
+                group: destination.group.clone(),
+                url: endpoint.url.clone(),
+                ca: endpoint.ca.clone(),
+            };
+            return Error {
+                elsewhere: Some(Elsewhere::Moved(Arc::new(redirect))),
+                ..Error::moving()
+            };
+        }
+        // Not `Unavailable`, after which a request by host name would go on to the default database.
+        if self.groups.lacks_created() {
+            let message = "this node is still starting a group that may have the database; nothing was done";
+            return Error {
+                message: message.to_owned(),
+                ..Error::moving()
+            };
+        }
+        if let Err(error) = self.check_joined() {
+            return error;
+        }
+        let message = format!("there is no database {name:?}; create it with `orion db create {name}`");
+        Error::new(Code::DatabaseNotFound, message)
+    }
+
+    /// Waits for the next step of any move that this node takes part in.
+    pub fn placement_changed(&self) -> impl Future<Output = ()> + Send + use<> {
+        self.groups.placement_changed()
+    }
+
+    /// Who is not in all of its groups yet knows neither all databases nor all of their keys.
+    pub fn check_joined(&self) -> Result<(), Error> {
+        let groups = self.groups.all();
+        if groups.iter().all(|group| group.catalog.secret().is_known()) {
+            return Ok(());
+        }
+        let message = "this node is not in its group yet; try another one";
+        Err(Error::new(Code::Unavailable, message))
+    }
+
+    /// Every database is known here whose creation was acknowledged.
+    pub fn is_current(&self) -> bool {
+        self.groups.are_current()
+    }
+
+    /// Waits until all is known here of databases that was acknowledged before the call, in whichever group.
+    pub async fn catch_up(&self) -> Result<(), Error> {
+        try_join_all(self.groups.all().iter().map(Databases::catch_up_with))
+            .await
+            .map(drop)
+    }
+
+    /// The same of one group.
+    pub async fn catch_up_with(group: &Arc<Group>) -> Result<(), Error> {
+        match tokio::time::timeout(RequestOptions::READ_TIMEOUT, group.catch_up(false)).await {
+            Ok(Ok(())) => Ok(()),
+            Ok(Err(_)) | Err(_) => {
+                let name = &group.name;
+                let message = format!(
+                    "nobody who leads the group {name} confirmed which databases it has; nothing was done"
+                );
+                Err(Error::not_leader(group, message))
+            }
+        }
+    }
+
+    fn database(&self, group: Arc<Group>, entry: &Arc<group::Database>) -> Arc<Database> {
+        Database::new(
+            Arc::clone(entry),
+            (group, Arc::clone(&self.groups)),
+            Arc::clone(&self.threads),
+            Arc::clone(&self.hints),
+            Arc::clone(&self.options),
+            self.tasks.clone(),
+            Arc::clone(&self.counters),
+        )
+    }
+
+    /// Makes the database of the views, with these tables. It is in no catalog, so that nothing is ever
+    /// proposed, materialized or dropped for it.
+    pub(crate) fn set_views(&self, home: &Arc<Group>, tables: Arc<[Table]>) {
+        let views = self.database(Arc::clone(home), &Arc::new(group::Database::of_views()));
+        views.set_tables(tables);
+        // Once, at the start of the node.
+        let _ = self.views.set(views);
+    }
+
+    /// Whether there is a database with this name.
+    pub fn exists(&self, name: &str) -> bool {
+        self.views.get().is_some_and(|views| views.name() == name) || self.groups.find(name).is_some()
+    }
+
+    /// The name of the database with this id, unless it was dropped.
+    pub fn name_of(&self, id: DatabaseId) -> Option<String> {
+        let groups = self.groups.all();
+        let mut found = groups.iter().filter_map(|group| group.catalog.get(id));
+        Some(found.find(|database| !database.is_dropped())?.name.to_string())
+    }
+
+    /// Whether the node's groups have more than one database.
+    pub fn has_several(&self) -> bool {
+        self.groups
+            .all()
+            .iter()
+            .map(|group| group.catalog.served())
+            .sum::<usize>()
+            > 1
+    }
+
+    /// What all databases count.
+    pub fn counters(&self) -> &Arc<Counters> {
+        &self.counters
+    }
+
+    /// Databases that are in use.
+    pub fn open_count(&self) -> usize {
+        self.open.lock().len()
+    }
+
+    /// Lets go of old versions, and where connections are scarce of those that nobody used for `time`.
+    fn make_room(&self, time: Duration) {
+        let are_scarce = |count: &AtomicUsize, most: usize| count.load(Ordering::Relaxed) > most / 4 * 3;
+        let readers = are_scarce(&self.counters.readers, self.options.readers_node_max);
+        let writers = are_scarce(&self.counters.writers, self.options.writers_node_max);
+        let open: Vec<Arc<Database>> = self.open.lock().values().map(Arc::clone).collect();
+        for database in open {
+            database.queue.catch_up();
+            if readers && database.is_unused(time) {
+                database.close_readers();
+            }
+            if writers {
+                database.queue.close_writer(time);
+            }
+        }
+    }
+
+    /// Lets go of what is idle, until `stop`.
+    pub(crate) async fn close_idle(self: Arc<Databases>, stop: CancellationToken) {
+        let idle_after = self.options.idle_after;
+        let short = IDLE_WHERE_SCARCE.min(idle_after);
+        let mut ticks = tokio::time::interval(short);
+        while stop.run_until_cancelled(ticks.tick()).await.is_some() {
+            let databases = Arc::clone(&self);
+            if durable::aside(move || databases.make_room(short)).await.is_err() {
+                tracing::warn!("idle connections and old versions were not let go this time");
+            }
+            let idle: Vec<Arc<Database>> = {
+                let mut open = self.open.lock();
+                // One reference is the table's: nobody else has the database at hand, and nobody can get it
+                // while the table is locked.
+                open.extract_if(|_, database| {
+                    Arc::strong_count(database) == 1 && database.is_idle(idle_after)
+                })
+                .map(|(_, database)| database)
+                .collect()
+            };
+            for database in idle {
+                database.close_connections();
+            }
+            // All groups of a node share them.
+            if let Some(home) = self.groups.all().first() {
+                home.pages.bases.close_idle(idle_after * IDLE_BASES_TIMES);
+            }
+        }
+    }
+}

@@ -1,0 +1,98 @@
+//! Why the database layer did not run a unit, or cannot say what became of it. Errors of single
+//! statements are not here: they are results of the unit.
+
+use orion_api::{Code, Kind};
+use orion_group::group::Group;
+pub use orion_raft::peer::{Elsewhere, Redirect};
+use orion_sqlite::vfs::ReadError;
+
+/// An error with a code for clients and a kind for callers.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{message}")]
+pub struct Error {
+    /// Names it.
+    pub code: Code,
+    /// Explains it.
+    pub message: String,
+    /// Nothing was done here, and another node may do it.
+    pub elsewhere: Option<Elsewhere>,
+}
+
+impl Error {
+    /// An error with this code and text.
+    pub fn new(code: Code, message: impl Into<String>) -> Error {
+        Error {
+            code,
+            message: message.into(),
+            elsewhere: None,
+        }
+    }
+
+    /// Only the group's leader can do it, and nothing was done here.
+    pub(super) fn not_leader(group: &Group, message: impl Into<String>) -> Error {
+        Error {
+            elsewhere: Some(Elsewhere::Leader(group.name.clone())),
+            ..Error::new(Code::NotLeader, message)
+        }
+    }
+
+    /// A move is handing the database over. The HTTP layer holds the request and tries it again.
+    pub fn moving() -> Error {
+        let message = "the database is being moved to another group; nothing was done, try again";
+        Error {
+            elsewhere: Some(Elsewhere::Moving),
+            ..Error::new(Code::Fenced, message)
+        }
+    }
+
+    /// The writer's turn did not come in time.
+    pub(super) fn busy() -> Error {
+        let message = "other writers of this database took too long, or the node is too busy; nothing was done, try again";
+        Error::new(Code::TransactionBusy, message)
+    }
+
+    /// What the caller can do.
+    pub fn kind(&self) -> Kind {
+        self.code.kind()
+    }
+}
+
+impl Error {
+    /// What the SQL layer said where no statement can be blamed: opening a connection, for instance.
+    pub(super) fn sql(error: &orion_sqlite::sql::Error) -> Error {
+        use orion_sqlite::sql::Kind;
+        let code = match error.kind() {
+            Kind::Corrupt => Code::Corrupt,
+            Kind::Unavailable => Code::Unavailable,
+            Kind::Gone => Code::DatabaseNotFound,
+            Kind::TooLarge | Kind::Full => Code::Quota,
+            _ => Code::Internal,
+        };
+        Error::new(code, error.to_string())
+    }
+
+    /// A shared connection was in doubt, and what its request did was undone.
+    pub(super) fn undone(error: &orion_sqlite::sql::Error) -> Error {
+        Error {
+            message: format!("{error}; nothing of the request was done"),
+            ..Error::sql(error)
+        }
+    }
+
+    /// A stream's connection is in doubt: what it committed may be in an entry already.
+    pub(super) fn in_doubt(error: &orion_sqlite::sql::Error) -> Error {
+        let message = format!("{error}; what the request committed may or may not be applied");
+        Error::new(Code::CommitUnknown, message)
+    }
+
+    /// A page or record could not be read outside of SQLite.
+    pub(super) fn read(error: &ReadError) -> Error {
+        let code = match error {
+            ReadError::Corrupt { .. } => Code::Corrupt,
+            ReadError::Unconfirmed(_) => Code::StaleRead,
+            ReadError::Unavailable { .. } | ReadError::WouldWait { .. } => Code::Unavailable,
+            ReadError::Gone => Code::DatabaseNotFound,
+        };
+        Error::new(code, error.to_string())
+    }
+}

@@ -1,0 +1,306 @@
+//! One database of this node, as the transports use it. A unit of work waits for the `freshness` that it asks for, is tried as a
+//! `read`, and becomes a `write` if SQLite asks for the turn.
+
+mod fence;
+mod freshness;
+mod read;
+mod readers;
+mod write;
+
+use super::counters::Counters;
+use super::hints::Hints;
+use super::lane::Lane;
+use super::queue::Queue;
+use super::session::IdleSessions;
+use super::stream::Stream;
+use super::threads::SqlThreads;
+use super::{Access, Elsewhere, Error, Finished, Options, Position, RequestOptions, Work, WorkResult};
+use orion_api::hrana::ReadPolicy;
+use orion_api::{Code, DatabaseId};
+use orion_core::entry::TokenKeys;
+use orion_core::secret::Secret;
+use orion_group::group::{self, Group, Groups, State};
+use orion_sqlite::vfs::Table;
+use parking_lot::Mutex;
+use read::Read;
+use readers::Readers;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
+use std::time::{Duration, Instant};
+use tokio_util::task::TaskTracker;
+
+pub(super) use readers::connect;
+pub(super) use write::deadline_passed;
+
+/// A database that is in use: its queue, its readers, its streams.
+pub struct Database {
+    pub(super) entry: Arc<group::Database>,
+    pub(super) group: Arc<Group>,
+    pub(super) queue: Arc<Queue>,
+    pub(super) threads: Arc<SqlThreads>,
+    pub(super) options: Arc<Options>,
+    pub(super) stream_lane: Arc<Lane>,
+    /// For the stream that has the writer's turn.
+    pub(super) turn_lane: Arc<Lane>,
+    pub(super) streams: AtomicUsize,
+    pub(super) tasks: TaskTracker,
+    hints: Arc<Hints>,
+    pub(super) read_lane: Arc<Lane>,
+    readers: Arc<Readers>,
+    pub(super) sessions: IdleSessions,
+    used: Mutex<Instant>,
+    pub(super) counters: Arc<Counters>,
+    /// Of `_orion` only: tables of the service's own, instead of data.
+    tables: OnceLock<Arc<[Table]>>,
+}
+
+impl std::fmt::Debug for Database {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Database")
+            .field("id", &self.entry.id)
+            .finish_non_exhaustive()
+    }
+}
+
+impl Database {
+    pub(super) fn new(
+        entry: Arc<group::Database>,
+        (group, groups): (Arc<Group>, Arc<Groups>),
+        threads: Arc<SqlThreads>,
+        hints: Arc<Hints>,
+        options: Arc<Options>,
+        tasks: TaskTracker,
+        counters: Arc<Counters>,
+    ) -> Arc<Database> {
+        let queue = Queue::new(
+            Arc::clone(&entry),
+            (Arc::clone(&group), groups),
+            Arc::clone(&threads),
+            Arc::clone(&options),
+            Arc::clone(&counters),
+        );
+        Arc::new(Database {
+            readers: Readers::new(&queue, &options, &counters),
+            entry,
+            group,
+            queue,
+            threads,
+            stream_lane: Lane::new(options.read_threads_max, options.waiting_max),
+            turn_lane: Lane::new(1, options.waiting_max),
+            streams: AtomicUsize::new(0),
+            tasks,
+            hints,
+            read_lane: Lane::new(options.read_threads_max, options.waiting_max),
+            sessions: IdleSessions::default(),
+            used: Mutex::new(Instant::now()),
+            counters,
+            tables: OnceLock::new(),
+            options,
+        })
+    }
+
+    /// It is one of views: it has these tables and nobody writes it.
+    pub(super) fn set_tables(&self, tables: Arc<[Table]>) {
+        // Once, before anybody uses it.
+        let _ = self.tables.set(tables);
+    }
+
+    /// The tables of the views, if it is the database of the views.
+    pub(super) fn tables(&self) -> Option<&Arc<[Table]>> {
+        self.tables.get()
+    }
+
+    /// Its id.
+    pub fn id(&self) -> DatabaseId {
+        self.entry.id
+    }
+
+    /// What signs its batons and session tokens.
+    pub fn secret(&self) -> &Secret {
+        self.entry.secret.as_ref().unwrap_or(self.group.catalog.secret())
+    }
+
+    /// Keys of its own that sign its tokens; None: its group's do.
+    pub fn token_keys(&self) -> Option<Arc<TokenKeys>> {
+        self.entry.token_keys.load_full()
+    }
+
+    /// How fresh reads are that do not say it themselves.
+    pub fn read_policy(&self) -> ReadPolicy {
+        self.entry.policy().reads()
+    }
+
+    /// Its name.
+    pub fn name(&self) -> &str {
+        self.entry.name.as_str()
+    }
+
+    /// Where the newest published version is.
+    pub fn position(&self) -> Position {
+        let snapshot = self.entry.published.load();
+        Position {
+            database: snapshot.database,
+            epoch: snapshot.epoch,
+            version: snapshot.version,
+        }
+    }
+
+    /// Runs a whole unit on shared connections and answers when everything that it saw is applied.
+    pub async fn run<W: Work>(&self, work: W, options: &RequestOptions) -> WorkResult<W> {
+        let result = self.run_uncounted(work, options).await;
+        result.inspect_err(|error| self.counters.count_error(error))
+    }
+
+    async fn run_uncounted<W: Work>(&self, mut work: W, options: &RequestOptions) -> WorkResult<W> {
+        self.touch();
+        self.check_served()?;
+        let unit = self.hints.unit(self.entry.id, &work);
+        // Of who may only read each statement says whether it writes: what others did with the same text is no reason to refuse all.
+        let reads = options.access == Access::Read || !self.hints.writes(unit);
+        if options.access == Access::Write && (options.idempotency.is_some() || !reads) {
+            // A follower need not catch up for what it passes on.
+            self.check_leads()?;
+        }
+        let staleness = self.wait_for_policy(options).await?;
+        // What was waited for may have been its end.
+        self.check_served()?;
+        if self.tables.get().is_some() && options.idempotency.is_some() {
+            return Err(Error::new(
+                Code::InvalidRequest,
+                "the views cannot be written; leave the idempotency key away",
+            ));
+        }
+        if options.idempotency.is_none() && reads {
+            match self.read(work, unit).await? {
+                Read::Done(finished, version) => {
+                    let seen = Position {
+                        version,
+                        ..self.position()
+                    };
+                    return Ok(Finished {
+                        work: finished,
+                        seen,
+                        staleness,
+                        idempotency: None,
+                    });
+                }
+                Read::Writes(unfinished) => work = unfinished,
+            }
+            if options.access == Access::Read {
+                return Err(Error::new(
+                    Code::AuthForbidden,
+                    "this token may only read; use one that may write",
+                ));
+            }
+            self.hints.note_write(unit);
+            work.restart();
+        }
+        if options.access == Access::Read {
+            return Err(Error::new(
+                Code::AuthForbidden,
+                "this token may only read; use one that may write",
+            ));
+        }
+        self.write(work, unit, options).await
+    }
+
+    /// A stream of its own: a connection whose state lasts between units.
+    pub fn open_stream(self: &Arc<Self>, access: Access) -> Result<Stream, Error> {
+        self.touch();
+        self.check_served()?;
+        self.check_leads()?;
+        Stream::open(self, access)
+    }
+
+    /// INVARIANT: nothing new is read after the release, because the target may have committed since. Tested
+    /// by `a_released_database_answers_no_read`.
+    fn check_served(&self) -> Result<(), Error> {
+        match self.entry.state() {
+            State::Active | State::Fenced => Ok(()),
+            State::Released | State::Moved { .. } => Err(Error::moving()),
+            State::Dropped { .. } | State::Purged { .. } => {
+                Err(Error::new(Code::DatabaseNotFound, "the database was dropped"))
+            }
+        }
+    }
+
+    /// Charges the CPU quota for a request body or a result, and waits if the database is over its quota.
+    ///
+    /// LIMIT: the wait is at most a fifth of a transaction's idle timeout, which runs while a reply and the next
+    /// body wait. Beyond that, only the memory pools for bodies and replies bound their rate.
+    pub async fn pay_for(&self, bytes: u64) {
+        let debt = self.queue.throttle.charge_transfer(bytes);
+        let wait = debt.min(self.options.transaction_idle / 5);
+        if !wait.is_zero() {
+            self.counters.count_throttled(wait);
+            tokio::time::sleep(wait).await;
+        }
+    }
+
+    /// Who knows its newest keys, if that is not this node.
+    pub fn leader_elsewhere(&self) -> Option<Elsewhere> {
+        (!self.is_led_here()).then(|| Elsewhere::Leader(self.group.name.clone()))
+    }
+
+    /// Whether a node is a member of its group.
+    pub fn is_in_group(&self, node: orion_api::NodeId) -> bool {
+        self.group.is_member(node)
+    }
+
+    fn is_led_here(&self) -> bool {
+        self.group.serves() || self.tables.get().is_some()
+    }
+
+    /// Writes, and streams that may come to write, are the leader's.
+    fn check_leads(&self) -> Result<(), Error> {
+        if self.entry.is_leaving() {
+            return Err(Error::moving());
+        }
+        if self.is_led_here() {
+            return Ok(());
+        }
+        Err(Error::not_leader(
+            &self.group,
+            "this node does not lead the database's group; nothing was done",
+        ))
+    }
+
+    fn touch(&self) {
+        *self.used.lock() = Instant::now();
+    }
+
+    /// True if nothing happened for `time` and nothing is under way.
+    ///
+    /// INVARIANT: a read that nobody waits for counts: with new lanes the database could have ever more that are stuck. Tested by
+    /// `a_stuck_read_keeps_its_database_open`.
+    pub(super) fn is_idle(&self, time: Duration) -> bool {
+        self.is_unused(time)
+            && self.read_lane.is_idle()
+            && self.streams.load(Ordering::Acquire) == 0
+            && self.queue.is_idle()
+    }
+
+    /// True if nobody asked for anything for `time`.
+    pub(super) fn is_unused(&self, time: Duration) -> bool {
+        self.used.lock().elapsed() >= time
+    }
+
+    /// Closes the idle readers and sessions.
+    pub(super) fn close_readers(&self) {
+        self.readers.close_idle();
+        self.sessions.close();
+    }
+
+    /// Closes the connections of an idle database.
+    pub(crate) fn close_connections(&self) {
+        self.close_readers();
+        self.queue.close_writer(Duration::ZERO);
+    }
+}
+
+pub(super) fn stopped() -> Error {
+    Error::new(
+        Code::CommitUnknown,
+        "the node stopped while it ran the request; the outcome is not known",
+    )
+}

@@ -1,0 +1,151 @@
+//! Reads: a unit's run on one of the database's `readers`.
+
+use super::{Database, stopped};
+use crate::database::brief::briefly;
+use crate::database::hints::Unit;
+use crate::database::interrupt::interruptible;
+use crate::database::{Elsewhere, Error, Progress, Work};
+use orion_api::{Code, Version};
+use orion_sqlite::sql::Connection;
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, OnceLock};
+use std::thread::ThreadId;
+use std::time::Duration;
+use tokio::sync::oneshot;
+
+/// How often a member that does not lead looks whether its read is worth waiting for.
+const LOOK: Duration = Duration::from_millis(100);
+
+/// How a read on a reader ended.
+pub(super) enum Read<W> {
+    Done(W, Version),
+    Writes(W),
+}
+
+impl Database {
+    /// Runs a unit on a reader: briefly here and now if one is idle, else, or if that is not enough, on an
+    /// SQL thread.
+    ///
+    /// A point query takes a few microseconds, a hand-over to another thread and back more than ten times
+    /// that. So it is tried where the request is, for at most `BRIEF` and without waiting for the object
+    /// store; what takes longer begins anew on a thread that may wait.
+    ///
+    /// INVARIANT: what is read in one transaction is of one version. Where a page cannot be read SQLite ends the transaction, and
+    /// what came next would run outside of it. Tested by `a_transaction_that_needs_a_page_of_the_base_reads_one_version`.
+    pub(super) async fn read<W: Work>(&self, mut work: W, unit: Unit) -> Result<Read<W>, Error> {
+        self.queue.throttle.note_request();
+        if self.hints.is_brief(unit)
+            && let Some(until) = self.queue.brief_until()
+            && let Some(mut reader) = self.readers.take()
+        {
+            let run = |connection: &mut Connection| resume(connection, &mut work);
+            let progress = briefly(&mut reader.connection, &reader.backend, until, run);
+            let version = reader.backend.read_version();
+            let lacked_page = reader.connection.take_lacked_page();
+            self.readers.give_back(reader);
+            if lacked_page && let Some(leader) = self.leader_elsewhere() {
+                return Err(no_page(leader));
+            }
+            if progress != Progress::NeedsPatience {
+                return Ok(self.read_ended(work, progress, version));
+            }
+            self.hints.note_long(unit);
+            work.restart();
+        }
+        let (reply, receiver) = oneshot::channel();
+        let (_waiter, interruptible) = interruptible();
+        let (tables, readers) = (self.tables.get().cloned(), Arc::clone(&self.readers));
+        let thread = Arc::new(OnceLock::new());
+        let runs_on = Arc::clone(&thread);
+        let submitted = self.threads.submit_awaited(&self.read_lane, move || {
+            runs_on.get_or_init(|| std::thread::current().id());
+            let result = readers.take_or_open(tables.as_ref()).map(|mut reader| {
+                let is_awaited = || !reply.is_closed();
+                let run = |connection: &mut Connection| {
+                    reader
+                        .backend
+                        .spend_for(work.time(), || resume(connection, &mut work))
+                };
+                let progress = interruptible.run(&mut reader.connection, is_awaited, run);
+                let version = reader.backend.read_version();
+                let lacked_page = reader.connection.take_lacked_page();
+                // One that may have been interrupted is closed.
+                if is_awaited() {
+                    readers.give_back(reader);
+                }
+                // Whoever is not there to take the answer takes any.
+                (work, progress.unwrap_or(Progress::Done), version, lacked_page)
+            });
+            drop(reply.send(result));
+        });
+        let answer = submitted?.answer(receiver);
+        let read = match self.leader_elsewhere() {
+            None => answer.await,
+            Some(leader) => Box::pin(self.unless_in_vain(answer, &thread))
+                .await
+                .ok_or_else(|| no_page(leader))?,
+        };
+        let read = read?.ok_or_else(stopped)?;
+        let lacked_page = match &read {
+            Ok((.., lacked_page)) => *lacked_page,
+            // Opening reads pages too.
+            Err(error) => matches!(error.code, Code::Unavailable | Code::Corrupt),
+        };
+        // The leader may have it: in its cache, or in a newer checkpoint where this member lags so far that its own is gone.
+        if lacked_page && let Some(leader) = self.leader_elsewhere() {
+            return Err(no_page(leader));
+        }
+        let (work, progress, version, _) = read?;
+        Ok(self.read_ended(work, progress, version))
+    }
+
+    /// None: the leader is to answer.
+    ///
+    /// INVARIANT: of a member that alone has no object store only the first reads wait for their time-out. A thread goes on waiting, and finds out when it is back.
+    /// A read that has its pages stays: the leader may lack them. Tested by `a_follower_that_alone_has_no_store_soon_passes_cold_reads_on_at_once`.
+    async fn unless_in_vain<T>(
+        &self,
+        read: impl Future<Output = T>,
+        thread: &OnceLock<ThreadId>,
+    ) -> Option<T> {
+        let mut read = std::pin::pin!(read);
+        loop {
+            if let Ok(read) = tokio::time::timeout(LOOK, &mut read).await {
+                return Some(read);
+            }
+            let is_in_vain = self
+                .group
+                .pages
+                .waits_in_vain(thread.get().copied(), self.entry.id);
+            if is_in_vain && self.group.leader().is_some() {
+                return None;
+            }
+        }
+    }
+
+    fn read_ended<W: Work>(&self, work: W, progress: Progress, version: Option<Version>) -> Read<W> {
+        if progress == Progress::NeedsTurn {
+            return Read::Writes(work);
+        }
+        self.counters.reads.fetch_add(1, Ordering::Relaxed);
+        Read::Done(work, version.unwrap_or_else(|| self.position().version))
+    }
+}
+
+fn no_page(leader: Elsewhere) -> Error {
+    let message = "this member could not read a sound page from the object store; nothing was done";
+    Error {
+        elsewhere: Some(leader),
+        ..Error::new(Code::Unavailable, message)
+    }
+}
+
+/// Goes on with a unit on a reader's connection, and leaves no transaction behind.
+fn resume<W: Work>(connection: &mut Connection, work: &mut W) -> Progress {
+    let progress = work.resume(connection);
+    if !connection.is_autocommit() || connection.has_lost_transaction() {
+        connection.rollback();
+    }
+    connection.take_wants_turn();
+    progress
+}

@@ -1,0 +1,161 @@
+//! Writes as their clients see them: the wait for room, the place in the commit queue, and what is said when time runs out.
+
+use super::{Database, stopped};
+use crate::database::deadline::{OfCommit, PARTS};
+use crate::database::hints::Unit;
+use crate::database::queue::disk_full;
+use crate::database::request::{Erased, GivenUp, Phase, Reply, Request, Ticket, Wait};
+use crate::database::{Error, Finished, RequestOptions, Work, WorkResult};
+use orion_api::Code;
+use orion_core::background_io::Urgent;
+use orion_group::group;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
+use tokio::sync::oneshot;
+
+impl Database {
+    /// Waits while the overlay, or those of all databases together, are at their limit. What would only be
+    /// refused by the log is refused at once: behind entries that wait for room on the disk it would wait for
+    /// its time-out.
+    pub(in crate::database) async fn wait_for_room(&self) -> Result<(), Error> {
+        if self.group.refuses_for_room() {
+            return Err(disk_full());
+        }
+        let is_stuck = || self.entry.is_stuck.load(Ordering::Relaxed);
+        let is_full = || self.queue.is_overlay_full();
+        if !is_full() {
+            return Ok(());
+        }
+        // INVARIANT: at the node's limit the largest overlays go first, not those of who waits: thousands of tiny ones kept all writes refused
+        // for minutes. Tested by `at_the_nodes_limit_the_largest_overlays_go_and_not_those_of_who_waits`.
+        match self.queue.is_own_overlay_full() {
+            true => self.group.catalog.ask_for_materialization(self.entry.id),
+            false => self.group.catalog.ask_for_room(),
+        }
+        let _urgent = (!is_stuck()).then(Urgent::new);
+        let wait = self.queue.groups.wait_applied(|| !is_full());
+        tokio::time::timeout(self.options.overlay_wait, wait)
+            .await
+            .map_err(|_| match is_stuck() {
+                true => stuck(),
+                false => overloaded(),
+            })
+    }
+
+    /// Runs a unit on the shared writer.
+    ///
+    /// INVARIANT: none begins while the overlay is full, also if there was room when it joined the line. Tested by
+    /// `requests_that_arrive_together_do_not_pass_the_limit_of_the_overlay`.
+    pub(super) async fn write<W: Work>(
+        &self,
+        mut work: W,
+        unit: Unit,
+        options: &RequestOptions,
+    ) -> WorkResult<W> {
+        self.check_leads()?;
+        self.wait_to_write(options).await?;
+        let mut first_return = None;
+        let no_room = loop {
+            self.check_leads()?;
+            if let Err(no_room) = self.wait_for_room().await {
+                break no_room;
+            }
+            work = match self.queue_up(work, unit, options).await? {
+                Reply::Finished(finished) => return Ok(finished),
+                Reply::NoRoom(work) => work,
+            };
+            if first_return.get_or_insert_with(Instant::now).elapsed() > self.options.commit_deadline {
+                break overloaded();
+            }
+        };
+        // Else the successor may have room, and records that are not here.
+        self.check_leads()?;
+        let replayed = match &options.idempotency {
+            Some(key) => Box::pin(self.queue.replay(key)).await?,
+            None => None,
+        };
+        Ok(Finished {
+            work,
+            seen: self.position(),
+            staleness: Duration::ZERO,
+            idempotency: Some(replayed.ok_or(no_room)?),
+        })
+    }
+
+    async fn queue_up<W: Work>(
+        &self,
+        work: W,
+        unit: Unit,
+        options: &RequestOptions,
+    ) -> Result<Reply<W>, Error> {
+        let (reply, mut receiver) = oneshot::channel();
+        let ticket = Ticket::default();
+        let request: Box<dyn Erased> = Box::new(Request {
+            work,
+            ticket: ticket.clone(),
+            reply,
+        });
+        let place = match &options.idempotency {
+            None if self.hints.is_brief(unit) => {
+                let place = self.queue.push_briefly(request)?;
+                if ticket.was_long() {
+                    self.hints.note_long(unit);
+                }
+                place
+            }
+            None => self.queue.push(request, None)?,
+            Some(key) => {
+                // Large, and every request has room for what is not boxed here.
+                let key = Box::pin(self.queue.look_up(key)).await?;
+                self.queue.push(request, Some(key))?
+            }
+        };
+        let wait = Wait {
+            ticket,
+            queue: &self.queue,
+            place,
+        };
+        let deadline = self.options.commit_deadline;
+        let runs_until = Instant::now() + deadline + self.queue.statement_time();
+        // In parts of the deadline, as in `deadline::within`.
+        let (mut waited, mut commit) = (0, OfCommit::new(self.queue.parts_arrived()));
+        loop {
+            if let Ok(result) = tokio::time::timeout(deadline / PARTS, &mut receiver).await {
+                return result.unwrap_or_else(|_| Err(stopped()));
+            }
+            waited += 1;
+            match wait.ticket.phase() {
+                Phase::Queued if waited < PARTS => {}
+                // A statement has its own time, which ends it in time.
+                Phase::Running if waited < PARTS || Instant::now() < runs_until => {}
+                Phase::Queued | Phase::Running => match wait.give_up() {
+                    GivenUp::NotBegun => return Err(Error::busy()),
+                    GivenUp::Undone => return Err(ran_too_long()),
+                    GivenUp::TooLate => {}
+                },
+                // The wait for its turn and its run are not held against its commit.
+                Phase::Over if commit.has_passed(self.queue.parts_arrived()) => return Err(deadline_passed()),
+                Phase::Over => {}
+            }
+        }
+    }
+}
+
+fn stuck() -> Error {
+    Error::new(Code::Unavailable, group::Database::STUCK)
+}
+
+fn overloaded() -> Error {
+    let message = "the object store does not keep up with the writes; try again later";
+    Error::new(Code::Overloaded, message)
+}
+
+fn ran_too_long() -> Error {
+    let message = "the request ran for longer than it may; nothing of it was done";
+    Error::new(Code::TransactionTimeout, message)
+}
+
+pub(in crate::database) fn deadline_passed() -> Error {
+    let message = "the commit was not confirmed in time; it may or may not be applied";
+    Error::new(Code::CommitUnknown, message)
+}

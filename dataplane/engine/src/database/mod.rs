@@ -1,0 +1,45 @@
+//! Databases as the transports see them: units of work go in, results come out when they are durable.
+//!
+//! The path of a write: [`Database::run`] → commit queue (`queue`) → SQLite on an SQL thread (`threads`) →
+//! pages of the transaction (`backend`, `head`) → one entry (`queue`) → Raft → `Queue::landed` → answer.
+
+mod answer;
+mod backend;
+mod brief;
+mod convoy;
+mod counters;
+mod databases;
+mod deadline;
+mod error;
+mod handle;
+mod head;
+mod hints;
+mod idempotency;
+mod interrupt;
+mod lane;
+mod line;
+mod options;
+mod overrun;
+mod pins;
+mod queue;
+mod request;
+mod session;
+mod settings;
+mod stream;
+#[cfg(test)]
+mod tests;
+mod threads;
+mod throttle;
+mod unpublished;
+mod work;
+
+pub use counters::{CodeLabel, Counters};
+pub use databases::Databases;
+pub use error::{Elsewhere, Error, Redirect};
+pub use handle::Database;
+pub use options::{Admission, IdempotencyKey, Purpose, Recheck, RequestOptions};
+pub use orion_sqlite::sql::Access;
+pub use settings::Options;
+pub use stream::Stream;
+pub use threads::SqlThreads;
+pub use work::{Finished, Position, Progress, Recorded, Work, WorkResult};

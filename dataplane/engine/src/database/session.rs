@@ -1,0 +1,139 @@
+//! The connection of a stream. Clients open a stream for each transaction, so connections outlive them: a new one would read the schema and
+//! prepare its statements while it holds the writer's turn.
+
+use super::Error;
+use super::backend::ConnectionBackend;
+use super::counters::Counted;
+use super::handle::{Database, connect};
+use super::pins::Pin;
+use super::queue::Turn;
+use orion_core::entry::Limits;
+use orion_sqlite::sql::{Connection, Loss};
+use parking_lot::Mutex;
+use std::sync::Arc;
+use std::time::Instant;
+
+/// LIMIT: idle sessions of a database.
+const IDLE_MAX: usize = 4;
+
+/// Those of a database that no stream has.
+#[derive(Default)]
+pub(super) struct IdleSessions(Mutex<Vec<Session>>);
+
+impl IdleSessions {
+    pub(super) fn close(&self) {
+        self.0.lock().clear();
+    }
+}
+
+/// The connection and what belongs to it. The connection goes first: it rolls back before the turn is free.
+pub(super) struct Session {
+    pub(super) connection: Connection,
+    pub(super) backend: Arc<ConnectionBackend>,
+    pub(super) turn: Option<Turn>,
+    /// Discards that the connection's cache knows of.
+    generation: u64,
+    /// When the open transaction began.
+    pub(super) began: Option<Instant>,
+    /// Of the version that it reads.
+    pub(super) pin: Option<Pin>,
+    /// Those that it was opened with.
+    limits: Limits,
+    _counted: Counted,
+}
+
+impl Session {
+    /// One that an earlier stream left, or a new one.
+    pub(super) fn open(database: &Arc<Database>) -> Result<Box<Session>, Error> {
+        let limits = **database.entry.limits.load();
+        let idle = database.sessions.0.lock().pop();
+        if let Some(mut session) = idle.filter(|session| session.limits == limits) {
+            session.connection.begin_unit();
+            session.backend.begin_unit();
+            session.backend.set_unconfirmed(None);
+            return Ok(Box::new(session));
+        }
+        let backend = ConnectionBackend::new(Arc::clone(&database.queue));
+        let connection = connect(&backend, &database.options, &limits, database.tables())?;
+        let generation = database.queue.generation();
+        Ok(Box::new(Session {
+            connection,
+            backend,
+            turn: None,
+            generation,
+            began: None,
+            pin: None,
+            limits,
+            _counted: Counted::new(&database.counters.writers),
+        }))
+    }
+
+    /// The database's other writes wait for it.
+    pub(super) fn holds_turn(&self) -> bool {
+        self.turn.is_some()
+    }
+
+    /// Keeps it for the next stream, or gives it back to be closed. The caller knows that all it has seen is applied.
+    ///
+    /// INVARIANT: a stream finds nothing of the one before. Tested by `a_stream_takes_over_a_connection_and_nothing_that_was_on_it`.
+    pub(super) fn rest(self: Box<Self>, database: &Database) -> Option<Box<Session>> {
+        let connection = &self.connection;
+        let is_over = connection.is_autocommit() && self.turn.is_none();
+        let is_shareable = is_over && connection.is_shareable();
+        let mut idle = database.sessions.0.lock();
+        if !is_shareable || idle.len() >= IDLE_MAX || database.counters.has_many_connections() {
+            return Some(self);
+        }
+        idle.push(*self);
+        None
+    }
+
+    pub(super) fn take_turn(&mut self, turn: Turn) {
+        self.backend.set_turn(true);
+        self.turn = Some(turn);
+    }
+
+    /// Nothing that was discarded may be in the cache: a later commit can carry the same change counter, and
+    /// SQLite would take what it has cached for the newest. While a turn is held nothing is discarded, so
+    /// inside a transaction that saw pending pages the generation does not change.
+    pub(super) fn prepare(&mut self, generation: u64) -> Result<(), Error> {
+        if generation != self.generation && self.connection.is_autocommit() {
+            // What that reads is shown to nobody.
+            let unconfirmed = self.backend.set_unconfirmed(None);
+            let forgotten = self.connection.forget_cached_pages();
+            self.backend.set_unconfirmed(unconfirmed);
+            forgotten.map_err(|error| Error::sql(&error))?;
+            self.generation = generation;
+        }
+        Ok(())
+    }
+
+    pub(super) fn end_transaction(&mut self) {
+        self.backend.set_turn(false);
+        self.turn = None;
+        self.began = None;
+        self.pin = None;
+    }
+
+    /// Rolls back its transaction, unasked. Only on an SQL thread.
+    pub(super) fn lose_transaction(&mut self, why: Loss) {
+        self.connection.take_away(why);
+        self.connection.release_cached_pages();
+        self.end_transaction();
+    }
+
+    /// It is going to rest inside of a transaction, which may be another one than the last time.
+    pub(super) fn keep_transaction(&mut self, database: &Database) {
+        self.began.get_or_insert_with(Instant::now);
+        let version = self
+            .backend
+            .footprint()
+            .filter(|_| self.connection.has_begun_to_read());
+        let kept = self
+            .pin
+            .take()
+            .filter(|pin| version.is_some_and(|version| pin.is_of(version)));
+        let most = database.options.overlay_node_bytes;
+        self.pin = kept.or_else(|| Some(database.counters.pins.pin(&database.entry, version?, most)));
+    }
+}

@@ -1,0 +1,537 @@
+//! A stream: a connection of its own, for transactions that last longer than one request.
+//!
+//! # Turns
+//! A stream reads published versions. When a statement writes, the stream waits for the writer's turn and
+//! runs it then. Outside a transaction the turn is given back at once; inside one it is kept to the end.
+//! What had read before it wanted to write may go on only if its version is still the newest one; otherwise
+//! SQLite answers `SQLITE_BUSY_SNAPSHOT`, the only BUSY there is.
+//!
+//! # Time
+//! A transaction that waits too long for its next request, or is open for too long, is rolled back by a
+//! watchdog, which also gives the turn back. So is one that keeps too much in memory (`pins`). The next request of the stream learns it.
+//!
+//! INVARIANT: whatever ran with the turn is answered when everything it could see is applied.
+
+use super::deadline::{self, OfCommit, PARTS};
+use super::handle::{Database, deadline_passed, stopped};
+use super::interrupt::interruptible;
+use super::lane::Lane;
+use super::queue::{Holder, Turn};
+use super::session::Session;
+use super::{Access, Error, Finished, Position, Progress, RequestOptions, Work, WorkResult};
+use orion_api::Code;
+use orion_sqlite::sql::{Connection, Loss};
+use parking_lot::Mutex;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
+use tokio::sync::oneshot;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::AbortOnDropHandle;
+
+/// A client's own connection.
+pub struct Stream {
+    database: Arc<Database>,
+    slot: Arc<Mutex<Slot>>,
+    watchdog: Mutex<Option<AbortOnDropHandle<()>>>,
+    /// Held while the watchdog has the session.
+    rolling_back: Arc<tokio::sync::Mutex<()>>,
+}
+
+impl std::fmt::Debug for Stream {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Stream")
+            .field("database", &self.database.id())
+            .finish_non_exhaustive()
+    }
+}
+
+/// Where the session rests between units.
+#[derive(Default)]
+struct Slot {
+    session: Option<Box<Session>>,
+    is_running: bool,
+    /// The watchdog took the session. Where no SQL thread had room for it, it does not come back.
+    is_taken_away: bool,
+    closed: bool,
+    /// It committed and kept the turn: its next unit waits for room, as one that asks for the turn does.
+    needs_room: bool,
+    /// Units run so far: a watchdog acts only if none came since it was set.
+    units: u64,
+    /// Those that were answered. After any other the connection may have pages that are never applied.
+    answered: u64,
+}
+
+impl Slot {
+    /// The session, unless a unit came after so many.
+    fn take_away(&mut self, units: u64) -> Option<Box<Session>> {
+        let is_idle = self.units == units && !self.is_running;
+        let session = self.session.take_if(|_| is_idle)?;
+        self.is_taken_away = true;
+        Some(session)
+    }
+
+    /// Gives it to the caller if it is of no more use.
+    fn bring_back(&mut self, session: Box<Session>) -> Option<Box<Session>> {
+        if self.closed || !session.connection.is_autocommit() {
+            return Some(session);
+        }
+        self.is_taken_away = false;
+        self.session.replace(session)
+    }
+}
+
+impl Stream {
+    /// INVARIANT: who may only read leaves streams to who writes. Tested by `readers_leave_streams_to_writers`.
+    pub(super) fn open(database: &Arc<Database>, access: Access) -> Result<Stream, Error> {
+        let max = match database.entry.limits.load().streams {
+            0 => database.options.streams_max,
+            streams => streams as usize,
+        };
+        let (max, whose) = match access {
+            Access::Read => (max - max / 4, ", and the rest is for tokens that may write"),
+            Access::Write => (max, ""),
+        };
+        if database.streams.fetch_add(1, Ordering::AcqRel) >= max {
+            database.streams.fetch_sub(1, Ordering::AcqRel);
+            let message = format!("{max} streams of this database are open already{whose}; close some");
+            return Err(Error::new(Code::Quota, message));
+        }
+        Ok(Stream {
+            database: Arc::clone(database),
+            slot: Arc::default(),
+            watchdog: Mutex::default(),
+            rolling_back: Arc::default(),
+        })
+    }
+
+    /// True outside of a transaction.
+    pub fn is_autocommit(&self) -> bool {
+        let slot = self.slot.lock();
+        slot.session
+            .as_ref()
+            .is_none_or(|session| session.connection.is_autocommit())
+    }
+
+    /// True while the database's other writes wait for it.
+    pub fn holds_turn(&self) -> bool {
+        let slot = self.slot.lock();
+        slot.session.as_deref().is_some_and(Session::holds_turn)
+    }
+
+    /// Ends the stream; an open transaction is rolled back.
+    pub fn close(self) {
+        drop(self);
+    }
+
+    /// Runs a unit on the stream's connection.
+    ///
+    /// INVARIANT: a transaction that has read shows its version to its end, whatever became of the group since; one that the same unit
+    /// begins after it is as fresh as was asked for, or fails. Tested by `a_stream_of_a_replaced_leader_begins_no_stale_read`.
+    pub async fn run<W: Work>(&self, work: W, options: &RequestOptions) -> WorkResult<W> {
+        let result = self.run_uncounted(work, options).await;
+        match &result {
+            Ok(_) => self.slot.lock().answered += 1,
+            Err(error) => self.database.counters.count_error(error),
+        }
+        result
+    }
+
+    async fn run_uncounted<W: Work>(&self, work: W, options: &RequestOptions) -> WorkResult<W> {
+        let needs_room = {
+            let slot = &mut *self.slot.lock();
+            // Before any wait: it came in time for the watchdog.
+            slot.units += 1;
+            slot.needs_room
+        };
+        drop(self.rolling_back.lock().await);
+        if needs_room {
+            self.database.wait_for_room().await?;
+        }
+        let (staleness, unconfirmed) = match self.wait_until_fresh(options).await {
+            Ok(staleness) => (staleness, None),
+            Err(error) => (Duration::MAX, Some(error)),
+        };
+        // A transaction that has read goes on without a confirmation, but never without this.
+        self.database
+            .check_admission(options)
+            .map_err(|error| self.bound(error))?;
+        let was_open = !self.is_autocommit();
+        let session = self.take()?;
+        // INVARIANT: nor does one need it that is to hear of its rollback: an error of the whole request would end the stream, see `watch`. Tested by
+        // `a_transaction_gives_up_its_turn_with_the_leader`.
+        let goes_on =
+            |connection: &Connection| connection.has_begun_to_read() || connection.has_lost_transaction();
+        let goes_on = session
+            .as_ref()
+            .is_some_and(|session| goes_on(&session.connection));
+        // A client takes a failed close for a failure of its COMMIT, so a move does not refuse a unit without
+        // SQL.
+        let is_harmless = unconfirmed
+            .as_ref()
+            .is_some_and(|error| error.code == Code::Fenced)
+            && !has_statements(&work);
+        if let Some(error) = unconfirmed.as_ref().filter(|_| !goes_on && !is_harmless) {
+            self.put_back(session);
+            return Err(self.bound(error.clone()));
+        }
+        if let Some(session) = &session {
+            session
+                .backend
+                .set_unconfirmed(unconfirmed.map(|error| error.message));
+        }
+        let (mut session, mut work, mut progress) = self.step(session, work).await?;
+        while progress == Progress::NeedsTurn {
+            let turn = self.turn(options).await;
+            match turn {
+                Ok(turn) => session.take_turn(turn),
+                Err(error) if is_of_statement(&error, was_open) && work.lose_turn(&error) => {}
+                Err(error) => {
+                    self.put_back(Some(session));
+                    return Err(error);
+                }
+            }
+            (session, work, progress) = self.step(Some(session), work).await?;
+        }
+        self.finish(session, work, staleness).await
+    }
+
+    /// INVARIANT: no read time-out keeps the writer's turn, or an old version, for longer than its transaction may be idle. Tested by
+    /// `a_wait_for_an_index_keeps_no_other_writer_out` and `a_wait_for_an_index_keeps_no_old_version_for_long`.
+    async fn wait_until_fresh(&self, options: &RequestOptions) -> Result<Duration, Error> {
+        if self.is_autocommit() && !self.holds_turn() {
+            return self.database.wait_for_policy(options).await;
+        }
+        let options = RequestOptions {
+            read_timeout: options.read_timeout.min(self.database.options.transaction_idle),
+            ..options.clone()
+        };
+        if self.holds_turn() {
+            // What follows its transaction in this unit will not ask for the turn.
+            self.database.wait_to_write(&options).await?;
+        }
+        self.database.wait_for_policy(&options).await
+    }
+
+    /// What a stream did before cannot be done again by another node; its first unit can. Tested by
+    /// `a_hand_over_fails_no_write_that_opens_its_stream`.
+    fn bound(&self, error: Error) -> Error {
+        let is_first = self.slot.lock().units == 1;
+        if !is_first && error.code == Code::Fenced {
+            let message =
+                "the database is moving or has moved, which ends this stream; begin again without a baton";
+            return Error::new(Code::StreamExpired, message);
+        }
+        Error {
+            elsewhere: error.elsewhere.filter(|_| is_first),
+            ..error
+        }
+    }
+
+    fn take(&self) -> Result<Option<Box<Session>>, Error> {
+        let mut slot = self.slot.lock();
+        if slot.is_taken_away {
+            let message = "the transaction was open for too long and was rolled back; begin it again";
+            return Err(Error::new(Code::TransactionTimeout, message));
+        }
+        if std::mem::replace(&mut slot.is_running, true) {
+            return Err(Error::new(
+                Code::HranaProtoError,
+                "a request of this stream is still running",
+            ));
+        }
+        let session = slot.session.take();
+        if let Some(session) = &session
+            && session.connection.is_autocommit()
+        {
+            session.backend.begin_unit();
+        }
+        Ok(session)
+    }
+
+    fn put_back(&self, session: Option<Box<Session>>) {
+        let mut slot = self.slot.lock();
+        slot.is_running = false;
+        slot.session = session.filter(|_| !slot.closed);
+    }
+
+    /// One go on an SQL thread. A stream that fails here has lost its connection: it begins anew.
+    async fn step<W: Work>(
+        &self,
+        session: Option<Box<Session>>,
+        mut work: W,
+    ) -> Result<(Box<Session>, W, Progress), Error> {
+        let (reply, receiver) = oneshot::channel();
+        let database = Arc::clone(&self.database);
+        let (_waiter, interruptible) = interruptible();
+        let lane = lane_of(&self.database, session.as_deref());
+        let way = Way {
+            session,
+            database: Arc::clone(&self.database),
+        };
+        let submitted = self.database.threads.submit_awaited(lane, move || {
+            let session = way.arrive().map_or_else(|| Session::open(&database), Ok);
+            let result = session.and_then(|mut session| {
+                session.prepare(database.queue.generation())?;
+                let limits = database.options.sql_limits(&database.entry.limits.load());
+                session.connection.set_limits(&limits);
+                let is_awaited = || !reply.is_closed();
+                let run = |connection: &mut Connection| session.backend.spend(|| work.resume(connection));
+                let progress = interruptible.run(&mut session.connection, is_awaited, run);
+                let progress = progress.ok_or_else(stopped)?;
+                if let Some(error) = session.connection.in_doubt() {
+                    return Err(Error::in_doubt(&error));
+                }
+                session.connection.take_wants_turn();
+                if session.connection.is_autocommit() {
+                    session
+                        .connection
+                        .release_cached_pages_beyond(database.counters.idle_heap_bytes());
+                }
+                Ok((session, work, progress))
+            });
+            drop(reply.send(result));
+        });
+        let result = match submitted {
+            Ok(awaited) => awaited.answer(receiver).await,
+            Err(why) => Err(why),
+        };
+        let result = result.map_err(Error::from);
+        let result = result.and_then(|answer| answer.unwrap_or_else(|| Err(stopped())));
+        result.inspect_err(|_| self.slot.lock().is_running = false)
+    }
+
+    /// Waits for the writer's turn.
+    async fn turn(&self, options: &RequestOptions) -> Result<Turn, Error> {
+        if options.access == Access::Read {
+            return Err(Error::new(
+                Code::AuthForbidden,
+                "this token may only read; use one that may write",
+            ));
+        }
+        let confirmed = self.database.wait_to_write(options).await;
+        confirmed.map_err(|error| self.bound(error))?;
+        self.database.wait_for_room().await?;
+        let granted = self.database.queue.turn();
+        match deadline::within(self.database.options.commit_deadline, granted).await {
+            Some(_) if self.database.entry.is_leaving() => Err(self.bound(Error::moving())),
+            Some(turn) => {
+                // Those before it may have taken the room.
+                self.database.wait_for_room().await?;
+                turn
+            }
+            None => Err(Error::busy()),
+        }
+    }
+
+    /// Waits for the outcome of a commit.
+    async fn visible(
+        &self,
+        mut outcome: oneshot::Receiver<Result<Position, Error>>,
+    ) -> Result<Position, Error> {
+        let queue = &self.database.queue;
+        let part = self.database.options.commit_deadline / PARTS;
+        let mut commit = OfCommit::new(queue.parts_arrived());
+        loop {
+            if let Ok(at) = tokio::time::timeout(part, &mut outcome).await {
+                return at
+                    .unwrap_or_else(|_| Err(stopped()))
+                    .map_err(|error| self.bound(error));
+            }
+            if commit.has_passed(queue.parts_arrived()) {
+                return Err(deadline_passed());
+            }
+        }
+    }
+
+    /// Gives the session its rest, and answers when what it saw is applied.
+    async fn finish<W: Work>(
+        &self,
+        mut session: Box<Session>,
+        work: W,
+        staleness: Duration,
+    ) -> WorkResult<W> {
+        let is_autocommit = session.connection.is_autocommit();
+        let had_turn = session.holds_turn();
+        let counters = &self.database.counters;
+        let units = if had_turn {
+            &counters.units
+        } else {
+            &counters.reads
+        };
+        units.fetch_add(1, Ordering::Relaxed);
+        let read = session.backend.read_version();
+        let needs_room = had_turn && !is_autocommit && self.database.queue.has_commits();
+        self.slot.lock().needs_room = needs_room;
+        let (sender, visible) = oneshot::channel();
+        if had_turn {
+            self.database
+                .queue
+                .answer_when_visible(Holder::Stream, Box::new(move |at| drop(sender.send(at))));
+        }
+        if is_autocommit {
+            session.end_transaction();
+        } else {
+            session.keep_transaction(&self.database);
+        }
+        let watched = Watched::of(&session);
+        self.put_back(Some(session));
+        if had_turn && !is_autocommit {
+            // It keeps the turn, and what it committed before goes all the same.
+            self.database.queue.wake();
+        }
+        let seen = if had_turn {
+            let seen = self.visible(visible).await;
+            // Only now its client can go on. One that leaves before ends the stream.
+            self.watch(watched);
+            seen?
+        } else {
+            self.watch(watched);
+            let position = self.database.position();
+            Position {
+                version: read.unwrap_or(position.version),
+                ..position
+            }
+        };
+        Ok(Finished {
+            work,
+            seen,
+            staleness,
+            idempotency: None,
+        })
+    }
+
+    /// Rolls back the transaction, if there is one: if its next request does not come in time, its pin is revoked, or it has the turn of a term that is over.
+    ///
+    /// INVARIANT: the connection stays, with its pragmas and temporary tables: with foreign keys switched on again, the usual rebuild of a
+    /// table would delete what refers to it. And an error of the whole request makes clients go on without their stream, where the rest of the
+    /// transaction commits by itself. Tested by `a_stream_keeps_its_pragmas_when_its_transaction_is_over`.
+    /// INVARIANT: writes do not wait behind one that cannot commit: they are the next leader's. Tested by `a_transaction_gives_up_its_turn_with_the_leader`.
+    fn watch(&self, transaction: Option<Watched>) {
+        let Some(transaction) = transaction else {
+            return;
+        };
+        let options = &self.database.options;
+        let deadline =
+            (Instant::now() + options.transaction_idle).min(transaction.began + options.transaction_total);
+        let (slot, units) = (Arc::clone(&self.slot), self.slot.lock().units);
+        let (database, rolling_back) = (Arc::clone(&self.database), Arc::clone(&self.rolling_back));
+        let watchdog = self.database.tasks.spawn(async move {
+            let why = transaction.end(&database, deadline).await;
+            let rolling_back = rolling_back.lock_owned().await;
+            let Some(mut session) = slot.lock().take_away(units) else {
+                return;
+            };
+            let lane = lane_of(&database, Some(&session));
+            // If the lane is full, the task and with it the session are dropped here and now.
+            let _ = database.threads.submit(lane, move || {
+                session.lose_transaction(why);
+                let refused = slot.lock().bring_back(session);
+                drop((refused, rolling_back));
+            });
+        });
+        *self.watchdog.lock() = Some(AbortOnDropHandle::new(watchdog));
+    }
+}
+
+/// A transaction between two of its requests.
+struct Watched {
+    began: Instant,
+    revoked: CancellationToken,
+    /// Of its turn.
+    term: Option<u64>,
+}
+
+impl Watched {
+    fn of(session: &Session) -> Option<Watched> {
+        Some(Watched {
+            began: session.began?,
+            revoked: session
+                .pin
+                .as_ref()
+                .map(|pin| pin.revoked.clone())
+                .unwrap_or_default(),
+            term: session.turn.as_ref().map(|turn| turn.term),
+        })
+    }
+
+    async fn end(&self, database: &Database, deadline: Instant) -> Loss {
+        let is_over = database.group.wait_until_term_is_over(self.term.unwrap_or(0));
+        tokio::select! {
+            () = is_over, if self.term.is_some() => Loss::LeadsNoMore,
+            () = database.queue.evicted(), if self.term.is_some() => Loss::Moved,
+            () = self.revoked.cancelled() => Loss::TimedOut,
+            () = tokio::time::sleep_until(deadline.into()) => Loss::TimedOut,
+        }
+    }
+}
+
+impl Drop for Stream {
+    fn drop(&mut self) {
+        self.database.streams.fetch_sub(1, Ordering::AcqRel);
+        let (session, is_answered) = {
+            let mut slot = self.slot.lock();
+            slot.closed = true;
+            let is_answered = slot.answered == slot.units;
+            match slot.session.take() {
+                Some(session) if is_answered => (session.rest(&self.database), true),
+                other => (other, is_answered),
+            }
+        };
+        match session {
+            Some(session) => roll_back(&self.database, session),
+            // INVARIANT: what a unit committed does not wait for a statement of it that is stuck: it would appear days after its client has
+            // looked for it. Tested by `what_a_stream_committed_does_not_wait_for_its_stuck_statement`.
+            None if !is_answered => self.database.queue.wake(),
+            None => {}
+        }
+    }
+}
+
+fn has_statements(work: &impl Work) -> bool {
+    let mut has_any = false;
+    work.statements(&mut |_| has_any = true);
+    has_any
+}
+
+/// Whether the stream goes on, though a statement did not get the turn. Who is told to try again does so in what it takes for its
+/// transaction; one that the same unit began it would begin again. Tested by `a_transaction_that_finds_no_room_goes_on`.
+fn is_of_statement(error: &Error, was_open: bool) -> bool {
+    error.code == Code::TransactionBusy || (error.code == Code::Overloaded && was_open)
+}
+
+/// A session on its way to an SQL thread. If its client leaves before it arrives, it is closed there nevertheless.
+struct Way {
+    session: Option<Box<Session>>,
+    database: Arc<Database>,
+}
+
+impl Way {
+    fn arrive(mut self) -> Option<Box<Session>> {
+        self.session.take()
+    }
+}
+
+impl Drop for Way {
+    fn drop(&mut self) {
+        if let Some(session) = self.session.take() {
+            roll_back(&self.database, session);
+        }
+    }
+}
+
+/// Closes a connection, and gives its turn back, on an SQL thread where there is one for it.
+fn roll_back(database: &Arc<Database>, session: Box<Session>) {
+    let lane = lane_of(database, Some(&session));
+    // If the lane is full, the task and with it the session are dropped here and now.
+    let _ = database.threads.submit(lane, move || drop(session));
+}
+
+/// INVARIANT: who has the writer's turn is not in line behind other streams' reads, which may be slow, or rest. Tested by
+/// `a_transaction_that_writes_is_not_behind_streams_that_read`.
+fn lane_of<'a>(database: &'a Database, session: Option<&Session>) -> &'a Arc<Lane> {
+    match session.is_some_and(Session::holds_turn) {
+        true => &database.turn_lane,
+        false => &database.stream_lane,
+    }
+}

@@ -1,0 +1,116 @@
+//! What a leader writes into its group's log before anybody asks: the secret that signs, the format level, and the end of a
+//! change of members that an earlier leader began.
+
+use bytes::Bytes;
+use orion_core::causes;
+use orion_core::entry::{Kind, SetSigningKey};
+use orion_group::group::{Error, Group};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio_util::sync::CancellationToken;
+
+/// Pause before a leader tries again.
+const AGAIN: Duration = Duration::from_secs(1);
+
+/// As long as this node leads a group without a secret, gives it one.
+pub(super) async fn keep_secret(group: Arc<Group>, stop: CancellationToken) {
+    let mut changes = group.leadership_changes();
+    while !group.catalog.secret().is_known() {
+        if group.serves() {
+            let key = SetSigningKey {
+                key: Bytes::copy_from_slice(&rand::random::<[u8; 32]>()),
+            };
+            match group.write(Kind::SetSigningKey(key)).await {
+                Ok(_) => return,
+                Err(error) => tracing::debug!(%error, "the group has no secret yet"),
+            }
+        }
+        // A leader whose write failed tries again.
+        let next = tokio::time::timeout(AGAIN, changes.changed());
+        match stop.run_until_cancelled(next).await {
+            Some(Ok(Ok(())) | Err(_)) => {}
+            Some(Ok(Err(_))) | None => return,
+        }
+    }
+}
+
+/// As the leader, ends changes of members that were left half-way: by a leader that did not live to end it, or because openraft
+/// refused the second step to one that had not heard from a quorum for a moment. A leader without a vote hands over.
+pub(super) async fn end_changes(group: Arc<Group>, stop: CancellationToken) {
+    let unmet = "a change of members is not at its end";
+    after_each_change(&group, || group.end_change(), unmet, stop).await;
+}
+
+/// As the leader, notes which formats this node reads, and with `raises` raises the group's level to what all members read.
+pub(super) async fn keep_format_level(group: Arc<Group>, raises: bool, stop: CancellationToken) {
+    let unmet = "the format level stays as it is";
+    after_each_change(&group, || keep(&group, raises), unmet, stop).await;
+}
+
+/// Does `work` now, and whenever the members change, or whether this node leads.
+///
+/// INVARIANT: what failed is tried again though nothing changes. Tested by `what_a_leader_could_not_write_is_tried_again`.
+async fn after_each_change<W: Future<Output = Result<(), Error>>>(
+    group: &Group,
+    mut work: impl FnMut() -> W,
+    unmet: &str,
+    stop: CancellationToken,
+) {
+    let mut serving = group.leadership_changes();
+    let keeps_on = async {
+        loop {
+            let change = group.members_changed();
+            let done = work().await;
+            if let Err(error) = &done {
+                tracing::info!(group = %group.name, error = causes::text(error), "{unmet}");
+            }
+            tokio::select! {
+                biased;
+                changed = serving.changed() => if changed.is_err() { return },
+                () = change => {}
+                () = tokio::time::sleep(AGAIN), if done.is_err() => {}
+            }
+        }
+    };
+    stop.run_until_cancelled(keeps_on).await;
+}
+
+async fn keep(group: &Group, raises: bool) -> Result<(), Error> {
+    if !group.serves() {
+        return Ok(());
+    }
+    group.note_own_format().await?;
+    let level = group.readable_format();
+    if raises && level > group.catalog.format_level() {
+        group.raise_format(level).await?;
+        tracing::info!(group = %group.name, level, "all members read this format level: it is the group's from now on");
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::node::Node;
+    use crate::node::tests::{options, until_first_entries_are_written};
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn what_a_leader_could_not_write_is_tried_again() {
+        let dir = tempfile::tempdir().expect("a folder");
+        let node = Node::start(options(dir.path())).await.expect("starts");
+        until_first_entries_are_written(&node).await;
+        let (stop, mut attempts) = (CancellationToken::new(), 0);
+        let work = || {
+            attempts += 1;
+            if attempts == 3 {
+                stop.cancel();
+            }
+            std::future::ready(Err(Error::NotLeader))
+        };
+        let tries = after_each_change(&node.home.group, work, "it fails", stop.clone());
+        tokio::time::timeout(30 * AGAIN, tries)
+            .await
+            .expect("three attempts");
+        node.stop().await;
+    }
+}

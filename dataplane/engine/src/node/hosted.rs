@@ -1,0 +1,330 @@
+//! A group of this node: its replica, and the tasks that keep its log short, its databases in the object store and its
+//! members what they are to be.
+
+use super::cluster::Companion;
+use super::ending::Archivers;
+use super::troubles::Unsettled;
+use super::witness::Witness;
+use super::{Cluster, Error, Options, created, first_entries, incarnation, twin};
+use futures::FutureExt;
+use orion_api::admin::{CreateGroup, GroupPlacement, Role};
+use orion_api::{DatabaseId, DatabaseName, GroupName, NodeId};
+use orion_core::clock::Clock;
+use orion_group::archive::{self, Archiver};
+use orion_group::group::{self, ChangeLock, Group, Groups};
+use orion_group::materialize::{self, Scheduler};
+use orion_raft::log::{Disk, GroupLog};
+use orion_raft::peer::{Member, Peers};
+use orion_storage::overlay::Pages;
+use orion_storage::owner::{Chains, Founded, Founding, Incarnation};
+use orion_storage::store::Store;
+use parking_lot::Mutex;
+use std::collections::{HashMap, HashSet};
+use std::panic::AssertUnwindSafe;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicUsize};
+use std::time::Duration;
+use tokio::runtime::Handle;
+use tokio::sync::SetOnce;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+
+/// A group of this node.
+pub struct Hosted {
+    pub group: Arc<Group>,
+    /// What was archived of its log.
+    pub archived: Arc<archive::Counters>,
+    pub chains: Chains,
+    /// Its placement settings until they are first changed.
+    pub(super) initial_placement: GroupPlacement,
+    /// Whether an archiver runs for it.
+    pub is_archived: bool,
+    /// Why this node is not settled in it.
+    pub(super) unsettled: Arc<Unsettled>,
+    /// How long a dropped database's objects stay.
+    pub(super) drop_retention: Duration,
+    pub(super) default_database: Option<DatabaseName>,
+    /// LIMIT: databases that are served.
+    pub databases_max: AtomicUsize,
+    /// Held while a database's limits, policies or keys are read and changed.
+    pub(super) changing_settings: ChangeLock,
+    /// Held while an object of a manifest is read and changed.
+    pub changing_objects: ChangeLock,
+    /// The imports that this node is storing.
+    pub(super) running_imports: Mutex<HashSet<DatabaseId>>,
+    pub(super) store: Store,
+    /// Set when the store has shown that it is this group's.
+    pub trusted: Arc<SetOnce<()>>,
+    pub(super) archivers: Archivers,
+    /// The group has ended, and this node has deleted the last of it.
+    pub(super) is_empty: AtomicBool,
+}
+
+/// What all groups of a node share.
+pub(super) struct Shared {
+    pub(super) options: Options,
+    pub(super) node: NodeId,
+    /// The data directory was never started on before.
+    pub(super) is_new: bool,
+    pub(super) disk: Disk,
+    /// The log of each group whose start was attempted, until its Raft has taken it. The disk hands a log out
+    /// only once, and a group that was created at run time may need several attempts.
+    pub(super) logs: Mutex<HashMap<GroupName, Option<GroupLog>>>,
+    pub(super) store: Store,
+    pub(super) chains: Chains,
+    pub(super) pages: Arc<Pages>,
+    pub(super) peers: Option<Arc<Peers>>,
+    /// Where Raft's tasks run.
+    pub(super) raft: Handle,
+    /// Where pages and log are brought into the object store.
+    pub(super) upkeep: Handle,
+    pub(super) groups: Arc<Groups>,
+    pub(super) tasks: TaskTracker,
+    pub(super) stop: CancellationToken,
+}
+
+impl Shared {
+    /// Starts the node's member of a group. Where nobody else can be, it leads when this returns.
+    /// `created` is the record of a group that was created at run time.
+    pub(super) async fn host(
+        &self,
+        name: &GroupName,
+        created: Option<&CreateGroup>,
+    ) -> Result<Arc<Hosted>, Error> {
+        let options = &self.options;
+        let (group, mut witness) = self.start_group(name).await?;
+        let (stop, tasks) = (&self.stop, &self.tasks);
+        self.groups.add(Arc::clone(&group));
+        let unsettled = Arc::<Unsettled>::default();
+        match (&options.cluster, &self.peers) {
+            (Some(cluster), Some(peers)) => {
+                if let Some(address) = twin::find(&group, &peers.links, cluster).await {
+                    group.stop().await;
+                    let node = self.node;
+                    return Err(Error::Twin { node, address });
+                }
+                let companion = Companion {
+                    group: Arc::clone(&group),
+                    peers: Arc::clone(peers),
+                    chains: self.chains.clone(),
+                    cluster: self.cluster_with_home_members(cluster),
+                    role: self.role_in(cluster, created),
+                    topology: options.topology.clone(),
+                    is_further: group.name != options.group,
+                    unsettled: Arc::clone(&unsettled),
+                };
+                tasks.spawn(companion.run(stop.clone()));
+                let makes_way = Arc::clone(&group).make_way_without_store();
+                tasks.spawn(stop.clone().run_until_cancelled_owned(makes_way));
+                let makes_way = Arc::clone(&group).make_way_if_hung();
+                tasks.spawn(stop.clone().run_until_cancelled_owned(makes_way));
+            }
+            _ => group.wait_until_serving().await?,
+        }
+        if let Err(error) = witness.hear(&group, &self.chains).await {
+            group.stop().await;
+            return Err(error);
+        }
+        let trusted = Arc::new(SetOnce::new_with(witness.has_answered().then_some(())));
+        if !trusted.initialized() {
+            let insists = witness.insist(Arc::clone(&group), self.chains.clone(), Arc::clone(&trusted));
+            tasks.spawn(stop.clone().run_until_cancelled_owned(insists));
+        }
+        tasks.spawn(first_entries::keep_secret(Arc::clone(&group), stop.clone()));
+        tasks.spawn(first_entries::end_changes(Arc::clone(&group), stop.clone()));
+        tasks.spawn(first_entries::keep_format_level(
+            Arc::clone(&group),
+            options.raise_format,
+            stop.clone(),
+        ));
+        tasks.spawn(Arc::clone(&group).keep_log_short(stop.clone()));
+        let scheduler = Scheduler::new(
+            Arc::clone(&group),
+            Arc::clone(&self.groups),
+            options.materialize(),
+        );
+        let materializes = vital(&group, "the materializer", scheduler.run(stop.clone()));
+        tasks.spawn_on(once(&trusted, stop, materializes), &self.upkeep);
+        let sweeps = materialize::keep_sweeping(Arc::clone(&group), self.chains.clone());
+        tasks.spawn_on(stop.clone().run_until_cancelled_owned(sweeps), &self.upkeep);
+        let archived = Arc::<archive::Counters>::default();
+        let archivers = Archivers {
+            stop: stop.child_token(),
+            ..Archivers::default()
+        };
+        if let Some(options) = options.archive.clone().filter(|_| options.runs_archiver) {
+            let store = self.store.clone();
+            let archiver = Archiver::new(Arc::clone(&group), store, options, Arc::clone(&archived));
+            let (stop, own) = (&archivers.stop, &archivers.tasks);
+            let snapshots = archiver.snapshotter.clone().run(stop.clone());
+            let upkeep = archiver.upkeep.clone().run(stop.clone());
+            let archives = archiver.run_when(Arc::clone(&trusted), stop.clone());
+            for work in [snapshots.boxed(), upkeep.boxed(), archives.boxed()] {
+                let work = vital(&group, "the log archive", work);
+                tasks.spawn_on(own.track_future(work), &self.upkeep);
+            }
+        }
+        let hosted = Arc::new(Hosted {
+            group,
+            archived,
+            chains: self.chains.clone(),
+            initial_placement: created.map(created::initial_placement).unwrap_or_default(),
+            is_archived: options.archive.is_some() && options.runs_archiver,
+            unsettled,
+            drop_retention: options.drop_retention,
+            default_database: options.default_database.clone(),
+            databases_max: options.databases_max.into(),
+            changing_settings: ChangeLock::default(),
+            changing_objects: ChangeLock::default(),
+            running_imports: Mutex::default(),
+            store: self.store.clone(),
+            trusted: Arc::clone(&trusted),
+            archivers,
+            is_empty: AtomicBool::new(false),
+        });
+        tasks.spawn(once(
+            &trusted,
+            stop,
+            Arc::clone(&hosted).purge_dropped(stop.clone()),
+        ));
+        if self.peers.is_some() {
+            let follows = Arc::clone(&hosted).follow_priorities();
+            tasks.spawn(stop.clone().run_until_cancelled_owned(follows));
+        }
+        Ok(hosted)
+    }
+
+    /// The role that this node asks for when it first joins a group.
+    fn role_in(&self, cluster: &Cluster, created: Option<&CreateGroup>) -> Role {
+        match created.filter(|created| !created.members.is_empty()) {
+            Some(created) => (created.members.get(&self.node)).map_or(Role::ReadReplica, |it| it.role),
+            None if cluster.votes => Role::Voter,
+            None => Role::ReadReplica,
+        }
+    }
+
+    /// The configuration need not name every node, so a further group also looks among the home's members.
+    fn cluster_with_home_members(&self, cluster: &Cluster) -> Cluster {
+        let home = self.groups.get(&self.options.group);
+        let members = home.map(|home| home.known().members).unwrap_or_default();
+        match self.groups.all().len() {
+            0 | 1 => cluster.clone(),
+            _ => Cluster {
+                seeds: cluster.peers_of(&members).into_iter().collect(),
+                ..cluster.clone()
+            },
+        }
+    }
+
+    async fn start_group(&self, name: &GroupName) -> Result<(Arc<Group>, Witness), Error> {
+        let open = || Some(self.disk.group(name.as_str()));
+        let log = self.logs.lock().entry(name.clone()).or_insert_with(open).clone();
+        let log =
+            log.ok_or_else(|| group::Error::Stopped("its first start failed; restart the node".into()))?;
+        let start = incarnation::Start {
+            options: &self.options,
+            group: name,
+            node: self.node,
+            chains: &self.chains,
+            store: &self.store,
+            is_new: self.is_new,
+            is_begun: log.is_begun(),
+        };
+        let (incarnation, witness) = start.incarnation().await?;
+        if self.peers.is_none() && incarnation == Incarnation(1) && !log.is_begun() {
+            let founding = Founding::first(name.clone(), self.node);
+            if let Founded::By(founder) = self.chains.begin(&founding).await? {
+                let group = name.clone();
+                return Err(Error::OtherFounder { group, founder });
+            }
+        }
+        self.logs.lock().insert(name.clone(), None);
+        let start = group::Start {
+            name: name.clone(),
+            incarnation,
+            node: self.node,
+            format_level: self.options.format_level,
+            log,
+            committed_below: witness.committed_below(),
+            clock: Clock::default(),
+            dir: self.options.group_dir(name),
+            pages: Arc::clone(&self.pages),
+            peers: self.peers.clone(),
+            options: self.options.snapshots(),
+        };
+        // Where Raft's tasks are to run.
+        let started = self.raft.spawn(Group::start(start)).await;
+        let group = started.unwrap_or_else(|error| Err(group::Error::Stopped(error.to_string())))?;
+        Ok((group, witness))
+    }
+}
+
+/// `work`, which ends by `stop` itself, from when the store is trusted.
+fn once<W: Future<Output = ()>>(
+    trusted: &Arc<SetOnce<()>>,
+    stop: &CancellationToken,
+    work: W,
+) -> impl Future<Output = ()> + use<W> {
+    let (trusted, stop) = (Arc::clone(trusted), stop.clone());
+    async move {
+        tokio::select! {
+            biased;
+            _ = trusted.wait() => work.await,
+            () = stop.cancelled() => {}
+        }
+    }
+}
+
+/// `work`, without which nothing reaches the object store.
+///
+/// INVARIANT: a node does not go on as if all were well after it has panicked. Tested by `a_panic_of_upkeep_stops_the_node`.
+pub(super) fn vital<W: Future<Output = ()>>(
+    group: &Arc<Group>,
+    what: &'static str,
+    work: W,
+) -> impl Future<Output = ()> + use<W> {
+    let group = Arc::clone(group);
+    async move {
+        if AssertUnwindSafe(work).catch_unwind().await.is_err() {
+            group.fail(&format!("{what} has panicked"));
+        }
+    }
+}
+
+impl Hosted {
+    /// Lets another node lead, if this one does and there is another that can. It does not ask to lead any more.
+    pub(super) async fn hand_over(&self) {
+        self.group.stop_campaigning();
+        if self.group.serves() && self.group.hand_over().await {
+            tracing::info!(group = %self.group.name, "another node leads now");
+        }
+    }
+
+    /// After the archiver's last look. Tested by `a_stop_without_the_object_store_says_what_only_the_disks_have`.
+    pub(super) fn tell_what_is_not_archived(&self) {
+        let window = self.archived.loss_window();
+        if !window.is_zero() && self.group.retired().is_none() {
+            let (from, to) = (self.group.archived_below(), self.group.applied_index().0);
+            tracing::error!(group = %self.group.name, from, to, ?window, "the log archive may lack the newest entries: keep the group's disks until a member has archived them");
+        }
+    }
+
+    /// A last local snapshot, so that the next start has no log to replay.
+    pub(super) async fn last_snapshot(&self) {
+        if !self.group.has_disk_room() {
+            return;
+        }
+        match tokio::time::timeout(LAST_SNAPSHOT, self.group.snapshot()).await {
+            Ok(Ok(())) => {}
+            Ok(Err(error)) => {
+                tracing::warn!(group = %self.group.name, %error, "no local snapshot at the stop; the next start replays the log");
+            }
+            Err(_) => {
+                tracing::warn!(group = %self.group.name, "no local snapshot in time at the stop; the next start replays the log")
+            }
+        }
+    }
+}
+
+/// How long the local snapshot at the stop may take.
+const LAST_SNAPSHOT: Duration = Duration::from_secs(10);

@@ -1,0 +1,321 @@
+//! Creating a database: the owner and name chains in the object store decide, and the group's log follows.
+//!
+//! CRASH: after the chains and before `Create`, the name is taken by an id that no catalog has: the next create of that name completes it.
+
+use super::{DatabaseInfo, LifecycleError};
+use crate::node::Hosted;
+use bytes::Bytes;
+use futures::future;
+use orion_api::{DatabaseId, DatabaseName, Epoch, Version};
+use orion_core::causes;
+use orion_core::clock::now_ms;
+use orion_core::entry::{self, Kind, Limits};
+use orion_core::page::Chain;
+use orion_group::group;
+use orion_storage::owner::{Cause, Claim, NameClaim, Owner};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use uuid::Uuid;
+
+/// Names that are not for databases.
+const RESERVED: &[&str] = &[
+    "v1",
+    "v2",
+    "v3",
+    "v3-protobuf",
+    "health",
+    "livez",
+    "readyz",
+    "version",
+    "metrics",
+    "dump",
+    "listen",
+];
+
+impl Hosted {
+    /// Creates a database. With the same `operation` it may be repeated until its outcome is known.
+    /// `imported` has the pages of the operation's database, if it is not to be empty.
+    pub(in crate::node) async fn create(
+        &self,
+        name: &str,
+        limits: Limits,
+        operation: Option<Uuid>,
+        of_node: &[Arc<Hosted>],
+        imported: Option<&entry::Import>,
+    ) -> Result<DatabaseInfo, LifecycleError> {
+        let name = usable_name(name)?;
+        self.group.check_leads()?;
+        // An operation's database has the operation's id, so that a repetition finds what it made.
+        let id = operation.map_or_else(DatabaseId::random, |operation| {
+            DatabaseId::from_bytes(*operation.as_bytes())
+        });
+        if let Some(database) = self.group.catalog.find(name.as_str()) {
+            return if database.id == id {
+                Ok(self.info(&database))
+            } else {
+                Err(LifecycleError::Exists(name))
+            };
+        }
+        self.check_takes_database()?;
+        if operation.is_some() && self.is_spent(&name, id, of_node).await? {
+            return Err(LifecycleError::NotFound(name.to_string()));
+        }
+        if self.group.catalog.get(id).is_some_and(|made| made.has_left()) {
+            return Err(LifecycleError::Exists(name));
+        }
+        self.check_store().await?;
+        let (is_keyed, operation) = (operation.is_some(), operation.unwrap_or_else(Uuid::new_v4));
+        let first = self.first_owner(id, operation);
+        fail::fail_point!("lifecycle::before_claim");
+        let mut created = self.chains.create(&name, &first).await?;
+        if let NameClaim::Taken(holder) = created.name
+            && let Some(dropped) = self
+                .group
+                .catalog
+                .get(holder)
+                .filter(|holder| holder.is_dropped())
+        {
+            self.finish_drop(&dropped).await?;
+            created = self.chains.create(&name, &first).await?;
+        }
+        if let NameClaim::Taken(holder) = created.name
+            && self.bury_lost(holder, &name, &first).await?
+        {
+            created = self.chains.create(&name, &first).await?;
+        }
+        // Not with a key: a twin of this request may win the name, and count on the object. Tested by `a_refused_create_leaves_no_object`.
+        if !is_keyed && created.name != NameClaim::Won {
+            self.purge_unmade(id).await;
+        }
+        fail::fail_point!("lifecycle::before_create");
+        let made = match created.name {
+            NameClaim::Won => id,
+            NameClaim::Over => return Err(LifecycleError::NotFound(name.to_string())),
+            NameClaim::Taken(holder) => self.orphan(holder, &name, &first).await?,
+        };
+        match &created.owner {
+            Claim::Won => {}
+            // The same operation may have made it in another group.
+            Claim::AlreadyOurs(owner) if self.is_own(owner) => {}
+            Claim::AlreadyOurs(owner) if self.was_own(owner) => return Err(LifecycleError::Lost(name)),
+            // Or another one completed it as its own, when only the name was there.
+            Claim::AlreadyOurs(_) | Claim::Lost(_) => return Err(LifecycleError::Exists(name)),
+        }
+        // INVARIANT: a key gets the database of its own id, or none. The interrupted create has taken effect after all, and its own
+        // repetition finds it. Tested by `a_create_with_a_key_takes_no_database_of_another_key`.
+        let is_others = is_keyed && made != id;
+        let limits = if is_others { Limits::default() } else { limits };
+        let imported = imported.filter(|_| !is_others);
+        let created = self.commit_create(made, &name, limits, imported).await;
+        if created.is_err() && self.group.catalog.has_ended() {
+            // Nobody would ever free the name.
+            self.undo(made, &name, &first, Epoch(1)).await?;
+            self.purge_unmade(made).await;
+        }
+        created?;
+        match is_others {
+            true => Err(LifecycleError::Exists(name)),
+            false => self.get(name.as_str()),
+        }
+    }
+
+    pub(super) fn check_takes_database(&self) -> Result<(), LifecycleError> {
+        let catalog = &self.group.catalog;
+        if catalog.has_ended() {
+            return Err(LifecycleError::Ended(self.group.name.clone()));
+        }
+        if self.placement().drain {
+            return Err(LifecycleError::Draining(self.group.name.clone()));
+        }
+        let reserved = catalog.served() + catalog.moves.arrivals();
+        match reserved >= self.databases_max.load(Ordering::Relaxed) {
+            true => Err(LifecycleError::Full(reserved)),
+            false => Ok(()),
+        }
+    }
+
+    /// INVARIANT: a member without databases starts on any store (`witness.rs`). With one it would never start
+    /// there again, nor could it be recovered. Tested by
+    /// `an_empty_group_takes_no_database_on_another_object_store`.
+    pub(super) async fn check_store(&self) -> Result<(), LifecycleError> {
+        match self.group.catalog.served() == 0 && !self.store_knows_group().await? {
+            true => Err(LifecycleError::OtherStore(self.group.name.clone())),
+            false => Ok(()),
+        }
+    }
+
+    pub(super) fn first_owner(&self, database: DatabaseId, operation: Uuid) -> Owner {
+        Owner {
+            database,
+            epoch: Epoch(1),
+            group: self.group.name.clone(),
+            incarnation: self.group.incarnation,
+            start_version: Version(0),
+            checkpoint: None,
+            chain: Chain::START,
+            cause: Cause::Created,
+            operation,
+        }
+    }
+
+    /// Deletes the owner chain of a database that no log has. Its create fails or succeeds all the same.
+    async fn purge_unmade(&self, id: DatabaseId) {
+        if let Err(error) = self.group.pages.bases.purge(id).await {
+            tracing::warn!(database = %id, error = causes::text(&error), "small objects of a database that never was are left");
+        }
+    }
+
+    /// Whether a database of this id was dropped, in one of the node's groups or in another.
+    ///
+    /// INVARIANT: no id comes again on one node, whose cache would give it the pages that it had. Tested by `no_group_of_a_node_takes_an_id_that_another_has_had`.
+    /// LIMIT: of other nodes' groups only the last databases of the name: each costs two requests, and a name that each test run takes has thousands.
+    async fn is_spent(
+        &self,
+        name: &DatabaseName,
+        id: DatabaseId,
+        of_node: &[Arc<Hosted>],
+    ) -> Result<bool, LifecycleError> {
+        let here = future::try_join_all(of_node.iter().map(|hosted| hosted.has_dropped(id)));
+        let anywhere = async { Ok(self.chains.was_released_lately(name, id).await?) };
+        let (here, anywhere) = tokio::try_join!(here, anywhere)?;
+        Ok(here.contains(&true) || anywhere)
+    }
+
+    /// Whether an owner is this group in this incarnation.
+    fn is_own(&self, owner: &Owner) -> bool {
+        (&owner.group, owner.incarnation) == (&self.group.name, self.group.incarnation)
+    }
+
+    /// Whether an owner is this group in an earlier incarnation.
+    fn was_own(&self, owner: &Owner) -> bool {
+        owner.group == self.group.name && owner.incarnation < self.group.incarnation
+    }
+
+    /// Whether the object store knows a group of this name and incarnation, and one of this group's members began it.
+    pub async fn store_knows_group(&self) -> Result<bool, LifecycleError> {
+        let founder = self
+            .chains
+            .founder(&self.group.name, self.group.incarnation)
+            .await?;
+        Ok(founder.is_some_and(|founder| self.group.ever_had(founder) != Some(false)))
+    }
+
+    /// Ends a database that an earlier incarnation of this group made, and that was lost with it before the archive had it. Its base
+    /// may have pages, and records of keys, of writes that were lost: a new database never begins with them. False if it is none.
+    async fn bury_lost(
+        &self,
+        holder: DatabaseId,
+        name: &DatabaseName,
+        first: &Owner,
+    ) -> Result<bool, LifecycleError> {
+        if self.group.catalog.get(holder).is_some() {
+            return Ok(false);
+        }
+        if self.has_dropped(holder).await? {
+            // An earlier release claimed the name again for a create that was repeated.
+            self.chains.release_name(name, holder, first.operation).await?;
+            return Ok(true);
+        }
+        let Some(owner) = self.chains.current(holder).await? else {
+            return Ok(false);
+        };
+        let is_ours = owner.group == self.group.name;
+        if is_ours && owner.is_dropped() {
+            // CRASH: within `undo`.
+            self.chains.release_name(name, holder, first.operation).await?;
+            return Ok(true);
+        }
+        if !self.was_own(&owner) || owner.cause != Cause::Created {
+            return Ok(false);
+        }
+        tracing::warn!(%name, database = %holder, "a database of this name was made shortly before all disks were lost, and nothing of it was recovered; another one takes its name");
+        self.undo(holder, name, first, owner.epoch).await?;
+        Ok(true)
+    }
+
+    /// Says in the object store that a database that no log has is dropped, and frees its name.
+    async fn undo(
+        &self,
+        id: DatabaseId,
+        name: &DatabaseName,
+        first: &Owner,
+        epoch: Epoch,
+    ) -> Result<(), LifecycleError> {
+        let end = Owner {
+            database: id,
+            epoch: epoch.next(),
+            cause: Cause::Dropped,
+            ..first.clone()
+        };
+        self.chains.claim(&end).await?;
+        self.chains.release_name(name, id, first.operation).await?;
+        Ok(())
+    }
+
+    /// A name that is held by a database that no `Create` followed: it was interrupted. Of two that complete it one gets it.
+    async fn orphan(
+        &self,
+        holder: DatabaseId,
+        name: &DatabaseName,
+        first: &Owner,
+    ) -> Result<DatabaseId, LifecycleError> {
+        let exists = || LifecycleError::Exists(name.clone());
+        let catalog = &self.group.catalog;
+        if catalog.import_marker(holder).is_some() || catalog.get(holder).is_some() {
+            return Err(exists());
+        }
+        if let Some(owner) = self.chains.current(holder).await? {
+            // INVARIANT: not what a later incarnation made, which a forgotten member would write into. Tested by
+            // `a_forgotten_member_takes_no_database_of_the_recovered_group`.
+            let is_ours = self.is_own(&owner) && owner.cause == Cause::Created && owner.epoch == Epoch(1);
+            return if is_ours { Ok(holder) } else { Err(exists()) };
+        }
+        // Of the two objects of a create only the name arrived.
+        let its = Owner {
+            database: holder,
+            ..first.clone()
+        };
+        match self.chains.claim(&its).await? {
+            Claim::Won | Claim::AlreadyOurs(_) => Ok(holder),
+            Claim::Lost(_) => Err(exists()),
+        }
+    }
+
+    async fn commit_create(
+        &self,
+        id: DatabaseId,
+        name: &DatabaseName,
+        limits: Limits,
+        imported: Option<&entry::Import>,
+    ) -> Result<(), LifecycleError> {
+        let create = entry::Create {
+            database: Bytes::copy_from_slice(id.as_bytes()),
+            name: name.to_string(),
+            epoch: 1,
+            created_at_ms: now_ms(),
+            limits: Some(limits),
+            name_position: 0,
+        };
+        let kind = match imported.cloned() {
+            Some(import) => Kind::Import(Box::new(entry::Import { create, ..import })),
+            None => Kind::Create(create),
+        };
+        match self.group.write(kind).await {
+            Ok(_) => Ok(()),
+            // Somebody completed the same create meanwhile.
+            Err(group::Error::Refused(_)) if self.group.catalog.get(id).is_some() => Ok(()),
+            Err(error) => Err(error.into()),
+        }
+    }
+}
+
+pub(super) fn usable_name(name: &str) -> Result<DatabaseName, LifecycleError> {
+    let parsed = name.parse::<DatabaseName>();
+    let name = parsed.map_err(|error| LifecycleError::Name(error.to_string()))?;
+    if RESERVED.contains(&name.as_str()) || name.as_str().starts_with('_') {
+        return Err(LifecycleError::Name(format!(
+            "\"{name}\" is a name that the service uses itself; choose another"
+        )));
+    }
+    Ok(name)
+}

@@ -1,0 +1,188 @@
+//! Dropping a database, and purging its objects later: the group's log decides, and the chains in the object store follow.
+//!
+//! CRASH: after `Drop` and before the name is free: the next drop or create of that name frees it, or the leader within a minute.
+
+use super::{DatabaseInfo, LifecycleError, Meant};
+use crate::node::Hosted;
+use bytes::Bytes;
+use futures::{StreamExt, future, stream};
+use orion_api::DatabaseId;
+use orion_core::causes;
+use orion_core::clock::now_ms;
+use orion_core::entry::{self, Kind};
+use orion_group::group::{self, State};
+use orion_storage::owner::{Claim, Owner};
+use std::collections::HashSet;
+use std::error::Error;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::MissedTickBehavior;
+use tokio_util::sync::CancellationToken;
+use uuid::Uuid;
+
+/// LIMIT: drops that are finished in one turn, the newest first. A new leader does that again for a whole day's, and purges would wait.
+const FINISHED_IN_A_TURN: usize = 1000;
+
+/// After that nobody tries any more to say in the object store that a database is dropped, until it is purged.
+const FINISHED_WITHIN: Duration = Duration::from_secs(24 * 3600);
+
+/// Databases that are purged at once: each is some seven requests in a row.
+pub(in crate::node) const PURGES_AT_ONCE: usize = 16;
+
+impl Hosted {
+    /// See [`Node::drop_database`](crate::node::Node::drop_database).
+    pub(in crate::node) async fn drop_database(
+        &self,
+        meant: Meant<'_>,
+    ) -> Result<DatabaseInfo, LifecycleError> {
+        self.group.check_leads()?;
+        let database = self.find_meant(meant).await?;
+        self.check_owns(&database).await?;
+        // As long as its versions are there to be named.
+        let tombstone = self.tombstone(&database);
+        fail::fail_point!("lifecycle::before_drop");
+        let drop = entry::Drop {
+            database: Bytes::copy_from_slice(database.id.as_bytes()),
+            dropped_at_ms: now_ms(),
+        };
+        match self.group.write(Kind::Drop(drop)).await {
+            // Somebody else was faster; what they began is completed here too.
+            Err(group::Error::Refused(_)) if database.is_dropped() => {}
+            written => {
+                written?;
+            }
+        }
+        fail::fail_point!("lifecycle::after_drop");
+        self.bury(&database, tombstone).await?;
+        Ok(self.info(&database))
+    }
+
+    fn tombstone(&self, database: &group::Database) -> Owner {
+        database.tombstone(&self.group.name, self.group.incarnation, Uuid::new_v4())
+    }
+
+    /// An error if the database is another group's by now. True if the object store says that it is dropped, or a purge has begun to
+    /// delete what it says.
+    async fn check_owns(&self, database: &group::Database) -> Result<bool, LifecycleError> {
+        match self.chains.current(database.id).await? {
+            _ if database.is_leaving() => Err(LifecycleError::Moving),
+            Some(owner) if owner.is_dropped() => Ok(true),
+            Some(owner) if owner.epoch > database.epoch => {
+                // INVARIANT: who finds that its group was recovered acknowledges nothing more. Tested by `a_leader_that_meets_the_recovered_group_serves_no_more`.
+                if owner.group == self.group.name && owner.incarnation > self.group.incarnation {
+                    self.group.retire_as_recovered();
+                }
+                Err(LifecycleError::NotOwner(database.name.clone()))
+            }
+            Some(owner) => Ok(owner.epoch < database.epoch),
+            None => Ok(true),
+        }
+    }
+
+    /// Says in the object store that a database is dropped, and frees its name. May be repeated.
+    ///
+    /// INVARIANT: only after the log has its `Drop`. Whoever recovers the group believes a tombstone: a database that was served on after a
+    /// drop that failed would be left out. Tested by `a_manifest_is_carried_out_once_whenever_its_server_dies`.
+    pub(in crate::node) async fn finish_drop(
+        &self,
+        database: &group::Database,
+    ) -> Result<(), LifecycleError> {
+        self.bury(database, self.tombstone(database)).await
+    }
+
+    async fn bury(&self, database: &group::Database, tombstone: Owner) -> Result<(), LifecycleError> {
+        if !self.check_owns(database).await?
+            && let Claim::Lost(owner) = self.chains.claim(&tombstone).await?
+            && !owner.is_dropped()
+        {
+            return Err(LifecycleError::NotOwner(database.name.clone()));
+        }
+        self.chains
+            .release_name(&database.name, database.id, tombstone.operation)
+            .await?;
+        Ok(())
+    }
+
+    /// Ends what interrupted drops left, deletes the objects of databases that were dropped long enough ago, and later their tombstones,
+    /// as long as this node leads, until `stop`.
+    pub(in crate::node) async fn purge_dropped(self: Arc<Hosted>, stop: CancellationToken) {
+        let mut ticks = tokio::time::interval(Duration::from_secs(60));
+        // Nobody asks for a tick while another node leads.
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut next = async || {
+            ticks.tick().await;
+            self.group.wait_until_serving().await
+        };
+        let mut finished = HashSet::new();
+        while let Some(Ok(())) = stop.run_until_cancelled(next()).await {
+            let tidied = stop.run_until_cancelled(self.tidy_dropped(&finished)).await;
+            finished = tidied.unwrap_or_default();
+            stop.run_until_cancelled(self.sweep_imports()).await;
+            if let Some(Err(error)) = stop.run_until_cancelled(self.forget_purged(now_ms())).await {
+                tracing::warn!(group = %self.group.name, error = causes::text(&error), "old tombstones were not let go; it will be tried again");
+            }
+        }
+    }
+
+    /// One turn. Answers what is `finished` for the next one: the drops that left nothing to be tried again.
+    async fn tidy_dropped(&self, finished: &HashSet<DatabaseId>) -> HashSet<DatabaseId> {
+        let (mut due, mut unfinished, mut still_finished) = (Vec::new(), Vec::new(), HashSet::new());
+        for (database, at_ms) in self.dropped() {
+            let age = Duration::from_millis(now_ms().saturating_sub(at_ms));
+            if age >= database.policy().retention().unwrap_or(self.drop_retention) {
+                due.push((database, true));
+            } else if age < FINISHED_WITHIN && finished.contains(&database.id) {
+                still_finished.insert(database.id);
+            } else if age < FINISHED_WITHIN {
+                unfinished.push((age, database));
+            }
+        }
+        unfinished.sort_by_key(|(age, _)| *age);
+        unfinished.truncate(FINISHED_IN_A_TURN);
+        due.extend(unfinished.into_iter().map(|(_, database)| (database, false)));
+        let due = stream::iter(due).take_while(|_| future::ready(self.group.serves()));
+        let tidied = due.map(|(database, is_over)| async move {
+            let result = match is_over {
+                true => self.purge(&database).await,
+                false => self.finish_drop(&database).await.map_err(Into::into),
+            };
+            let warn = |error: Box<dyn Error + Send + Sync>| {
+                tracing::warn!(database = %database.id, error = causes::text(&*error), "a dropped database was not tidied up; it will be tried again");
+            };
+            result.map_err(warn).ok().map(|()| database.id)
+        });
+        let tidied = tidied.buffer_unordered(PURGES_AT_ONCE).filter_map(future::ready);
+        still_finished.extend(tidied.collect::<Vec<_>>().await);
+        still_finished
+    }
+
+    /// Those that are not purged yet, and when they were dropped.
+    pub(in crate::node) fn dropped(&self) -> Vec<(Arc<group::Database>, u64)> {
+        let dropped = |database: Arc<group::Database>| {
+            let State::Dropped { at_ms } = *database.state.read() else {
+                return None;
+            };
+            Some((database, at_ms))
+        };
+        self.group.catalog.all().into_iter().filter_map(dropped).collect()
+    }
+
+    pub async fn purge(&self, database: &group::Database) -> Result<(), Box<dyn Error + Send + Sync>> {
+        // INVARIANT: only what is this group's: one that was recovered meanwhile has its objects in the same place.
+        self.finish_drop(database).await?;
+        let bases = &self.group.pages.bases;
+        // A materialization may wait for a merge. Tested by `a_purge_ends_the_merge_that_a_materialization_waits_for`.
+        drop(
+            bases
+                .without_merges(database.id, database.writing_base.lock())
+                .await,
+        );
+        bases.purge(database.id).await?;
+        let purged = entry::Purged {
+            database: Bytes::copy_from_slice(database.id.as_bytes()),
+            purged_at_ms: now_ms(),
+        };
+        self.group.write(Kind::Purged(purged)).await?;
+        Ok(())
+    }
+}

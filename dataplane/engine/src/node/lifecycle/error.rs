@@ -1,0 +1,120 @@
+//! What can go wrong in the life of a database, and the codes for it.
+
+use orion_api::{Code, DatabaseName, GroupName};
+use orion_group::group;
+use orion_raft::raft::Refused;
+
+/// Why a database was not created or dropped.
+#[derive(Debug, thiserror::Error)]
+pub enum LifecycleError {
+    /// The name cannot be used.
+    #[error("{0}")]
+    Name(String),
+    /// A database of this name exists.
+    #[error("a database named {0} exists")]
+    Exists(DatabaseName),
+    /// The key's database was made too late for the archive.
+    #[error(
+        "the database {0} of this idempotency key was made shortly before all disks were lost, and nothing of it was recovered; create it with another key, or delete its object and apply that again"
+    )]
+    Lost(DatabaseName),
+    /// There is none.
+    #[error("there is no database {0}")]
+    NotFound(String),
+    /// This node is not a member of that group.
+    #[error("this node has no group {0}")]
+    NoGroup(GroupName),
+    /// Another group, or another incarnation of this one, owns it.
+    #[error("the database {0} is owned elsewhere by now")]
+    NotOwner(DatabaseName),
+    /// A move is handing the database over.
+    #[error("the database is being moved to another group; nothing was done, try again")]
+    Moving,
+    /// The database has moved to other servers.
+    #[error("database \"{0}\" has moved to group \"{1}\"; send this request to a server of that group")]
+    Moved(DatabaseName, GroupName),
+    /// The group takes no new databases.
+    #[error("group \"{0}\" is being drained and takes no new databases; choose another group")]
+    Draining(GroupName),
+    /// A group cannot be created, for this reason.
+    #[error("group \"{0}\" cannot be created: {1}")]
+    GroupRefused(GroupName, String),
+    /// It would be more than the group takes.
+    #[error("the group has {0} databases, as many as `limits.databases` allows: drop one, or raise that")]
+    Full(usize),
+    /// The group cannot end.
+    #[error("the group holds {0} databases: drop them first")]
+    Holds(usize),
+    /// The group has ended.
+    #[error(
+        "the group {0} has ended, and takes no databases: begin another one, with an empty data directory"
+    )]
+    Ended(GroupName),
+    /// The group lives on without this member.
+    #[error("the group {0} was recovered, and this member is of an incarnation that is over")]
+    Over(GroupName),
+    /// The object store does not know the group.
+    #[error(
+        "the group {0} was not begun in this object store, and takes no databases: give it its own, or begin it anew with empty data directories"
+    )]
+    OtherStore(GroupName),
+    /// What an ended group has in the object store is not deleted yet.
+    #[error("not all of the group is deleted yet; ask again: {0}")]
+    NotDeleted(String),
+    /// The group writes a format that does not know this.
+    #[error(
+        "the group writes format level {level}, and {what} needs {needs}: it is raised when all members read it, or by `orion db groups set-format-level`"
+    )]
+    Format {
+        /// What was wished.
+        what: &'static str,
+        /// The level that is written.
+        level: u32,
+        /// The first that knows it.
+        needs: u32,
+    },
+    /// The chains.
+    #[error("the object store did not go along")]
+    Owner(#[from] orion_storage::owner::Error),
+    /// The group.
+    #[error("the group did not go along")]
+    Group(#[from] group::Error),
+}
+
+impl LifecycleError {
+    /// Whether the same request can succeed once the move of its database has ended.
+    pub fn is_moving(&self) -> bool {
+        matches!(
+            self,
+            LifecycleError::Moving | LifecycleError::Group(group::Error::Refused(Refused::Fenced))
+        )
+    }
+
+    /// The code for clients.
+    pub fn code(&self) -> Code {
+        match self {
+            LifecycleError::Name(_) => Code::InvalidRequest,
+            LifecycleError::Exists(_) | LifecycleError::Lost(_) => Code::DatabaseExists,
+            LifecycleError::NotFound(_) => Code::DatabaseNotFound,
+            LifecycleError::NoGroup(_) => Code::NotFound,
+            LifecycleError::NotOwner(_) => Code::Fenced,
+            LifecycleError::Moving | LifecycleError::Group(group::Error::Refused(Refused::Fenced)) => {
+                Code::Fenced
+            }
+            LifecycleError::Moved(..) => Code::Moved,
+            LifecycleError::Full(_) => Code::Quota,
+            LifecycleError::Holds(_)
+            | LifecycleError::Draining(_)
+            | LifecycleError::GroupRefused(..)
+            | LifecycleError::Ended(_)
+            | LifecycleError::Over(_)
+            | LifecycleError::OtherStore(_) => Code::MembershipConflict,
+            LifecycleError::NotDeleted(_) => Code::Unavailable,
+            LifecycleError::Format { .. } => Code::FormatPending,
+            LifecycleError::Owner(_) => Code::Unavailable,
+            LifecycleError::Group(group::Error::NotLeader) => Code::NotLeader,
+            LifecycleError::Group(group::Error::Unknown) => Code::CommitUnknown,
+            LifecycleError::Group(_) => Code::Unavailable,
+        }
+    }
+}

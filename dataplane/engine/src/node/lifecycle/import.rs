@@ -1,0 +1,226 @@
+//! Creates a database from the pages of a file.
+//!
+//! The pages go straight into a new base, past the log and the archive. The steps are:
+//! 1. The group logs a marker ([`ImportMarker`]).
+//! 2. The leader claims the database's first epoch, so that no other group can complete the create.
+//! 3. It writes the pages and makes a checkpoint.
+//! 4. It claims the name and logs `Import`, which adds the database and removes the marker.
+//!
+//! CRASH: between 1 and 4. The next leader finds a marker without a running import, frees the name and deletes
+//! the base. Tested by `an_import_that_a_crash_ends_leaves_nothing`.
+
+use super::LifecycleError;
+use super::create::usable_name;
+use crate::node::{Hosted, Node};
+use bytes::Bytes;
+use orion_api::admin::IMPORT_FORMAT;
+use orion_api::{DatabaseId, DatabaseName};
+use orion_core::entry::{self, Limits};
+use orion_core::page::{Extent, PageNo, PageSize};
+use orion_core::{causes, durable};
+use orion_group::group::{self, ImportMarker, imported_header};
+use orion_storage::base::{self, Checkpoint, Header, Writer};
+use std::fs::File;
+use std::os::unix::fs::FileExt;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio_util::sync::CancellationToken;
+use uuid::Uuid;
+
+/// How much of the file is read at once. It is a multiple of every page size.
+const READ_BYTES: u64 = 4 << 20;
+
+/// How long a deposed leader waits to learn what became of its import.
+const OUTCOME_WAIT: Duration = Duration::from_secs(10);
+
+/// A checked SQLite file, and the database that it is to become.
+pub struct FileImport {
+    pub id: DatabaseId,
+    pub name: DatabaseName,
+    pub limits: Limits,
+    pub file: Arc<File>,
+    pub extent: Extent,
+    pub cancel: CancellationToken,
+}
+
+/// Why an import failed.
+#[derive(Debug, thiserror::Error)]
+pub enum ImportError {
+    #[error(transparent)]
+    Create(#[from] LifecycleError),
+    #[error("the pages could not be written to the object store")]
+    Store(#[from] base::Error),
+    #[error("the server's copy of the file could not be read")]
+    File(#[from] std::io::Error),
+    #[error("the import was cancelled")]
+    Cancelled,
+}
+
+/// Keeps the sweep away from an import for as long as it exists.
+struct Running<'a>(&'a Hosted, DatabaseId);
+
+impl Drop for Running<'_> {
+    fn drop(&mut self) {
+        self.0.running_imports.lock().remove(&self.1);
+    }
+}
+
+impl Node {
+    /// Fails if an import could not create its database now.
+    pub async fn check_import(&self, hosted: &Hosted, name: &DatabaseName) -> Result<(), LifecycleError> {
+        hosted.group.check_leads()?;
+        usable_name(name.as_str())?;
+        self.check_is_no_id(name.as_str())?;
+        let level = hosted.group.catalog.format_level();
+        if level < IMPORT_FORMAT {
+            let (what, needs) = ("an import of pages", IMPORT_FORMAT);
+            return Err(LifecycleError::Format { what, level, needs });
+        }
+        if self.groups.find(name.as_str()).is_some() {
+            return Err(LifecycleError::Exists(name.clone()));
+        }
+        hosted.check_takes_database()?;
+        hosted.check_store().await
+    }
+
+    /// Creates the database, or leaves nothing. `progress` gets the number of bytes that are stored.
+    pub async fn import(
+        &self,
+        hosted: &Hosted,
+        import: &FileImport,
+        progress: impl Fn(u64),
+    ) -> Result<(), ImportError> {
+        self.check_import(hosted, &import.name).await?;
+        hosted.running_imports.lock().insert(import.id);
+        let _running = Running(hosted, import.id);
+        let marker = hosted.mark_import(import).await?;
+        let Err(error) = self.store_and_create(hosted, import, &marker, progress).await else {
+            return Ok(());
+        };
+        hosted.abandon_import(&marker).await;
+        // The entry may have been applied although its outcome was not known.
+        hosted.group.catalog.get(import.id).map(drop).ok_or(error)
+    }
+
+    async fn store_and_create(
+        &self,
+        hosted: &Hosted,
+        import: &FileImport,
+        marker: &ImportMarker,
+        progress: impl Fn(u64),
+    ) -> Result<(), ImportError> {
+        let operation = Uuid::from_bytes(*import.id.as_bytes());
+        let first = hosted.first_owner(import.id, operation);
+        hosted.chains.claim(&first).await.map_err(LifecycleError::from)?;
+        let header = imported_header(import.id, import.extent);
+        let mut writer = hosted.group.pages.bases.writer(import.id, header.epoch).await?;
+        let stored = store(&mut writer, import, &header, progress).await;
+        let closed = writer.close().await;
+        let checkpoint = stored?;
+        closed?;
+        fail::fail_point!("import::after_store");
+        let entry = entry::Import {
+            create: entry::Create::default(),
+            marker: marker.version,
+            checkpoint: Bytes::copy_from_slice(checkpoint.id.as_bytes()),
+            page_count: import.extent.page_count,
+            page_size: import.extent.page_size.map_or(0, PageSize::bytes),
+        };
+        let (name, groups) = (import.name.as_str(), self.hosted());
+        hosted
+            .create(name, import.limits, Some(operation), &groups, Some(&entry))
+            .await?;
+        Ok(())
+    }
+}
+
+async fn store(
+    writer: &mut Writer,
+    import: &FileImport,
+    header: &Header,
+    progress: impl Fn(u64),
+) -> Result<Checkpoint, ImportError> {
+    let (bytes, size) = (
+        header.extent.bytes(),
+        header.extent.page_size.unwrap_or(PageSize::DEFAULT),
+    );
+    for offset in (0..bytes).step_by(READ_BYTES as usize) {
+        if import.cancel.is_cancelled() {
+            return Err(ImportError::Cancelled);
+        }
+        let (file, length) = (Arc::clone(&import.file), (bytes - offset).min(READ_BYTES));
+        let read = durable::aside(move || {
+            let mut part = vec![0; length as usize];
+            file.read_exact_at(&mut part, offset).map(|()| Bytes::from(part))
+        });
+        let part = read.await??;
+        let page = |at: usize| {
+            let no = PageNo::at_offset(offset + at as u64, size)?;
+            Some((no, header.version, part.slice(at..at + size.len())))
+        };
+        let pages = Vec::from_iter((0..part.len()).step_by(size.len()).filter_map(page));
+        writer.put_pages(pages).await?;
+        progress(offset + length);
+    }
+    writer.put_header(header).await?;
+    Ok(writer.checkpoint(header.version).await?)
+}
+
+impl Hosted {
+    async fn mark_import(&self, import: &FileImport) -> Result<ImportMarker, LifecycleError> {
+        let new = ImportMarker {
+            database: import.id,
+            name: import.name.clone(),
+            is_abandoned: false,
+            version: 0,
+        };
+        self.group.write(new.stored()).await?;
+        // Only another leader can have changed it meanwhile.
+        let marker = self.group.catalog.import_marker(import.id);
+        Ok(marker
+            .filter(|marker| !marker.is_abandoned)
+            .ok_or(group::Error::NotLeader)?)
+    }
+
+    /// Deletes what is left of imports that no longer run.
+    pub(super) async fn sweep_imports(&self) {
+        for marker in self.group.catalog.import_markers() {
+            if !self.running_imports.lock().contains(&marker.database) {
+                self.abandon_import(&marker).await;
+            }
+        }
+    }
+
+    /// Frees the name and deletes the base, unless the import has created its database. After a failure the
+    /// marker stays for the next sweep.
+    async fn abandon_import(&self, marker: &ImportMarker) {
+        let (id, catalog) = (marker.database, &self.group.catalog);
+        let abandoned = ImportMarker {
+            is_abandoned: true,
+            ..marker.clone()
+        };
+        // Whatever becomes of this entry, the catalog tells below whether the import can still succeed.
+        let _ = self.group.write(abandoned.stored()).await;
+        let is_decided = || catalog.import_marker(id).is_none_or(|now| now.is_abandoned);
+        let decided = tokio::time::timeout(OUTCOME_WAIT, self.group.wait_applied(is_decided)).await;
+        if decided.is_err() || !is_decided() || catalog.get(id).is_some() {
+            return;
+        }
+        let discard = async {
+            let released = self.chains.release_name(&marker.name, id, Uuid::new_v4()).await;
+            released.map_err(LifecycleError::from)?;
+            self.group.pages.bases.purge(id).await?;
+            if let Some(marker) = catalog.import_marker(id).filter(|_| self.group.serves()) {
+                self.group
+                    .write(marker.removed())
+                    .await
+                    .map_err(LifecycleError::from)?;
+            }
+            Ok::<_, ImportError>(())
+        };
+        if let Err(error) = discard.await {
+            let error = causes::text(&error);
+            tracing::warn!(database = %marker.name, error, "a failed import was not cleaned up; retrying later");
+        }
+    }
+}

@@ -1,0 +1,225 @@
+//! Finding a group's databases by name, and what is known of them.
+
+use super::LifecycleError;
+use crate::node::Hosted;
+use orion_api::admin::{DatabaseState, OperationId};
+use orion_api::{DatabaseId, DatabaseName, Epoch, GroupName, Version};
+use orion_core::entry::{Limits, Policy, TokenKeys};
+use orion_core::page::Checksum;
+use orion_group::group::{self, State};
+use orion_storage::overlay::{self, Snapshot, Walk, WalkError};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+/// What is known of a database.
+#[derive(Clone, Debug)]
+pub struct DatabaseInfo {
+    /// Its id.
+    pub id: DatabaseId,
+    /// Its name.
+    pub name: DatabaseName,
+    /// The group that serves it.
+    pub group: GroupName,
+    /// Its epoch.
+    pub epoch: Epoch,
+    /// Its newest version.
+    pub version: Version,
+    /// Bytes of its file.
+    pub size_bytes: u64,
+    /// Bytes that are not yet in the object store.
+    pub overlay_bytes: u64,
+    /// This node could not add them to it: what it has of the database is damaged or gone.
+    pub is_stuck: bool,
+    /// This node could not merge its tables there, which comes before that.
+    pub is_unmergeable: bool,
+    /// When it was created, by the clock of the node that did it.
+    pub created_at_ms: u64,
+    /// When it was dropped.
+    pub dropped_at_ms: Option<u64>,
+    /// When its objects were deleted.
+    pub purged_at_ms: Option<u64>,
+    /// Its limits; 0 is the node's default.
+    pub limits: Limits,
+    /// Whose signature counts under its tokens; None: the group's.
+    pub token_keys: Option<Arc<TokenKeys>>,
+    /// How fresh its reads are, and how long its objects stay.
+    pub policy: Policy,
+    /// Its running move.
+    pub operation: Option<OperationId>,
+    /// A move is handing it over.
+    pub is_fenced: bool,
+    /// When it moved away. `group` is then the group that it moved to.
+    pub moved_at_ms: Option<u64>,
+    /// The client URL of the group that it moved to, if that group is on other servers.
+    pub moved_to_url: Option<String>,
+}
+
+impl DatabaseInfo {
+    /// When it was dropped or moved away.
+    pub fn left_at_ms(&self) -> Option<u64> {
+        self.dropped_at_ms.or(self.moved_at_ms)
+    }
+
+    /// What can be done with it, as far as this node knows.
+    pub fn state(&self) -> DatabaseState {
+        match (self.dropped_at_ms, self.is_stuck) {
+            (Some(_), _) => DatabaseState::Dropped,
+            _ if self.moved_at_ms.is_some() => DatabaseState::Released,
+            _ if self.is_fenced => DatabaseState::Fenced,
+            (None, true) => DatabaseState::Corrupt,
+            (None, false) => DatabaseState::Active,
+        }
+    }
+}
+
+/// The pages of a version, summed up.
+#[derive(Clone, Debug)]
+pub struct Summed {
+    /// The version.
+    pub snapshot: Arc<Snapshot>,
+    /// Of all its pages.
+    pub checksum: Checksum,
+}
+
+/// A database by its name. Who knows its id too means no other one that has the name by now.
+#[derive(Clone, Copy, Debug)]
+pub struct Meant<'a> {
+    pub(in crate::node) name: &'a str,
+    id: Option<DatabaseId>,
+}
+
+impl<'a> Meant<'a> {
+    /// Without an id, whichever has the name.
+    pub fn new(name: &'a str, id: Option<DatabaseId>) -> Meant<'a> {
+        Meant { name, id }
+    }
+}
+
+impl<'a, Name: AsRef<str> + ?Sized> From<&'a Name> for Meant<'a> {
+    fn from(name: &'a Name) -> Meant<'a> {
+        Meant::new(name.as_ref(), None)
+    }
+}
+
+impl Hosted {
+    /// All databases, tombstones included where asked for.
+    pub fn list(&self, with_dropped: bool) -> Vec<DatabaseInfo> {
+        self.after("", with_dropped, usize::MAX)
+    }
+
+    /// See [`Catalog::after`](group::Catalog::after).
+    pub(in crate::node) fn after(&self, place: &str, with_dropped: bool, most: usize) -> Vec<DatabaseInfo> {
+        let some = self.group.catalog.after(place, with_dropped, most);
+        some.iter().map(|database| self.info(database)).collect()
+    }
+
+    /// The one that has this name, and those that had it.
+    pub(in crate::node) fn named(&self, name: &str) -> Vec<DatabaseInfo> {
+        let all = self.group.catalog.named(name);
+        all.iter().map(|database| self.info(database)).collect()
+    }
+
+    /// A served database by name.
+    pub(in crate::node) fn get(&self, name: &str) -> Result<DatabaseInfo, LifecycleError> {
+        self.find(name).map(|database| self.info(&database))
+    }
+
+    fn find(&self, name: &str) -> Result<Arc<group::Database>, LifecycleError> {
+        let found = self.group.catalog.find(name);
+        found.ok_or_else(|| LifecycleError::NotFound(name.to_owned()))
+    }
+
+    /// The database for a request that needs its newest state, which the group has until the release.
+    fn find_owned(&self, name: &str) -> Result<Arc<group::Database>, LifecycleError> {
+        let database = self.find(name)?;
+        match database.has_left() {
+            true => Err(LifecycleError::Moving),
+            false => Ok(database),
+        }
+    }
+
+    /// For the leader, which is to change it.
+    ///
+    /// INVARIANT: one that was replaced says neither that there is none, nor that it is as wished. Tested by
+    /// `a_leader_that_nobody_confirms_says_nothing_of_databases`.
+    pub(super) async fn find_meant(
+        &self,
+        Meant { name, id }: Meant<'_>,
+    ) -> Result<Arc<group::Database>, LifecycleError> {
+        self.group.catch_up(false).await?;
+        let database = self.find_owned(name)?;
+        match id.is_none_or(|id| id == database.id) {
+            true => Ok(database),
+            false => Err(LifecycleError::NotFound(format!("{name} of that id"))),
+        }
+    }
+
+    /// The checksum of a database's pages as this node has them, at the newest version that is applied here. `None` if
+    /// there is no such database.
+    pub(in crate::node) async fn checksum(&self, name: &str) -> Result<Option<Summed>, WalkError> {
+        let Some(snapshot) = self
+            .group
+            .catalog
+            .find(name)
+            .and_then(|database| database.newest())
+        else {
+            return Ok(None);
+        };
+        let checksum = overlay::sum(&self.group.pages, &snapshot).await?;
+        Ok(Some(Summed { snapshot, checksum }))
+    }
+
+    /// See [`Node::copy`](crate::node::Node::copy).
+    pub(in crate::node) async fn copy(&self, name: &str) -> Result<(Walk, u64), LifecycleError> {
+        self.group.check_leads()?;
+        self.group.barrier().await?;
+        let database = self.find_owned(name)?;
+        let snapshot = database
+            .newest()
+            .ok_or_else(|| LifecycleError::NotFound(name.to_owned()))?;
+        Ok((Walk::new(&self.group.pages, &snapshot), snapshot.extent.bytes()))
+    }
+
+    pub(super) fn info(&self, database: &group::Database) -> DatabaseInfo {
+        let snapshot = database.published.load();
+        let state = database.state();
+        let destination = database.destination.load_full();
+        let (dropped_at_ms, purged_at_ms) = match state {
+            State::Active | State::Fenced | State::Released | State::Moved { .. } => (None, None),
+            State::Dropped { at_ms } => (Some(at_ms), None),
+            State::Purged { dropped_at_ms, at_ms } => (Some(dropped_at_ms), Some(at_ms)),
+        };
+        DatabaseInfo {
+            id: database.id,
+            name: database.name.clone(),
+            group: destination
+                .as_ref()
+                .map_or(&self.group.name, |to| &to.group)
+                .clone(),
+            epoch: snapshot.epoch,
+            version: snapshot.version,
+            size_bytes: snapshot.extent.bytes(),
+            overlay_bytes: snapshot.overlay_bytes,
+            is_stuck: database.is_stuck.load(Ordering::Relaxed),
+            is_unmergeable: self.group.catalog.unmergeable.lock().contains(&database.id),
+            created_at_ms: database.created_at_ms,
+            dropped_at_ms,
+            purged_at_ms,
+            limits: **database.limits.load(),
+            token_keys: database.token_keys.load_full(),
+            policy: database.policy(),
+            operation: self
+                .group
+                .catalog
+                .moves
+                .departure_of(database.id)
+                .map(|record| record.id),
+            is_fenced: matches!(state, State::Fenced | State::Released),
+            moved_at_ms: match state {
+                State::Moved { at_ms } => Some(at_ms),
+                _ => None,
+            },
+            moved_to_url: destination.and_then(|to| Some(to.endpoint.as_ref()?.url.clone())),
+        }
+    }
+}

@@ -1,0 +1,178 @@
+//! The databases of all of a node's groups as one list: each call goes to the group that has the name.
+
+use super::lookup::Summed;
+use super::{DatabaseInfo, LifecycleError, Meant};
+use crate::node::{Hosted, Node};
+use orion_api::{DatabaseId, DatabaseName, GroupName};
+use orion_core::entry::{Limits, Policy, TokenKeys};
+use orion_group::group;
+use orion_storage::overlay::{Walk, WalkError};
+use std::sync::Arc;
+use uuid::Uuid;
+
+impl Node {
+    /// All databases, tombstones included where asked for, by name.
+    pub fn list(&self, with_dropped: bool) -> Vec<DatabaseInfo> {
+        let mut infos = self.gather(|hosted| hosted.list(with_dropped));
+        infos.sort_by(|a, b| (&a.name, a.created_at_ms).cmp(&(&b.name, b.created_at_ms)));
+        infos
+    }
+
+    /// The first `most` whose [place](group::place) is after this one, in that order.
+    pub fn after(&self, place: &str, with_dropped: bool, most: usize) -> Vec<DatabaseInfo> {
+        let mut infos = self.gather(|hosted| hosted.after(place, with_dropped, most));
+        infos.truncate(most);
+        infos
+    }
+
+    /// The database that has this name, and those that had it.
+    pub fn named(&self, name: &str) -> Vec<DatabaseInfo> {
+        self.gather(|hosted| hosted.named(name))
+    }
+
+    /// Merges the lists of all groups, by name and id. A database that has moved is shown in its last epoch.
+    fn gather(&self, of_group: impl Fn(&Hosted) -> Vec<DatabaseInfo>) -> Vec<DatabaseInfo> {
+        let mut infos: Vec<_> = self.hosted().iter().flat_map(|hosted| of_group(hosted)).collect();
+        infos.sort_by(|a, b| (&a.name, a.id, b.epoch).cmp(&(&b.name, b.id, a.epoch)));
+        infos.dedup_by_key(|info| info.id);
+        infos
+    }
+
+    /// How many databases are served.
+    pub fn served(&self) -> usize {
+        self.hosted()
+            .iter()
+            .map(|hosted| hosted.group.catalog.served())
+            .sum()
+    }
+
+    /// A served database by name.
+    pub fn get(&self, name: &str) -> Result<DatabaseInfo, LifecycleError> {
+        self.of(name).get(name)
+    }
+
+    /// Creates a database in a group; none: in the home. With the same `operation` it may be repeated until its outcome is known.
+    pub async fn create(
+        &self,
+        group: Option<&GroupName>,
+        name: &str,
+        limits: Limits,
+        operation: Option<Uuid>,
+    ) -> Result<DatabaseInfo, LifecycleError> {
+        let hosted = match group {
+            None => self.default_group(),
+            Some(group) => self
+                .hosted_named(group)
+                .ok_or_else(|| LifecycleError::NoGroup(group.clone()))?,
+        };
+        self.check_is_no_id(name)?;
+        hosted.create(name, limits, operation, &self.hosted(), None).await
+    }
+
+    /// Tokens name a database by its name or by its id, so no name may be the id of another database.
+    pub(super) fn check_is_no_id(&self, name: &str) -> Result<(), LifecycleError> {
+        let has = |id| {
+            self.hosted()
+                .iter()
+                .any(|hosted| hosted.group.catalog.get(id).is_some())
+        };
+        match name
+            .parse()
+            .is_ok_and(|id| id == group::Database::VIEWS || has(id))
+        {
+            true => Err(LifecycleError::Name(format!(
+                "\"{name}\" is the id of another database; choose another name"
+            ))),
+            false => Ok(()),
+        }
+    }
+
+    /// The checksum of a database's pages as this node has them, at the newest version that is applied here. `None` if
+    /// there is no such database.
+    pub async fn checksum(&self, name: &str) -> Result<Option<Summed>, WalkError> {
+        self.of(name).checksum(name).await
+    }
+
+    /// All pages of a database at one version that holds everything acknowledged by now, and its size. Only where its group is led.
+    pub async fn copy(&self, name: &str) -> Result<(Walk, u64), LifecycleError> {
+        self.of(name).copy(name).await
+    }
+
+    /// Changes a database's limits. Whoever uses it is held to them from its next statement on; a stream to
+    /// the bytes of a transaction once it is opened anew.
+    pub async fn change_limits(
+        &self,
+        database: impl Into<Meant<'_>>,
+        change: impl FnOnce(&Limits) -> Limits,
+    ) -> Result<DatabaseInfo, LifecycleError> {
+        let meant = database.into();
+        self.of(meant.name).change_limits(meant, change).await
+    }
+
+    /// Says whose signature counts under a database's tokens.
+    pub async fn set_token_keys(
+        &self,
+        database: impl Into<Meant<'_>>,
+        keys: TokenKeys,
+    ) -> Result<DatabaseInfo, LifecycleError> {
+        let meant = database.into();
+        self.of(meant.name).set_token_keys(meant, keys).await
+    }
+
+    /// Changes a database's policies. A database that is dropped keeps those that it had.
+    pub async fn change_policy(
+        &self,
+        database: impl Into<Meant<'_>>,
+        change: impl FnOnce(Policy) -> Policy,
+    ) -> Result<DatabaseInfo, LifecycleError> {
+        let meant = database.into();
+        self.of(meant.name).change_policy(meant, change).await
+    }
+
+    /// Drops a database: it is not served any more, and its objects go when retention is over.
+    pub async fn drop_database(
+        &self,
+        database: impl Into<Meant<'_>>,
+    ) -> Result<DatabaseInfo, LifecycleError> {
+        let meant = database.into();
+        self.of(meant.name).drop_database(meant).await
+    }
+
+    /// Frees the name of a dropped database whose drop was interrupted.
+    pub async fn finish_drop(&self, id: DatabaseId) -> Result<(), LifecycleError> {
+        for hosted in self.hosted() {
+            // One that is served was made meanwhile.
+            if let Some(database) = hosted.group.catalog.get(id).filter(|it| it.is_dropped()) {
+                hosted.finish_drop(&database).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// The group for a new database whose request names none: the home, or during a drain of the home the
+    /// first of its standby targets that takes databases.
+    pub fn default_group(&self) -> Arc<Hosted> {
+        let placement = self.home.placement();
+        let targets = placement.standby_targets.iter().filter(|_| placement.drain);
+        let mut targets = targets.filter_map(|name| self.hosted_named(name));
+        let open = targets.find(|target| !target.placement().drain && !target.group.catalog.has_ended());
+        open.unwrap_or_else(|| Arc::clone(&self.home))
+    }
+
+    /// The database that a name means, by the object store.
+    pub async fn holder(
+        &self,
+        name: &DatabaseName,
+    ) -> Result<Option<DatabaseId>, orion_storage::owner::Error> {
+        self.shared.chains.resolve(name).await
+    }
+
+    /// The group that has a database of this name; if there is none, the home, which says so.
+    pub fn of(&self, name: &str) -> Arc<Hosted> {
+        let its = self
+            .groups
+            .find(name)
+            .and_then(|(group, _)| self.hosted_named(&group.name));
+        its.unwrap_or_else(|| Arc::clone(&self.home))
+    }
+}

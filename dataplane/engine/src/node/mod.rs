@@ -1,0 +1,415 @@
+//! One `orion server` process below the transports: its data directory, log, group, databases and the tasks
+//! that keep them.
+//!
+//! Start: lock the directory and open the log → object store → group (installs the local snapshot, replays
+//! the log) → lead → tasks. Stop: the other way round, with what is in flight answered first.
+
+mod cluster;
+mod created;
+mod ending;
+mod error;
+mod first_entries;
+mod forgetting;
+mod hosted;
+mod identity;
+mod incarnation;
+mod lifecycle;
+mod options;
+mod placement;
+#[cfg(test)]
+mod simulation;
+#[cfg(any(test, feature = "testing"))]
+pub mod testing;
+#[cfg(test)]
+pub(crate) mod tests;
+mod threads;
+mod troubles;
+mod twin;
+mod witness;
+
+use crate::database::{Databases, SqlThreads};
+use futures::stream::BoxStream;
+use futures::{StreamExt, future, stream};
+use hosted::Shared;
+use orion_api::{GroupName, NodeId};
+use orion_group::group::{Group, Groups};
+use orion_raft::log::{self, Disk};
+use orion_raft::peer::{self, Peers};
+use orion_storage::base::Bases;
+use orion_storage::overlay::{DiskCache, PageCache, Pages};
+use orion_storage::owner::Chains;
+use orion_storage::store::Store;
+use parking_lot::Mutex;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+use threads::Threads;
+use tokio::net::TcpListener;
+use tokio::runtime::Handle;
+use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+
+pub use error::Error;
+pub use hosted::Hosted;
+pub use lifecycle::{DatabaseInfo, LifecycleError, Meant};
+pub use lifecycle::{FileImport, ImportError};
+pub use options::{Cluster, Options};
+
+/// A running node.
+pub struct Node {
+    /// The group that its configuration names `group`.
+    pub home: Arc<Hosted>,
+    /// All groups that it is a member of, its home first.
+    pub groups: Arc<Groups>,
+    hosted: watch::Sender<Vec<Arc<Hosted>>>,
+    shared: Shared,
+    /// The databases that it serves.
+    pub databases: Arc<Databases>,
+    pub threads: Arc<SqlThreads>,
+    /// Ends what peers are answered with, after everything else.
+    stop_peers: CancellationToken,
+    /// The task that has their port.
+    answers_peers: TaskTracker,
+    /// Those of Raft and of upkeep.
+    own_threads: Mutex<Vec<Threads>>,
+}
+
+impl std::fmt::Debug for Node {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Node")
+            .field("home", &self.home.group.name)
+            .finish_non_exhaustive()
+    }
+}
+
+impl Node {
+    /// Starts. A node that is alone in its groups leads them when this returns; one of several goes on to find the others.
+    pub async fn start(options: Options) -> Result<Arc<Node>, Error> {
+        orion_sqlite::sql::compile_options::check()?;
+        let dir = &options.data_dir;
+        let io = |what, path: &std::path::Path| {
+            let path = path.to_owned();
+            move |source| Error::Io { what, path, source }
+        };
+        orion_core::durable::make_folder(dir).map_err(io("create", dir))?;
+        // Opening the log locks the directory; nothing else is touched before.
+        let id_path = dir.join("node-id");
+        // INVARIANT: a node that lost its log is another node, as one that lost its disk is: it forgot votes and entries that it
+        // promised to keep. The log is made before the id. Tested by `a_node_whose_log_is_gone_does_not_start`.
+        let is_new = !id_path.exists();
+        let log = log::Options {
+            must_exist: !is_new,
+            ..options.log.clone()
+        };
+        let disk = Disk::open(&dir.join("log"), log)?;
+        check_groups(&disk, &options)?;
+        // Alone, another id would never lead what the log has.
+        if is_new && options.cluster.is_none() && !disk.unclaimed().is_empty() {
+            return Err(Error::Identity(id_path));
+        }
+        let id = identity::load_or_make(&id_path)?;
+        let temp_dir = options.database.temp_dir.clone();
+        std::fs::create_dir_all(&temp_dir).map_err(io("create", &temp_dir))?;
+        let store = Store::open(&options.store)?;
+        let bases = Arc::new(Bases::new(store.clone(), options.base.clone()));
+        let on_disk = (options.disk_cache_bytes > 0).then(|| DiskCache::start(dir, options.disk_cache_bytes));
+        // A disk without room for one more file must keep no node from starting.
+        let on_disk = on_disk.and_then(|started| {
+            started
+                .inspect_err(
+                    |error| tracing::warn!(%error, "no page is cached on the disk until the next start"),
+                )
+                .ok()
+        });
+        let cache = PageCache::over(options.page_cache_bytes, on_disk);
+        let pages = Pages::new(cache, bases, Handle::current(), options.base_timeout);
+        let pages = Arc::new(pages.with_warming(options.base.waking_bytes > 0));
+        let (stop_peers, answers_peers) = (CancellationToken::new(), TaskTracker::new());
+        let of_upkeep = Threads::of_upkeep().map_err(io("start the threads of upkeep for", dir))?;
+        let upkeep = of_upkeep.handle();
+        let of_raft = Threads::of_raft().map_err(io("start Raft's threads for", dir))?;
+        let raft = of_raft.handle();
+        let mut own_threads = vec![of_upkeep, of_raft];
+        let peers = match &options.cluster {
+            None => None,
+            Some(cluster) => {
+                let of_handshakes =
+                    Threads::of_handshakes().map_err(io("start the thread of handshakes for", dir))?;
+                let threads = peer::Threads {
+                    raft: raft.clone(),
+                    requests: Handle::current(),
+                    handshakes: of_handshakes.handle(),
+                };
+                own_threads.push(of_handshakes);
+                Some(listen(&options, cluster, id, threads, &stop_peers, &answers_peers).await?)
+            }
+        };
+        let of_threads = Arc::clone(&pages);
+        let threads = SqlThreads::start(options.sql_threads, options.cores, move || of_threads.waiting())
+            .map_err(io("start SQL threads for", dir))?;
+        let (groups, tasks, stop) = (
+            Arc::<Groups>::default(),
+            TaskTracker::new(),
+            CancellationToken::new(),
+        );
+        let databases = Databases::new(
+            Arc::clone(&groups),
+            Arc::clone(&threads),
+            options.database.clone(),
+            tasks.clone(),
+        );
+        let shared = Shared {
+            options,
+            node: id,
+            is_new,
+            disk,
+            logs: Mutex::default(),
+            chains: Chains::new(store.clone()),
+            store,
+            pages,
+            peers,
+            raft,
+            upkeep,
+            groups: Arc::clone(&groups),
+            tasks,
+            stop,
+        };
+        // What was begun ends if not all of it begins.
+        let starting = shared.stop.clone().drop_guard();
+        let home = shared.host(&shared.options.group, None).await?;
+        let mut hosted = vec![Arc::clone(&home)];
+        for name in &shared.options.more_groups {
+            hosted.push(shared.host(name, None).await?);
+        }
+        shared
+            .tasks
+            .spawn(Arc::clone(&databases).close_idle(shared.stop.clone()));
+        let watches = shared.stop.clone().run_until_cancelled_owned(shared.disk.watch());
+        shared.tasks.spawn(watches);
+        let node = Arc::new(Node {
+            home,
+            groups,
+            hosted: watch::Sender::new(hosted),
+            shared,
+            databases,
+            threads,
+            stop_peers,
+            answers_peers,
+            own_threads: Mutex::new(own_threads),
+        });
+        node.start_created_groups().await;
+        warn_of_unclaimed(node.disk());
+        let Shared { tasks, stop, .. } = &node.shared;
+        tasks.spawn(created::follow(Arc::downgrade(&node), stop.clone()));
+        starting.disarm();
+        Ok(node)
+    }
+
+    /// Its id.
+    pub fn id(&self) -> NodeId {
+        self.shared.node
+    }
+
+    /// Runs work for the object store on the maintenance threads, until the node stops.
+    pub fn spawn_maintenance(&self, work: impl Future<Output = ()> + Send + 'static) {
+        let Shared {
+            tasks, stop, upkeep, ..
+        } = &self.shared;
+        tasks.spawn_on(stop.clone().run_until_cancelled_owned(work), upkeep);
+    }
+
+    /// What it was started with.
+    pub fn options(&self) -> &Options {
+        &self.shared.options
+    }
+
+    /// The object store, for its metrics.
+    pub fn store(&self) -> &Store {
+        &self.shared.store
+    }
+
+    /// The other nodes, if there can be any.
+    pub fn peers(&self) -> Option<&Arc<Peers>> {
+        self.shared.peers.as_ref()
+    }
+
+    pub fn pages(&self) -> &Pages {
+        &self.shared.pages
+    }
+
+    pub fn disk(&self) -> &Disk {
+        &self.shared.disk
+    }
+
+    /// All groups that it is a member of, its home first.
+    pub fn hosted(&self) -> Vec<Arc<Hosted>> {
+        self.hosted.borrow().clone()
+    }
+
+    /// Each of its groups once: those that run now, and then each one that is created later.
+    pub fn each_hosted(&self) -> BoxStream<'static, Arc<Hosted>> {
+        async fn next(mut all: watch::Receiver<Vec<Arc<Hosted>>>, seen: usize) -> Option<Arc<Hosted>> {
+            while all.borrow_and_update().len() <= seen {
+                all.changed().await.ok()?;
+            }
+            all.borrow().get(seen).cloned()
+        }
+        let (all, indexes) = (self.hosted.subscribe(), stream::iter(0..));
+        let each = indexes.then(move |seen| next(all.clone(), seen));
+        each.scan((), |(), hosted| future::ready(hosted)).boxed()
+    }
+
+    /// Each of its groups takes so many databases from now on.
+    pub fn set_databases_max(&self, most: usize) {
+        for hosted in self.hosted() {
+            hosted.databases_max.store(most, Ordering::Relaxed);
+        }
+    }
+
+    /// A group by name.
+    pub fn hosted_named(&self, name: &GroupName) -> Option<Arc<Hosted>> {
+        let all = self.hosted.borrow();
+        all.iter().find(|hosted| hosted.group.name == *name).cloned()
+    }
+
+    /// Waits until a group cannot go on in this process, and says why: the process can only end.
+    pub async fn failed(&self) -> Error {
+        let failures = self
+            .each_hosted()
+            .map(|hosted| async move { hosted.group.failed().await });
+        let mut failures = std::pin::pin!(failures.buffer_unordered(usize::MAX));
+        match failures.next().await {
+            Some(error) => Error::Group(error),
+            None => future::pending().await,
+        }
+    }
+
+    /// True while strong reads and writes of all groups are served, here or by passing them on, and this node does its part in each.
+    pub fn is_ready(&self) -> bool {
+        self.groups.all().iter().all(|group| self.is_ready_for(group)) && !self.groups.lacks_created()
+    }
+
+    /// The same of one group.
+    pub fn is_ready_for(&self, group: &Group) -> bool {
+        // Who cannot write down a vote does not learn of a new leader, and would pass requests on to the old one.
+        // One that leads on with a disk that hangs has found no better ones: somebody is to answer reads.
+        let hangs = self.disk().hangs() && !self.groups.all().iter().any(|group| group.serves());
+        let follows = self.peers().is_some() && !self.disk().waits_for_room() && !hangs;
+        let serves = group.serves() || (follows && group.leader().is_some() && group.retired().is_none());
+        // INVARIANT: who restarts or replaces the next member when this one is ready can count on its log and its vote. Tested by
+        // `a_node_with_a_new_disk_is_ready_only_when_it_votes` and `a_member_is_ready_only_with_what_it_has_missed`.
+        let is_up = group.is_in_touch() && group.keeps_up() && !group.is_behind() && group.has_its_role();
+        serves && is_up && group.catalog.secret().is_known() && !self.disk().is_poisoned()
+    }
+
+    /// Waits until its groups have the secrets that sign batons and session tokens.
+    pub async fn wait_for_secrets(&self) {
+        for group in self.groups.all().iter() {
+            group.wait_applied(|| group.catalog.secret().is_known()).await;
+        }
+    }
+
+    /// Lets other nodes lead, where this one does and there is another that can. The first step to the end: it does not ask to
+    /// lead any more.
+    pub async fn hand_over(&self) {
+        if self.peers().is_some() {
+            future::join_all(self.hosted().iter().map(|hosted| hosted.hand_over())).await;
+        }
+    }
+
+    /// Stops: no new work, what is in flight is answered, then the log is closed.
+    pub async fn stop(&self) {
+        let tasks = &self.shared.tasks;
+        self.shared.stop.cancel();
+        tasks.close();
+        if tokio::time::timeout(Duration::from_secs(10), tasks.wait())
+            .await
+            .is_err()
+        {
+            tracing::warn!("some tasks did not stop in time");
+        }
+        for hosted in self.hosted() {
+            hosted.tell_what_is_not_archived();
+            // Where there are others, they wait for this leader to go.
+            if self.peers().is_none() {
+                hosted.last_snapshot().await;
+            }
+            if !hosted.group.has_disk_room() {
+                self.disk().stop_waiting();
+            }
+            hosted.group.stop().await;
+        }
+        for group in self.groups.all().iter() {
+            // Its start was cut short.
+            if self.hosted_named(&group.name).is_none() {
+                group.stop().await;
+            }
+        }
+        self.stop_peers.cancel();
+        // Threads end by themselves, later: who starts a node next would find the port taken.
+        self.answers_peers.close();
+        self.answers_peers.wait().await;
+        self.own_threads.lock().clear();
+        let (threads, disk) = (Arc::clone(&self.threads), self.disk());
+        tokio::task::block_in_place(|| {
+            threads.stop();
+            disk.close();
+        });
+    }
+}
+
+/// A log that no group of the node goes on with is never purged, and keeps all that the others write behind it.
+///
+/// INVARIANT: a slip in `group` makes no such log. Tested by `a_data_directory_of_another_group_is_refused`.
+fn check_groups(disk: &Disk, options: &Options) -> Result<(), Error> {
+    let configured = || options.more_groups.iter().chain([&options.group]);
+    let mut left = disk.unclaimed();
+    let is_new = !left.iter().any(|found| found == options.group.as_str());
+    left.retain(|found| configured().all(|name| name.as_str() != found));
+    match left.join(", ") {
+        found if is_new && !found.is_empty() => Err(Error::OtherGroup {
+            group: options.group.clone(),
+            found,
+        }),
+        _ => Ok(()),
+    }
+}
+
+fn warn_of_unclaimed(disk: &Disk) {
+    let groups = disk.unclaimed().join(", ");
+    if !groups.is_empty() {
+        tracing::warn!(
+            groups,
+            "the log cannot get shorter until these groups start; add those that were not created at run time to `more_groups`"
+        );
+    }
+}
+
+async fn listen(
+    options: &Options,
+    cluster: &Cluster,
+    id: NodeId,
+    threads: peer::Threads,
+    stop: &CancellationToken,
+    tasks: &TaskTracker,
+) -> Result<Arc<Peers>, Error> {
+    let (address, runtime) = (cluster.listen, threads.raft.clone());
+    let listening = runtime.spawn(TcpListener::bind(address)).await;
+    let listener = listening
+        .unwrap_or_else(|_| Err(std::io::ErrorKind::Interrupted.into()))
+        .map_err(|source| peer::Error::Listen { address, source })?;
+    // What arrived before a restart was not installed.
+    let incoming = options.data_dir.join("incoming");
+    let _ = std::fs::remove_dir_all(&incoming);
+    // Calls come from the address that is listened on, where that is one: firewalls may know this node by it.
+    let source = Some(address.ip()).filter(|ip| !ip.is_unspecified());
+    let own = peer::own(id, cluster.advertise.clone(), options.format_level);
+    let caller = peer::Caller {
+        source,
+        ..cluster.caller()
+    };
+    let peers = Peers::new(own, caller, incoming, threads)?;
+    tasks.spawn_on(Arc::clone(&peers).serve(listener, stop.clone()), &runtime);
+    Ok(peers)
+}

@@ -1,0 +1,161 @@
+//! Clients: appends with versions at whoever serves, and strong reads at any node.
+
+use super::World;
+use super::member::Life;
+use super::truth::{DATABASES, PAGE, name_of, page_of, read};
+use bytes::Bytes;
+use orion_api::DatabaseId;
+use orion_core::entry::{Commit, CommitBody, Create, Kind, PageChange, PageContent, Proposal};
+use orion_core::page::checksum;
+use orion_group::group::{Database, Outcome};
+use orion_raft::raft::Applied;
+use orion_testkit::lists::{OPERATIONS, Operation, What};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+use tokio::sync::oneshot;
+use tokio_util::sync::CancellationToken;
+
+/// How long a client waits.
+const PATIENCE: Duration = Duration::from_secs(2);
+
+/// What became of an append.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Told {
+    Done,
+    NotDone,
+    Unknown,
+}
+
+/// One client, until `stop`; what it has begun it ends.
+pub(super) async fn run(world: Arc<World>, stop: CancellationToken) {
+    while !stop.is_cancelled() {
+        tokio::time::sleep(world.chance.millis(1..30)).await;
+        let Some(life) = world.chance.pick(&world.lives()) else {
+            continue;
+        };
+        let element = world.elements.fetch_add(1, Ordering::Relaxed) + 1;
+        let list = element / OPERATIONS;
+        if world.chance.happens(0.5) {
+            append(&world, &life, list, element).await;
+        } else {
+            strong_read(&world, &life, list).await;
+        }
+    }
+}
+
+async fn append(world: &World, anybody: &Life, list: i64, element: i64) {
+    // Mostly somebody who serves; there may be two who believe so.
+    let serving: Vec<Life> = world
+        .lives()
+        .into_iter()
+        .filter(|life| life.group.serves())
+        .collect();
+    let life = world.chance.pick(&serving).unwrap_or_else(|| anybody.clone());
+    let began = world.truth.time(world);
+    let node = life.node;
+    world.chance.note(format_args!("append {element} at {node}"));
+    let told = tokio::time::timeout(PATIENCE, commit(&life, list, element));
+    let told = match life.ends.run_until_cancelled(told).await {
+        Some(Ok(told)) => told,
+        Some(Err(_)) | None => Told::Unknown,
+    };
+    let ended = match told {
+        Told::NotDone => return world.chance.note(format_args!("{element} was not appended")),
+        Told::Unknown => None,
+        Told::Done => Some(world.truth.time(world)),
+    };
+    world
+        .chance
+        .note(format_args!("append {element}: acknowledged {}", ended.is_some()));
+    let what = What::Append(element);
+    world.truth.happened(list, Operation { what, began, ended });
+}
+
+pub(super) async fn commit(life: &Life, list: i64, element: i64) -> Told {
+    let Some(database) = life.group.catalog.find(&name_of(list)) else {
+        create(life).await;
+        return Told::NotDone;
+    };
+    let kind = next_version(life, &database, list, element);
+    let (sender, receiver) = oneshot::channel();
+    let proposed = life
+        .group
+        .propose(Proposal::new(kind), move |outcome| drop(sender.send(outcome)));
+    if proposed.is_err() {
+        return Told::NotDone;
+    }
+    match receiver.await.unwrap_or(Outcome::Unknown) {
+        Outcome::Applied(Applied::Done(_)) => Told::Done,
+        Outcome::Applied(_) | Outcome::NotLeader => Told::NotDone,
+        Outcome::Unknown => Told::Unknown,
+    }
+}
+
+/// On top of what this node has applied.
+fn next_version(life: &Life, database: &Database, list: i64, element: i64) -> Kind {
+    let mut elements = read(life, database, list);
+    elements.push(element);
+    let mut image: Vec<u8> = elements
+        .iter()
+        .flat_map(|element| element.to_le_bytes())
+        .collect();
+    image.resize(PAGE, 0);
+    let (image, no) = (Bytes::from(image), page_of(list));
+    let before = database.published.load();
+    let body = CommitBody {
+        database: Bytes::copy_from_slice(database.id.as_bytes()),
+        epoch: before.epoch.0,
+        base_version: before.version.0,
+        page_count: before.extent.page_count.max(no.get()),
+        page_size: PAGE as u32,
+        pages: vec![PageChange {
+            number: no.get(),
+            checksum: checksum(database.id, no, &image).0,
+            content: Some(PageContent::Image(image)),
+        }],
+        ..CommitBody::default()
+    };
+    Kind::Commit(Commit::link(before.chain, &body).0)
+}
+
+async fn create(life: &Life) {
+    for number in 0..DATABASES {
+        let id = DatabaseId::from_bytes([number as u8 + 1; 16]);
+        let create = Create {
+            database: Bytes::copy_from_slice(id.as_bytes()),
+            name: name_of(number),
+            epoch: 1,
+            created_at_ms: 1,
+            limits: None,
+            name_position: 1,
+        };
+        // Who does not lead cannot, and what is there already is refused.
+        let _ = life.group.write(Kind::Create(create)).await;
+    }
+}
+
+async fn strong_read(world: &World, life: &Life, list: i64) {
+    let began = world.truth.time(world);
+    let by_quorum = world.chance.happens(0.2);
+    let caught_up = async {
+        if !by_quorum && life.group.is_current() {
+            return true;
+        }
+        life.group.catch_up(by_quorum).await.is_ok()
+    };
+    let answered = tokio::time::timeout(PATIENCE, caught_up);
+    if !matches!(life.ends.run_until_cancelled(answered).await, Some(Ok(true))) {
+        return;
+    }
+    let Some(database) = life.group.catalog.find(&name_of(list)) else {
+        return;
+    };
+    let seen = read(life, &database, list);
+    let ended = Some(world.truth.time(world));
+    world
+        .chance
+        .note(format_args!("node {} shows {list}: {seen:?}", life.node));
+    let what = What::Read(Some(seen));
+    world.truth.happened(list, Operation { what, began, ended });
+}

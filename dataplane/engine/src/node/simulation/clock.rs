@@ -1,0 +1,43 @@
+//! The clock of a simulated node: it runs slower than the others' by up to what the lease allows for, and jumps ahead as if
+//! the machine had slept.
+//!
+//! Raft's own times run by the runtime's clock, the same for all nodes. Only ratios count: a leader whose clock runs
+//! slow by a fifth is one whose followers' clocks run fast by a quarter.
+
+use orion_core::clock::{Boottime, Simulated};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// What a clock shows at the beginning: a machine that has been up for a while.
+const UP: u64 = 1_000_000_000_000;
+
+#[derive(Debug)]
+pub(super) struct Drifting {
+    begun: Instant,
+    /// Thousandths of the runtime's time.
+    rate: u64,
+    ahead: AtomicU64,
+}
+
+impl Drifting {
+    pub(super) fn new(rate: u64) -> Drifting {
+        Drifting {
+            begun: Instant::now(),
+            rate,
+            ahead: AtomicU64::new(0),
+        }
+    }
+
+    /// The machine slept.
+    pub(super) fn jump(&self, time: Duration) {
+        self.ahead.fetch_add(time.as_nanos() as u64, Ordering::Relaxed);
+    }
+}
+
+impl Simulated for Drifting {
+    fn now(&self) -> Boottime {
+        let shown = self.begun.elapsed().as_nanos() as u64 / 1000 * self.rate;
+        Boottime(UP + shown + self.ahead.load(Ordering::Relaxed))
+    }
+}

@@ -1,0 +1,314 @@
+//! The network of a simulation: the calls that nodes make, without connections under them.
+//!
+//! What a call carries takes its time, each piece its own; within a stream nothing overtakes, between streams everything
+//! does. A cut holds up what is under way, as TCP would, and breaks it when it lasts. A stream that is reset fails
+//! for the one who reads it, while what it sent still arrives. A single call may arrive twice.
+
+use super::chance::Chance;
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use futures::{FutureExt, Stream, stream};
+use http::{Request, Response};
+use http_body_util::{BodyExt, Full, StreamBody};
+use hyper::body::Frame;
+use orion_raft::peer::Error;
+use orion_raft::peer::simulated::{Answers, CallError, Dial, Simulated, Traffic, Way};
+use parking_lot::Mutex;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::{Notify, mpsc, oneshot};
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+use tonic::body::Body;
+use tower::Service;
+
+/// A connection over which nothing comes for so long is lost.
+const PATIENCE: Duration = Duration::from_secs(1);
+
+/// From one node to another.
+type Link = (u64, u64);
+
+/// What became of a call.
+#[derive(Clone, Copy, Debug, thiserror::Error)]
+#[error("the connection is lost")]
+struct Lost;
+
+/// See the head.
+pub(super) struct Net {
+    chance: Arc<Chance>,
+    state: Mutex<State>,
+    changed: Notify,
+    /// How many pieces in a thousand take long.
+    late: u64,
+}
+
+#[derive(Default)]
+struct State {
+    hosts: BTreeMap<String, Host>,
+    cut: BTreeSet<Link>,
+    slow: BTreeMap<Link, u64>,
+    /// How often streams were reset.
+    resets: u64,
+}
+
+#[derive(Clone)]
+struct Host {
+    node: u64,
+    life: CancellationToken,
+    answers: Answers,
+}
+
+impl Net {
+    pub(super) fn new(chance: Arc<Chance>, late: u64) -> Arc<Net> {
+        Arc::new(Net {
+            chance,
+            state: Mutex::default(),
+            changed: Notify::new(),
+            late,
+        })
+    }
+
+    /// Calls to `address` are answered by `answers` until `life` ends.
+    pub(super) fn host(&self, address: &str, node: u64, life: CancellationToken, answers: Answers) {
+        let host = Host { node, life, answers };
+        self.state.lock().hosts.insert(address.to_owned(), host);
+    }
+
+    /// Makes the ways of a node, in one of its lives.
+    pub(super) fn dialer(self: &Arc<Net>, node: u64, life: CancellationToken) -> Box<dyn Dial> {
+        Box::new(Dialer {
+            net: Arc::clone(self),
+            node,
+            life,
+        })
+    }
+
+    fn change(&self, change: impl FnOnce(&mut State)) {
+        change(&mut self.state.lock());
+        self.changed.notify_waiters();
+    }
+
+    /// Nothing arrives on these links from now on.
+    pub(super) fn cut(&self, links: &[Link]) {
+        self.change(|state| state.cut.extend(links));
+    }
+
+    /// All is well again.
+    pub(super) fn heal(&self) {
+        self.change(|state| {
+            state.cut.clear();
+            state.slow.clear();
+        });
+    }
+
+    /// What is sent on this link takes so many milliseconds more from now on.
+    pub(super) fn slow(&self, link: Link, millis: u64) {
+        self.change(|state| {
+            state.slow.insert(link, millis);
+        });
+    }
+
+    /// All streams break for those who read them.
+    pub(super) fn reset(&self) {
+        self.change(|state| state.resets += 1);
+    }
+
+    fn delay(&self, link: Link) -> Duration {
+        let more = self.state.lock().slow.get(&link).copied().unwrap_or(0);
+        let base = match self.chance.number(0..1000) < self.late {
+            true => self.chance.number(10..250),
+            false => self.chance.number(1..5),
+        };
+        Duration::from_millis(base + more)
+    }
+
+    /// Waits until what is due at `at` is there.
+    async fn arrive(&self, link: Link, at: Instant, resets: Option<u64>) -> Result<(), Lost> {
+        tokio::time::sleep_until(at).await;
+        let until = Instant::now() + PATIENCE;
+        loop {
+            let changed = self.changed.notified();
+            {
+                let state = self.state.lock();
+                if resets.is_some_and(|resets| state.resets != resets) {
+                    return Err(Lost);
+                }
+                if !state.cut.contains(&link) {
+                    return Ok(());
+                }
+            }
+            let healed = tokio::time::timeout_at(until, changed).await;
+            healed.map_err(|_| Lost)?;
+        }
+    }
+
+    async fn pass(&self, link: Link) -> Result<(), Lost> {
+        let at = Instant::now() + self.delay(link);
+        self.arrive(link, at, None).await
+    }
+
+    async fn carry(
+        self: Arc<Net>,
+        route: Route,
+        request: Request<Body>,
+    ) -> Result<Response<Body>, CallError> {
+        let host = self.state.lock().hosts.get(&route.address).cloned();
+        let refused = |host: &Host| host.life.is_cancelled() || route.life.is_cancelled();
+        let Some(host) = host.filter(|host| !refused(host)) else {
+            tokio::time::sleep(Duration::from_millis(1)).await;
+            return Err(Lost.into());
+        };
+        let link = (route.node, host.node);
+        let name = request
+            .uri()
+            .path()
+            .rsplit('/')
+            .next()
+            .unwrap_or_default()
+            .to_owned();
+        let ends = CancellationToken::new();
+        // Whoever waits no more takes what it sends along.
+        let leaves = ends.clone().drop_guard();
+        let (head, body) = request.into_parts();
+        let body = match name.as_str() {
+            "Append" | "Snapshot" => {
+                let ends = (route.life.clone(), ends);
+                let pieces = self.clone().pieces(link, name.clone(), body, ends, None);
+                Body::new(StreamBody::new(pieces))
+            }
+            _ => {
+                let bytes = body.collect().await?.to_bytes();
+                self.chance
+                    .note(format_args!("{link:?} sends {name} of {} bytes", bytes.len()));
+                if self.chance.happens(0.02) {
+                    let again = Request::from_parts(head.clone(), Body::new(Full::new(bytes.clone())));
+                    tokio::spawn(self.clone().answer(link, name.clone(), host.clone(), again, None));
+                }
+                Body::new(Full::new(bytes))
+            }
+        };
+        let (reply, replied) = oneshot::channel();
+        let request = Request::from_parts(head, body);
+        tokio::spawn(self.clone().answer(link, name, host, request, Some(reply)));
+        let response = replied.await.map_err(|_| Lost)?;
+        let (head, body) = response.into_parts();
+        let body = body.map_frame(move |frame| {
+            let _ = &leaves;
+            frame
+        });
+        Ok(Response::from_parts(head, Body::new(body)))
+    }
+
+    /// On the called node.
+    async fn answer(
+        self: Arc<Net>,
+        (from, to): Link,
+        name: String,
+        mut host: Host,
+        request: Request<Body>,
+        reply: Option<oneshot::Sender<Response<Body>>>,
+    ) {
+        let life = host.life.clone();
+        let answered = async {
+            self.pass((from, to)).await.ok()?;
+            self.chance.note(format_args!("{name} of {from} arrives at {to}"));
+            let response = host.answers.call(request).await.ok()?;
+            let reply = reply?;
+            let (head, body) = response.into_parts();
+            let resets = self.state.lock().resets;
+            let ends = (life.clone(), CancellationToken::new());
+            let pieces =
+                self.clone()
+                    .pieces((to, from), format!("answer to {name}"), body, ends, Some(resets));
+            self.pass((to, from)).await.ok()?;
+            reply
+                .send(Response::from_parts(head, Body::new(StreamBody::new(pieces))))
+                .ok()
+        };
+        life.run_until_cancelled(answered).await;
+    }
+
+    /// The pieces of a body as they arrive.
+    fn pieces(
+        self: Arc<Net>,
+        link: Link,
+        name: String,
+        mut body: Body,
+        (life, ends): (CancellationToken, CancellationToken),
+        resets: Option<u64>,
+    ) -> impl Stream<Item = Result<Frame<Bytes>, CallError>> + Send + 'static {
+        let (sender, receiver) = mpsc::unbounded_channel();
+        let net = Arc::clone(&self);
+        tokio::spawn(async move {
+            let mut last = Instant::now();
+            loop {
+                let frame = tokio::select! {
+                    biased;
+                    () = life.cancelled() => Some(Err(Lost.into())),
+                    () = ends.cancelled() => None,
+                    () = sender.closed() => None,
+                    frame = body.frame() => frame.map(|frame| frame.map_err(CallError::from)),
+                };
+                let Some(frame) = frame else { return };
+                last = last.max(Instant::now() + net.delay(link));
+                let is_last = frame.is_err();
+                if sender.send((last, frame)).is_err() || is_last {
+                    return;
+                }
+            }
+        });
+        stream::unfold(Some(receiver), move |receiver| {
+            let (net, name) = (Arc::clone(&self), name.clone());
+            async move {
+                let mut receiver = receiver?;
+                let (at, frame) = receiver.recv().await?;
+                match net.arrive(link, at, resets).await {
+                    Ok(()) => {
+                        let bytes = frame
+                            .as_ref()
+                            .ok()
+                            .and_then(|frame: &Frame<Bytes>| frame.data_ref());
+                        let bytes = bytes.map_or(0, Bytes::len);
+                        net.chance
+                            .note(format_args!("{link:?} a piece of {name}, {bytes} bytes"));
+                        Some((frame, Some(receiver)))
+                    }
+                    Err(lost) => Some((Err(lost.into()), None)),
+                }
+            }
+        })
+    }
+}
+
+struct Dialer {
+    net: Arc<Net>,
+    node: u64,
+    life: CancellationToken,
+}
+
+impl Dial for Dialer {
+    fn dial(&self, address: &str, _traffic: Traffic) -> Result<Way, Error> {
+        Ok(Way::Simulated(Arc::new(Route {
+            net: Arc::clone(&self.net),
+            node: self.node,
+            life: self.life.clone(),
+            address: address.to_owned(),
+        })))
+    }
+}
+
+#[derive(Clone)]
+struct Route {
+    net: Arc<Net>,
+    node: u64,
+    life: CancellationToken,
+    address: String,
+}
+
+impl Simulated for Route {
+    fn call(&self, request: Request<Body>) -> BoxFuture<'static, Result<Response<Body>, CallError>> {
+        let route = self.clone();
+        Arc::clone(&self.net).carry(route, request).boxed()
+    }
+}

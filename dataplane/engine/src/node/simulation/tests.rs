@@ -1,0 +1,548 @@
+//! The runs.
+
+use super::chance::Chance;
+use super::clients::{Told, commit};
+use super::member::Life;
+use super::{Broken, LOOKS, Outcome, World, nemesis, on_one_thread, run};
+use openraft::raft::VoteRequest;
+use orion_api::NodeId;
+use orion_core::lapse::{self, Lapse};
+use orion_raft::peer::Member;
+use orion_raft::peer::wire::Ballot;
+use orion_raft::raft::{LEASE, Vote};
+use orion_testkit::tier;
+use parking_lot::Mutex;
+use std::pin::pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::task::{Context, Wake, Waker};
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// The number of runs in the long tier. `ORION_ROUNDS` overrides it.
+const ROUNDS: u64 = 40;
+
+/// Runs that found something: in 133 two nodes led for certain; in 135, 259 and 20261131 groups were not well again after
+/// changes of members; in 571 the simulation took a disk that a quorum of the old voters needed. A seed is the same run only as
+/// long as what happens in it is the same, so each defect of the product has a test of its own besides.
+const FOUND: [u64; 5] = [133, 135, 259, 571, 20_261_131];
+
+/// Runs in which a broken rule must be found out.
+const FOUND_WITHIN: u64 = 400;
+
+fn ordered(name: &str, default: u64) -> u64 {
+    let value = std::env::var(name).ok().and_then(|value| value.parse().ok());
+    value.unwrap_or(default)
+}
+
+fn assert_kept(seed: u64, outcome: &Outcome) {
+    if let Some(violation) = &outcome.violation {
+        panic!(
+            "ORION_SEED={seed} ORION_ROUNDS=1: {violation}\n{}",
+            outcome.newest
+        );
+    }
+}
+
+/// Runs from `seed` on, until one has another outcome than it should; that one's seed.
+fn first(seed: u64, rounds: u64, broken: Broken, seen: impl Fn(&Outcome) + Sync) -> Option<(u64, Outcome)> {
+    let (next, found) = (AtomicU64::new(seed), Mutex::new(None));
+    std::thread::scope(|scope| {
+        for _ in 0..2 {
+            scope.spawn(|| {
+                while found.lock().is_none() {
+                    let seed_of_run = next.fetch_add(1, Ordering::Relaxed);
+                    if seed_of_run >= seed + rounds {
+                        return;
+                    }
+                    let outcome = run(seed_of_run, broken);
+                    seen(&outcome);
+                    if outcome.violation.is_some() {
+                        found.lock().get_or_insert((seed_of_run, outcome));
+                    }
+                }
+            });
+        }
+    });
+    found.into_inner()
+}
+
+#[test]
+fn a_group_keeps_its_promises_in_each_run() {
+    let (seed, rounds) = (
+        ordered("ORION_SEED", 20_261_122),
+        ordered("ORION_ROUNDS", tier::pick(8, ROUNDS)),
+    );
+    println!("ORION_SEED={seed} ORION_ROUNDS={rounds}");
+    let (events, answered) = (AtomicU64::new(0), AtomicU64::new(0));
+    let found = first(seed, rounds, Broken::Nothing, |outcome| {
+        events.fetch_add(outcome.trace.1, Ordering::Relaxed);
+        answered.fetch_add(outcome.answered as u64, Ordering::Relaxed);
+    });
+    println!("{events:?} events, {answered:?} operations");
+    if let Some((seed, outcome)) = found {
+        assert_kept(seed, &outcome);
+    }
+    assert!(
+        answered.into_inner() > 20 * rounds,
+        "so few operations show nothing"
+    );
+}
+
+#[test]
+fn a_run_that_found_something_does_so_no_more() {
+    for seed in FOUND {
+        if let Some((seed, outcome)) = first(seed, 1, Broken::Nothing, |_| {}) {
+            assert_kept(seed, &outcome);
+        }
+    }
+}
+
+#[test]
+fn the_same_seed_is_the_same_run() {
+    for seed in 0..tier::pick(1, 5) {
+        let (one, other) = (run(seed, Broken::Nothing), run(seed, Broken::Nothing));
+        assert_eq!(one.trace, other.trace, "seed {seed}");
+        assert_kept(seed, &one);
+    }
+    let others = (run(5, Broken::Nothing), run(6, Broken::Nothing));
+    assert_ne!(others.0.trace, others.1.trace);
+}
+
+/// Each is a rule that the product or its disk keeps.
+const BROKEN: [Broken; 3] = [
+    Broken::FlushIsToldBeforeItIsDone,
+    Broken::VoteIsNotKept,
+    Broken::Rule(Lapse::ChangeIsLeftHalfWay),
+];
+
+#[test]
+#[ignore = "long"]
+fn each_rule_that_is_broken_is_found_out() {
+    // By hand one of them alone.
+    let wanted = std::env::var("ORION_BROKEN").unwrap_or_default();
+    for broken in BROKEN {
+        if !format!("{broken:?}").contains(&wanted) {
+            continue;
+        }
+        let (seed, rounds) = (ordered("ORION_SEED", 0), ordered("ORION_ROUNDS", FOUND_WITHIN));
+        let found = first(seed, rounds, broken, |_| {});
+        let (seed, outcome) = found.unwrap_or_else(|| panic!("{broken:?} is not found out"));
+        let violation = outcome.violation.unwrap_or_default();
+        println!(
+            "{broken:?}: seed {seed}: {}",
+            violation.lines().next().unwrap_or_default()
+        );
+        // The same run with all rules kept.
+        assert_kept(seed, &run(seed, Broken::Nothing));
+    }
+}
+
+/// A group on a quick network, and its leader, which has written.
+async fn three_voters(seed: u64) -> (Arc<World>, Life) {
+    with_voters(seed, 3).await
+}
+
+async fn with_voters(seed: u64, many: usize) -> (Arc<World>, Life) {
+    let world = World::with(Arc::new(Chance::new(seed)), 0, Broken::Nothing);
+    for _ in 0..many {
+        world.add(None, true).await;
+    }
+    let leader = loop {
+        tokio::time::sleep(LOOKS).await;
+        if let Some(leader) = world.leader()
+            && nemesis::voters(&leader).len() == many
+            && commit(&leader, 0, 1).await == Told::Done
+        {
+            break leader;
+        }
+    };
+    (world, leader)
+}
+
+/// The answers to an append reach a leader long after it was replaced. Random runs have that once in hundreds.
+async fn answers_come_late(seed: u64) -> Option<String> {
+    const LATE_MS: u64 = 2000;
+    let (world, leader) = three_voters(seed).await;
+    for life in world.lives() {
+        world.net.slow((life.node, leader.node), LATE_MS);
+    }
+    let sent = tokio::time::timeout(Duration::from_millis(50), commit(&leader, 0, 2)).await;
+    assert!(sent.is_err(), "seed {seed}: it was answered in time");
+    nemesis::isolate(&world, leader.node, false, true);
+    let end = Instant::now() + Duration::from_millis(LATE_MS) + LEASE;
+    while Instant::now() < end {
+        tokio::time::sleep(LOOKS).await;
+        world.truth.look(&world.lives());
+    }
+    world.truth.violation()
+}
+
+/// The scene finds out that a rule is broken, and nothing while it is kept.
+fn assert_finds_out<Scene: Future<Output = Option<String>>>(lapse: Lapse, scene: fn(u64) -> Scene) {
+    let violations = |lapse| {
+        lapse::make(lapse);
+        let runs = (0..5).filter_map(|seed| on_one_thread(seed, scene(seed)));
+        runs.collect::<Vec<_>>()
+    };
+    assert!(!violations(Some(lapse)).is_empty(), "{lapse:?} is not found out");
+    assert_eq!(violations(None), Vec::<String>::new());
+}
+
+#[test]
+fn late_answers_give_a_replaced_leader_no_lease() {
+    assert_finds_out(Lapse::LeaseFromTheAnswer, answers_come_late);
+}
+
+/// The lease rests on the promise of one follower alone, which is started again as the leader is cut off. The other asks for its vote.
+async fn the_promising_voter_restarts(seed: u64) -> Option<String> {
+    let (world, leader) = three_voters(seed).await;
+    let mut followers = world.lives().into_iter().filter(|life| life.node != leader.node);
+    let (promises, asks) = (
+        followers.next().expect("one").node,
+        followers.next().expect("another"),
+    );
+    world
+        .net
+        .cut(&[(leader.node, asks.node), (asks.node, leader.node)]);
+    tokio::time::sleep(4 * LEASE).await;
+    nemesis::isolate(&world, leader.node, true, true);
+    let member = world.member(promises).expect("a member");
+    member.crash(&world);
+    world.start(&member).await;
+    let end = Instant::now() + 10 * LEASE;
+    while Instant::now() < end {
+        tokio::time::sleep(LOOKS).await;
+        world.truth.look(&world.lives());
+    }
+    let is_replaced = world.leader().is_some_and(|new| new.node != leader.node);
+    assert!(is_replaced, "seed {seed}: nobody was elected");
+    world.truth.violation()
+}
+
+#[test]
+fn a_voter_that_restarts_inside_the_lease_keeps_its_promise() {
+    for seed in 0..tier::pick(2, 5) {
+        assert_eq!(on_one_thread(seed, the_promising_voter_restarts(seed)), None);
+    }
+}
+
+#[test]
+fn a_late_ballot_of_a_hand_over_ends_no_newer_lease() {
+    on_one_thread(0, async {
+        let (world, earlier) = three_voters(0).await;
+        let earlier_vote = earlier.group.metrics().vote;
+        assert!(earlier.group.hand_over().await);
+        tokio::time::sleep(LEASE).await;
+        let leader = world.leader().expect("its successor");
+        let is_third = |life: &Life| ![earlier.node, leader.node].contains(&life.node);
+        let third = world.lives().into_iter().find(is_third).expect("a third");
+        let now = third.group.metrics();
+        for (from, is_granted) in [(earlier_vote, false), (now.vote, true)] {
+            let mut request =
+                VoteRequest::new(Vote::new(now.current_term + 1, earlier.node), now.last_applied);
+            request.leadership_transfer_from = Some(from);
+            let arrived = Ballot::new(&request, false).try_into().expect("a ballot");
+            let voted = Member::vote(&*third.group, arrived, false).await;
+            assert_eq!(voted.expect("it answers").vote_granted, is_granted, "{from}");
+        }
+    });
+}
+
+/// Too long for Raft to take anything, and too short for an election.
+const SILENCE: Duration = Duration::from_millis(360);
+
+#[test]
+fn a_leader_that_hears_nobody_for_a_moment_loses_no_write() {
+    for seed in 0..tier::pick(4, 20) {
+        on_one_thread(seed, async {
+            let (world, leader) = three_voters(seed).await;
+            let term = leader.group.metrics().current_term;
+            nemesis::isolate(&world, leader.node, true, true);
+            tokio::time::sleep(SILENCE * 9 / 10).await;
+            let heals = async {
+                tokio::time::sleep(SILENCE / 10).await;
+                assert!(leader.group.deferrals() > 0, "seed {seed}: Raft took it");
+                world.net.heal();
+            };
+            let (told, ()) = tokio::join!(commit(&leader, 0, 2), heals);
+            assert_eq!(told, Told::Done, "seed {seed}");
+            assert_eq!(
+                leader.group.metrics().current_term,
+                term,
+                "seed {seed}: an election"
+            );
+        });
+    }
+}
+
+#[test]
+fn a_voter_that_is_half_way_out_counts_for_no_later_quorum() {
+    on_one_thread(0, async {
+        let (world, leader) = three_voters(0).await;
+        world.add(None, false).await;
+        tokio::time::sleep(Duration::from_secs(5)).await;
+        let voters = nemesis::voters(&leader);
+        let mut nodes = world.lives().into_iter().map(|life| life.node);
+        let comes = nodes.find(|node| !voters.contains(node)).expect("a replica");
+        let stays = *voters
+            .iter()
+            .find(|node| **node != leader.node)
+            .expect("a follower");
+        lapse::make(Some(Lapse::ChangeIsLeftHalfWay));
+        leader
+            .group
+            .change_half_way([leader.node, stays, comes].into())
+            .await;
+        nemesis::isolate(&world, comes, true, true);
+        assert_eq!(commit(&leader, 0, 2).await, Told::Done);
+        let removed =
+            tokio::time::timeout(Duration::from_secs(60), leader.group.remove_member(NodeId(stays))).await;
+        lapse::make(None);
+        let refused = removed
+            .expect("it does not hang")
+            .expect_err("one of two would be away");
+        assert!(refused.to_string().contains("no majority"), "{refused}");
+        assert_eq!(commit(&leader, 0, 3).await, Told::Done);
+    });
+}
+
+#[test]
+fn a_hand_over_beside_a_change_to_one_voter_leaves_a_group_that_writes() {
+    // At each moment of the change.
+    for after in (0..40)
+        .step_by(tier::pick(4, 1))
+        .map(|steps| Duration::from_micros(250) * steps)
+    {
+        on_one_thread(0, async {
+            let (_world, leader) = three_voters(0).await;
+            let others = nemesis::voters(&leader)
+                .into_iter()
+                .filter(|node| *node != leader.node);
+            let roles = others
+                .map(|node| (NodeId(node), orion_api::admin::Role::ReadReplica))
+                .collect();
+            let hand_over = async {
+                tokio::time::sleep(after).await;
+                tokio::join!(commit(&leader, 0, 2), leader.group.hand_over()).1
+            };
+            let (changed, is_handed_over) = tokio::join!(leader.group.set_roles(&roles), hand_over);
+            if !is_handed_over {
+                changed.expect("nobody came between");
+                assert_eq!(commit(&leader, 0, 3).await, Told::Done, "after {after:?}");
+            }
+        });
+    }
+}
+
+#[test]
+fn a_member_that_is_away_is_not_handed_over_to() {
+    on_one_thread(0, async {
+        let (world, leader) = three_voters(0).await;
+        let away = nemesis::voters(&leader)
+            .into_iter()
+            .find(|node| *node != leader.node)
+            .expect("a follower");
+        nemesis::isolate(&world, away, true, true);
+        tokio::time::sleep(Duration::from_secs(5)).await;
+        assert_eq!(leader.group.reachable().len(), 2);
+        assert!(!leader.group.hand_over_to(move |node| node.0 == away).await);
+        assert_eq!(commit(&leader, 0, 2).await, Told::Done, "it leads on");
+    });
+}
+
+#[test]
+fn a_new_leader_hands_over_to_who_has_not_answered_it_yet() {
+    on_one_thread(0, async {
+        let (world, first) = three_voters(0).await;
+        let mut others = world.lives().into_iter().filter(|life| life.node != first.node);
+        let (second, third) = others.next().zip(others.next()).expect("two followers");
+        let (quick, slow) = (NodeId(second.node), NodeId(third.node));
+        world.net.slow((third.node, second.node), 100);
+        assert!(first.group.hand_over_to(move |node| node == quick).await);
+        second.group.wait_until_serving().await.expect("it leads");
+        assert!(!second.group.reachable().contains(&slow));
+        assert!(second.group.hand_over_to(move |node| node == slow).await);
+        assert_eq!(second.group.leader(), Some(slow));
+    });
+}
+
+#[test]
+fn members_that_are_far_apart_write_and_read() {
+    const ONE_WAY_MS: u64 = 90;
+    for seed in 0..tier::pick(2, 5) {
+        on_one_thread(seed, async {
+            let (world, leader) = three_voters(seed).await;
+            for (from, to) in (world.lives().iter())
+                .flat_map(|from| world.lives().into_iter().map(|to| (from.node, to.node)))
+            {
+                world.net.slow((from, to), ONE_WAY_MS);
+            }
+            for element in 2..10 {
+                tokio::time::sleep(3 * LEASE).await;
+                assert_eq!(commit(&leader, 0, element).await, Told::Done, "seed {seed}");
+                leader.group.catch_up(true).await.expect("a quorum confirms it");
+            }
+            assert_eq!(leader.group.reachable().len(), 3, "seed {seed}");
+        });
+    }
+}
+
+/// Each flush of the followers takes so many milliseconds more.
+fn slow_followers(world: &World, leader: &Life, flushes_ms: &[u64]) {
+    let followers = world.lives().into_iter().filter(|life| life.node != leader.node);
+    for (life, flush_ms) in followers.zip(flushes_ms) {
+        world
+            .member(life.node)
+            .expect("a member")
+            .platter
+            .crawl(*flush_ms);
+    }
+}
+
+/// The next leader that commits, if there is one `within` so long.
+async fn next_leader(world: &World, within: Duration) -> Option<Life> {
+    let writes = async {
+        loop {
+            tokio::time::sleep(LOOKS).await;
+            if let Some(leader) = world.leader()
+                && commit(&leader, 0, 2).await == Told::Done
+            {
+                return leader;
+            }
+        }
+    };
+    tokio::time::timeout(within, writes).await.ok()
+}
+
+/// Its leader dies, with followers on such disks; the group writes again `within` so long.
+fn assert_fails_over(flushes_ms: &[u64], within: Duration) {
+    for seed in 0..tier::pick(2, 10) {
+        on_one_thread(seed, async {
+            let (world, leader) = with_voters(seed, flushes_ms.len() + 1).await;
+            slow_followers(&world, &leader, flushes_ms);
+            world.member(leader.node).expect("a member").crash(&world);
+            let began = Instant::now();
+            let next = next_leader(&world, within).await;
+            println!("{flushes_ms:?}, seed {seed}: {:?}", began.elapsed());
+            assert!(next.is_some(), "{flushes_ms:?}, seed {seed}: nobody writes");
+        });
+    }
+}
+
+#[test]
+fn voters_with_slow_disks_elect_a_leader() {
+    let disks: [&[u64]; 6] = [
+        &[200, 200],
+        &[0, 1000],
+        &[1000, 0],
+        &[1000, 1000],
+        &[2000, 2000],
+        &[0, 0, 1000, 1000],
+    ];
+    for flushes_ms in disks {
+        // Four for the election, one for a rival's vote, the leader's first entry, and the commit; and one that is under way.
+        let flushes = 8 * flushes_ms.iter().max().expect("followers");
+        assert_fails_over(flushes_ms, Duration::from_millis(1500 + flushes));
+    }
+}
+
+#[test]
+fn a_slow_disk_that_is_not_needed_delays_no_election() {
+    assert_fails_over(&[0, 0, 0, 3000], Duration::from_millis(1500));
+}
+
+#[test]
+fn a_hand_over_on_slow_disks_takes_one_term() {
+    for seed in 0..tier::pick(2, 10) {
+        on_one_thread(seed, async {
+            let (world, leader) = three_voters(seed).await;
+            tokio::time::sleep(LEASE).await;
+            let term = leader.group.metrics().current_term;
+            for life in world.lives() {
+                world.member(life.node).expect("a member").platter.crawl(800);
+            }
+            leader.group.hand_over().await;
+            let next = next_leader(&world, Duration::from_secs(10)).await;
+            let next = next.unwrap_or_else(|| panic!("seed {seed}: nobody writes"));
+            assert_eq!(next.group.metrics().current_term, term + 1, "seed {seed}");
+        });
+    }
+}
+
+#[test]
+fn strong_reads_that_wait_together_share_a_question() {
+    on_one_thread(0, async {
+        let (world, leader) = three_voters(0).await;
+        tokio::time::sleep(LEASE).await;
+        let follower = world.lives().into_iter().find(|life| life.node != leader.node);
+        let follower = follower.expect("a follower");
+        world.net.slow((follower.node, leader.node), 50);
+        let read = async |after_ms| {
+            tokio::time::sleep(Duration::from_millis(after_ms)).await;
+            follower.group.catch_up(false).await.expect("confirmed");
+        };
+        futures::future::join_all((0..40).map(read)).await;
+        // Not one: the answer to the first may be older than those who came after it.
+        assert_eq!(world.chance.newest().matches("sends ReadIndex").count(), 2);
+    });
+}
+
+#[test]
+fn entries_are_sent_while_earlier_ones_have_no_answer() {
+    const ANSWER: Duration = Duration::from_millis(200);
+    on_one_thread(0, async {
+        let (world, leader) = three_voters(0).await;
+        tokio::time::sleep(LEASE).await;
+        let follower = world.lives().into_iter().find(|life| life.node != leader.node);
+        let follower = follower.expect("a follower");
+        world
+            .net
+            .slow((follower.node, leader.node), ANSWER.as_millis() as u64);
+        let began = Instant::now();
+        for element in 2..6 {
+            assert_eq!(commit(&leader, 0, element).await, Told::Done);
+        }
+        let newest = leader.group.applied_index();
+        follower
+            .group
+            .wait_applied(|| follower.group.applied_index() >= newest)
+            .await;
+        assert!(
+            began.elapsed() < ANSWER,
+            "{:?} of simulated time",
+            began.elapsed()
+        );
+    });
+}
+
+#[test]
+fn entries_wake_nobody_who_waits_for_other_members() {
+    struct Woken(AtomicU64);
+    impl Wake for Woken {
+        fn wake(self: Arc<Self>) {
+            self.0.fetch_add(1, Ordering::Relaxed);
+        }
+    }
+    on_one_thread(0, async {
+        let (world, leader) = three_voters(0).await;
+        tokio::time::sleep(4 * LEASE).await;
+        let follower = world.lives().into_iter().find(|life| life.node != leader.node);
+        let mut change = pin!(follower.expect("a follower").group.members_changed());
+        let woken = Arc::new(Woken(AtomicU64::new(0)));
+        let waker = Waker::from(Arc::clone(&woken));
+        assert!(
+            change
+                .as_mut()
+                .poll(&mut Context::from_waker(&waker))
+                .is_pending()
+        );
+        assert_eq!(commit(&leader, 0, 2).await, Told::Done);
+        tokio::time::sleep(LEASE).await;
+        assert_eq!(woken.0.load(Ordering::Relaxed), 0);
+        world.add(None, false).await;
+        tokio::time::timeout(Duration::from_secs(5), change)
+            .await
+            .expect("a newcomer does");
+    });
+}

@@ -1,0 +1,85 @@
+//! The database `_orion`: what this node knows of itself, as tables to select from.
+//!
+//! Real virtual tables on connections that may not write, under the same limits as any other SQL. The
+//! database is always there and cannot be created or dropped: its name is none that a database can have.
+//! Only in `_orion`, because it shows every database's name: a token for one database must not see them.
+//!
+//! A column that this node has no value for is NULL.
+
+mod databases;
+mod placement;
+mod raft;
+mod statements;
+mod storage;
+#[cfg(test)]
+mod tests;
+
+use crate::node::Node;
+use orion_core::clock::now_ms;
+use orion_sqlite::vfs::Table;
+use rusqlite::types::Value;
+use std::sync::Arc;
+
+/// The rows of a view on a node that clients reach at this URL.
+type Rows = fn(&Node, &str) -> Vec<Vec<Value>>;
+
+/// Name, columns and rows of each.
+const VIEWS: [(&str, &str, Rows); 8] = [
+    ("database_catalog", databases::CATALOG, |node, _| {
+        databases::catalog(node)
+    }),
+    ("database_placement", databases::PLACEMENT, |node, _| {
+        databases::placement(node)
+    }),
+    ("idempotency_metrics", statements::KEYS, |node, _| {
+        statements::keys(node)
+    }),
+    ("placement_metrics", placement::COLUMNS, |node, _| {
+        placement::rows(node)
+    }),
+    ("placement_nodes", raft::NODES, raft::nodes),
+    ("query_stats", statements::QUERIES, |node, _| {
+        statements::queries(node)
+    }),
+    ("raft_metrics", raft::COLUMNS, |node, _| raft::rows(node)),
+    ("storage_pressure", storage::COLUMNS, |node, _| {
+        storage::rows(node)
+    }),
+];
+
+/// What the views are called. No schema has them.
+pub fn names() -> [&'static str; VIEWS.len()] {
+    VIEWS.map(|(name, ..)| name)
+}
+
+/// Makes `_orion` of this node. `url` is where its clients reach it.
+pub fn install(node: &Arc<Node>, url: &str) {
+    let tables = VIEWS.map(|(name, columns, rows)| {
+        // Weak: the node holds the database that holds the table.
+        let (node, url) = (Arc::downgrade(node), url.to_owned());
+        Table {
+            name,
+            columns,
+            rows: Arc::new(move || node.upgrade().map_or_else(Vec::new, |node| rows(&node, &url))),
+        }
+    });
+    node.databases.set_views(&node.home.group, tables.into());
+}
+
+fn integer(value: u64) -> Value {
+    Value::Integer(i64::try_from(value).unwrap_or(i64::MAX))
+}
+
+fn maybe(value: Option<u64>) -> Value {
+    value.map_or(Value::Null, integer)
+}
+
+fn text(value: impl ToString) -> Value {
+    Value::Text(value.to_string())
+}
+
+/// The columns `cloud`, `region` and `zone`.
+fn location(topology: Option<&orion_api::admin::Topology>) -> [Value; 3] {
+    let topology = topology.cloned().unwrap_or_default();
+    [topology.cloud, topology.region, topology.zone].map(|name| name.map_or(Value::Null, Value::Text))
+}

@@ -1,0 +1,141 @@
+//! Old objects of a chain as one: a *bundle*.
+//!
+//! ```text
+//! archive/<group>/<incarnation>/<first index>-<end>     the objects from the first to the one that ends before `end`
+//! "ORIONBND" · format u32 · count u32
+//! index*     first index u64 · length u32
+//! object*    as it was, with its own checksums
+//! trailer    XXH3-64 of everything before · "ORIONEND"
+//! ```
+//! (little-endian). Objects are taken as they are, so that nothing that one says is lost: each has a moment up to which
+//! everything is there.
+//!
+//! INVARIANT: only objects are taken that can be read and that go on from each other up to `end`, because what a bundle has is
+//! deleted elsewhere. Who lists while others merge may not see all, and must not claim what it did not see. Tested by
+//! `nothing_damaged_and_no_gap_is_bundled`.
+
+use super::Error;
+use super::object::{self, Life, Object};
+use bytes::{Buf, BufMut, Bytes, BytesMut};
+use object_store::path::Path;
+use xxhash_rust::xxh3::xxh3_64;
+
+const MAGIC: &[u8; 8] = b"ORIONBND";
+const END: &[u8; 8] = b"ORIONEND";
+const FORMAT: u32 = 1;
+const HEADER: usize = 8 + 4 + 4;
+const INDEX: usize = 8 + 4;
+const TRAILER: usize = 8 + 8;
+
+/// A bundle of these objects, each with its first index; `end` is the index behind their last entry.
+pub(super) fn encode(life: &Life, objects: &[(u64, Bytes)], end: u64) -> Result<Bytes, Error> {
+    let ends = objects.iter().skip(1).map(|(first, _)| *first).chain([end]);
+    for ((first, object), end) in objects.iter().zip(ends) {
+        let last = match object::decode(life, *first, object)? {
+            Object::Entries(entries) => entries.last(),
+            Object::Seal(_) => None,
+        };
+        if last.is_none_or(|last| last.index + 1 != end) {
+            let detail = format!("it does not end before {end}, where the next begins");
+            return Err(Error::damaged(&life.object(*first), &detail));
+        }
+    }
+    let bytes: usize = objects.iter().map(|(_, object)| INDEX + object.len()).sum();
+    let mut out = BytesMut::with_capacity(HEADER + bytes + TRAILER);
+    out.put_slice(MAGIC);
+    out.put_u32_le(FORMAT);
+    out.put_u32_le(objects.len() as u32);
+    for (first, object) in objects {
+        out.put_u64_le(*first);
+        out.put_u32_le(object.len() as u32);
+    }
+    objects.iter().for_each(|(_, object)| out.put_slice(object));
+    let sum = xxh3_64(&out);
+    out.put_u64_le(sum);
+    out.put_slice(END);
+    Ok(out.freeze())
+}
+
+/// The objects of the bundle at `path`.
+pub(super) fn decode(path: &Path, bundle: &Bytes) -> Result<Vec<(u64, Bytes)>, Error> {
+    let damaged = || Error::damaged(path, "it does not have its checksum, or is no bundle");
+    if bundle.len() < HEADER + TRAILER || &bundle[..8] != MAGIC {
+        return Err(damaged());
+    }
+    let (body, mut trailer) = (bundle.len() - TRAILER, bundle.slice(bundle.len() - TRAILER..));
+    let mut rest = bundle.slice(8..body);
+    if trailer.get_u64_le() != xxh3_64(&bundle[..body]) || &trailer[..] != END {
+        return Err(damaged());
+    }
+    let format = rest.get_u32_le();
+    if format != FORMAT {
+        return Err(Error::Format {
+            path: path.clone(),
+            format,
+        });
+    }
+    let count = rest.get_u32_le() as usize;
+    if rest.len() / INDEX < count {
+        return Err(damaged());
+    }
+    let mut index = rest.split_to(count * INDEX);
+    let mut objects = Vec::with_capacity(count);
+    while index.has_remaining() {
+        let (first, length) = (index.get_u64_le(), index.get_u32_le() as usize);
+        if rest.len() < length {
+            return Err(damaged());
+        }
+        objects.push((first, rest.split_to(length)));
+    }
+    Ok(objects)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::object::tests::life;
+    use super::*;
+    use openraft::EntryPayload;
+    use openraft::entry::RaftEntry;
+    use orion_raft::log;
+    use orion_raft::raft::Entry;
+    use uuid::Uuid;
+
+    fn object(first: u64, entries: u64) -> (u64, Bytes) {
+        let entry = |index| Entry::new(log::log_id(1, 1, index), EntryPayload::Blank);
+        let entries: Vec<Entry> = (first..first + entries).map(entry).collect();
+        (first, object::encode(&life(), &entries, first))
+    }
+
+    #[test]
+    fn objects_come_back_as_they_went_and_damage_is_found() {
+        let (path, objects) = (
+            Path::from("a/1-9"),
+            vec![object(1, 2), object(3, 5), object(8, 1)],
+        );
+        let whole = encode(&life(), &objects, 9).expect("intact");
+        assert_eq!(decode(&path, &whole).expect("intact"), objects);
+        for bit in 0..whole.len() * 8 {
+            let mut damaged = whole.to_vec();
+            damaged[bit / 8] ^= 1 << (bit % 8);
+            assert!(decode(&path, &damaged.into()).is_err(), "bit {bit}");
+        }
+        for length in 0..whole.len() {
+            assert!(decode(&path, &whole.slice(..length)).is_err(), "{length} bytes");
+        }
+    }
+
+    #[test]
+    fn nothing_damaged_and_no_gap_is_bundled() {
+        let bundled = |objects: &[(u64, Bytes)], end| encode(&life(), objects, end).is_ok();
+        let (one, two) = (object(1, 2), object(3, 4));
+        assert!(bundled(&[one.clone(), two.clone()], 7));
+        assert!(!bundled(&[one.clone(), two.clone()], 8), "there is more");
+        assert!(!bundled(&[one.clone(), object(4, 3)], 7), "one is missing");
+        assert!(!bundled(&[(7, one.1.clone())], 9), "it is another one's");
+        let mut damaged = two.1.to_vec();
+        damaged[two.1.len() / 2] ^= 1;
+        assert!(!bundled(&[one.clone(), (3, damaged.into())], 7));
+        let seal = object::encode_seal(&life(), 3, Uuid::new_v4());
+        assert!(!bundled(&[one, (3, seal)], 4));
+    }
+}

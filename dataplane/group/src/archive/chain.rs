@@ -1,0 +1,364 @@
+//! The objects of one incarnation, as a chain.
+//!
+//! INVARIANT: damage is believed when it was seen twice: one answer may be garbled on its way, and a chain ends for good where an
+//! object is damaged. Tested by `what_is_garbled_on_its_way_is_asked_for_again`.
+
+use super::object::{self, Life, OBJECT_BYTES, Object};
+use super::{Error, bundle};
+use bytes::Bytes;
+use object_store::path::Path;
+use orion_storage::store::{PutOutcome, Store};
+use std::cmp::Reverse;
+
+/// One incarnation's objects in one store. Cheap to clone.
+#[derive(Clone, Debug)]
+pub struct Chain {
+    pub store: Store,
+    pub life: Life,
+}
+
+/// One object of the store, by its name: an object of the chain, or a bundle of several.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Part {
+    /// Index of its first entry.
+    pub first: u64,
+    /// Of a bundle the index behind its last entry; of an object only its content says that.
+    pub end: Option<u64>,
+    /// Its size.
+    pub bytes: u64,
+}
+
+/// An object of the chain that was read.
+pub type Found = (u64, Result<Object, Error>);
+
+impl Chain {
+    /// What begins at `from` or later, in order. A list.
+    ///
+    /// What is merged while it is listed may be missing; what is newer than the snapshot before the newest never is.
+    pub async fn parts(&self, from: u64) -> Result<Vec<Part>, Error> {
+        let root = self.life.path();
+        // What begins at `from` comes after this; 0 has nothing before it.
+        let after = from.checked_sub(1).map(|before| self.life.object(before));
+        let depth = root.parts().count() + 1;
+        let part = |path: &Path, bytes| {
+            let name = path.filename().filter(|_| path.parts().count() == depth)?;
+            Part::named(name, bytes).filter(|part| part.first >= from)
+        };
+        let mut parts = self.store.list_after(&root, after.as_ref(), part).await?;
+        parts.sort_by_key(|part| (part.first, Reverse(part.end)));
+        Ok(parts)
+    }
+
+    /// The object that begins at `first`, if there is one.
+    pub async fn get(&self, first: u64) -> Result<Option<Object>, Error> {
+        match self.get_once(first).await {
+            Err(Error::Damaged { .. }) => self.get_once(first).await,
+            found => found,
+        }
+    }
+
+    async fn get_once(&self, first: u64) -> Result<Option<Object>, Error> {
+        match self.store.get(&self.life.object(first)).await? {
+            Some(found) => self.decode(first, found).await.map(Some),
+            None => Ok(None),
+        }
+    }
+
+    /// The objects that a part has; none if it is gone.
+    pub async fn read(&self, part: Part) -> Result<Option<Vec<Found>>, Error> {
+        let read = self.read_once(part).await?;
+        let is_damaged = |(_, object): &Found| matches!(object, Err(Error::Damaged { .. }));
+        match read.iter().flatten().any(is_damaged) {
+            true => self.read_once(part).await,
+            false => Ok(read),
+        }
+    }
+
+    /// Whether a part has an entry with this index, or a later one.
+    pub(super) async fn reaches(&self, part: Part, index: u64) -> Result<bool, Error> {
+        let has = |(_, object): &Found| matches!(object, Ok(Object::Entries(entries)) if entries.last().is_some_and(|last| last.index >= index));
+        Ok(self.read(part).await?.iter().flatten().any(has))
+    }
+
+    async fn read_once(&self, part: Part) -> Result<Option<Vec<Found>>, Error> {
+        let path = self.path(part);
+        let Some(found) = self.store.get(&path).await? else {
+            return Ok(None);
+        };
+        let life = self.life.clone();
+        let read = tokio::task::spawn_blocking(move || {
+            let objects = match part.end {
+                None => Ok(vec![(part.first, found)]),
+                Some(_) => bundle::decode(&path, &found),
+            };
+            match objects {
+                Ok(objects) => objects
+                    .iter()
+                    .map(|(first, object)| (*first, object::decode(&life, *first, object)))
+                    .collect(),
+                Err(error) => vec![(part.first, Err(error))],
+            }
+        });
+        read.await.map(Some).map_err(|_| Error::Stopped)
+    }
+
+    /// Puts an object that begins at `first`; answers what was there before it, if anything other was.
+    pub async fn put(&self, first: u64, content: Bytes) -> Result<Option<Object>, Error> {
+        match self
+            .store
+            .put_if_absent(&self.life.object(first), content)
+            .await?
+        {
+            PutOutcome::Created | PutOutcome::Ours => Ok(None),
+            PutOutcome::Exists(found) => self.decode(first, found).await.map(Some),
+        }
+    }
+
+    /// Checksums of megabytes are not for a thread that serves connections.
+    async fn decode(&self, first: u64, found: Bytes) -> Result<Object, Error> {
+        let life = self.life.clone();
+        let decoded = tokio::task::spawn_blocking(move || object::decode(&life, first, &found));
+        decoded.await.map_err(|_| Error::Stopped)?
+    }
+
+    /// Where a part is.
+    pub(super) fn path(&self, part: Part) -> Path {
+        match part.end {
+            None => self.life.object(part.first),
+            Some(end) => self.life.path().join(format!("{:020}-{end:020}", part.first)),
+        }
+    }
+
+    /// Deletes these. Answers how many.
+    pub(super) async fn delete(&self, parts: &[Part]) -> Result<u64, Error> {
+        let paths = parts.iter().map(|part| self.path(*part)).collect();
+        self.store.delete_all(paths).await?;
+        Ok(parts.len() as u64)
+    }
+}
+
+impl Part {
+    fn named(name: &str, bytes: u64) -> Option<Part> {
+        let (first, end) = match name.split_once('-') {
+            Some((first, end)) => (first, Some(end.parse().ok()?)),
+            None => (name, None),
+        };
+        Some(Part {
+            first: first.parse().ok()?,
+            end,
+            bytes,
+        })
+    }
+}
+
+/// The chain without what lies beside it, and that: objects and bundles that are in a bundle, because whoever merged them did
+/// not get to delete them, or was slow to write them. `parts` are all, in order.
+pub(super) fn sort_out(parts: Vec<Part>) -> (Vec<Part>, Vec<Part>) {
+    let mut bundled = 0;
+    parts.into_iter().partition(|part| {
+        let is_beside = part.end.unwrap_or(part.first + 1) <= bundled;
+        bundled = bundled.max(part.end.unwrap_or(0));
+        !is_beside
+    })
+}
+
+/// What may have entries from `next` on, of all parts in order.
+pub(super) fn behind(parts: Vec<Part>, next: u64) -> Vec<Part> {
+    let (mut chain, _) = sort_out(parts);
+    // Of what begins before it, only the last one can reach beyond.
+    let begins_before = chain.partition_point(|part| part.first <= next);
+    chain.drain(..begins_before.saturating_sub(1));
+    chain
+}
+
+/// The part before those [`behind`], which may reach beyond the first of them: after a gap a leader goes on behind its snapshot, while
+/// a successor that has the log may go on from the chain's end.
+pub(super) fn overlapping(parts: Vec<Part>, next: u64) -> Option<Part> {
+    let (chain, _) = sort_out(parts);
+    let begins_before = chain.partition_point(|part| part.first <= next);
+    begins_before.checked_sub(2).map(|place| chain[place])
+}
+
+/// What has no entry from `next` on, of all parts in order. The newest may always have some.
+pub(super) fn before(parts: &[Part], next: u64) -> Vec<Part> {
+    let after = parts.iter().skip(1).map(|after| Some(after.first)).chain([None]);
+    let is_over = |part: &Part, after: Option<u64>| part.end.or(after).is_some_and(|end| end <= next);
+    let old = parts
+        .iter()
+        .zip(after)
+        .filter(|(part, after)| is_over(part, *after));
+    old.map(|(part, _)| *part).collect()
+}
+
+/// Which objects of a chain can be merged, each time into one, of those that end before `next`: neighbours, as many as fit.
+pub(super) fn mergeable(chain: &[Part], next: u64) -> Vec<(Part, Vec<Part>)> {
+    let mut merged: Vec<(Part, Vec<Part>)> = Vec::new();
+    let mut is_open = false;
+    for pair in chain.windows(2) {
+        let (part, end) = (pair[0], pair[1].first);
+        if end > next {
+            break;
+        }
+        if part.end.is_some() {
+            is_open = false;
+            continue;
+        }
+        match merged.last_mut().filter(|_| is_open) {
+            Some((whole, objects)) if whole.bytes + part.bytes <= OBJECT_BYTES as u64 => {
+                (whole.end, whole.bytes) = (Some(end), whole.bytes + part.bytes);
+                objects.push(part);
+            }
+            _ => {
+                let whole = Part {
+                    end: Some(end),
+                    ..part
+                };
+                merged.push((whole, vec![part]));
+            }
+        }
+        is_open = true;
+    }
+    merged.retain(|(_, objects)| objects.len() > 1);
+    merged
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proptest::prelude::*;
+    use std::collections::BTreeMap;
+
+    /// What a store has: parts, and where each really ends.
+    #[derive(Clone, Debug, Default)]
+    struct Stored(BTreeMap<(u64, Option<u64>), (u64, u64)>);
+
+    impl Stored {
+        fn add(&mut self, part: Part, end: u64) {
+            self.0.entry((part.first, part.end)).or_insert((part.bytes, end));
+        }
+
+        fn delete(&mut self, part: &Part) {
+            self.0.remove(&(part.first, part.end));
+        }
+
+        fn parts(&self) -> Vec<Part> {
+            let part =
+                |(&(first, end), &(bytes, _)): (&(u64, Option<u64>), &(u64, u64))| Part { first, end, bytes };
+            let mut parts: Vec<Part> = self.0.iter().map(part).collect();
+            parts.sort_by_key(|part| (part.first, Reverse(part.end)));
+            parts
+        }
+
+        /// How far a reader comes that goes on at `next`, and how many parts it reads.
+        fn read(&self, mut next: u64) -> (u64, usize) {
+            let parts = behind(self.parts(), next);
+            for part in &parts {
+                let (_, end) = self.0[&(part.first, part.end)];
+                if part.first <= next {
+                    next = next.max(end);
+                }
+            }
+            (next, parts.len())
+        }
+    }
+
+    /// What happens when a snapshot is taken.
+    #[derive(Clone, Debug)]
+    struct Hour {
+        /// Entries and size of each object since the one before.
+        objects: Vec<(u64, u64)>,
+        /// How many steps whoever merges gets done before it dies.
+        steps: usize,
+        /// An object that a leader of long ago puts where one was merged: which, and its entries.
+        stale: (prop::sample::Index, u64),
+    }
+
+    fn hours() -> impl Strategy<Value = Vec<Hour>> {
+        let objects = prop::collection::vec((1u64..20, 1..OBJECT_BYTES as u64 / 2), 1..12);
+        let hour = (objects, 0usize..20, any::<prop::sample::Index>(), 1u64..40);
+        let hour = hour.prop_map(|(objects, steps, at, entries)| Hour {
+            objects,
+            steps,
+            stale: (at, entries),
+        });
+        prop::collection::vec(hour, 1..8)
+    }
+
+    /// Merges as upkeep does, and dies after some steps.
+    fn merge(stored: &mut Stored, next: u64, steps: usize) -> bool {
+        let (chain, beside) = sort_out(stored.parts());
+        let mut left = steps;
+        let mut go_on = || {
+            left = left.saturating_sub(1);
+            left > 0
+        };
+        for part in beside {
+            stored.delete(&part);
+            if !go_on() {
+                return false;
+            }
+        }
+        for (whole, objects) in mergeable(&chain, next) {
+            stored.add(whole, whole.end.expect("a bundle's"));
+            for object in &objects {
+                if !go_on() {
+                    return false;
+                }
+                stored.delete(object);
+            }
+        }
+        true
+    }
+
+    proptest! {
+        #[test]
+        fn a_reader_misses_nothing_wherever_merging_died(hours in hours(), kept in any::<prop::sample::Index>()) {
+            let (mut stored, mut end, mut snapshots) = (Stored::default(), 0, vec![0]);
+            let mut begun = Vec::new();
+            for hour in &hours {
+                for (entries, bytes) in &hour.objects {
+                    begun.push(end);
+                    stored.add(Part { first: end, end: None, bytes: *bytes }, end + entries);
+                    end += entries;
+                }
+                // All before the snapshot before the newest.
+                let next = *snapshots.last().expect("one");
+                snapshots.push(end);
+                merge(&mut stored, next, hour.steps);
+                // Whoever led when this was the end of the chain knows entries up to the snapshot at most.
+                let (at, entries) = &hour.stale;
+                let first = begun[at.index(begun.len())];
+                if first < next {
+                    let last = (first + entries).min(next);
+                    stored.add(Part { first, end: None, bytes: 1 }, last);
+                }
+                for from in &snapshots {
+                    prop_assert_eq!(stored.read(*from).0, end, "from {}: {:?}", from, stored);
+                }
+            }
+            // What is old goes, and nothing that is needed.
+            let cut = snapshots[kept.index(snapshots.len())];
+            for part in before(&stored.parts(), cut) {
+                stored.delete(&part);
+            }
+            for from in snapshots.iter().filter(|from| **from >= cut) {
+                prop_assert_eq!(stored.read(*from).0, end, "from {} after {}: {:?}", from, cut, stored);
+            }
+        }
+
+        #[test]
+        fn what_was_merged_is_few(hours in hours()) {
+            let (mut stored, mut end, mut bytes) = (Stored::default(), 0, 0);
+            for hour in &hours {
+                for (entries, size) in &hour.objects {
+                    stored.add(Part { first: end, end: None, bytes: *size }, end + entries);
+                    (end, bytes) = (end + entries, bytes + size);
+                }
+                prop_assert!(merge(&mut stored, end, usize::MAX));
+            }
+            // The newest object, one for each time, and as many as any two neighbours fill.
+            let most = 1 + 2 * hours.len() as u64 + 2 * bytes / OBJECT_BYTES as u64;
+            prop_assert!(stored.0.len() as u64 <= most, "{} of {}", stored.0.len(), most);
+        }
+    }
+}

@@ -1,0 +1,40 @@
+//! Moves that were running when a group lost its disks.
+//!
+//! Both groups archive the start of a move before it goes on, so the replayed state has a record of every
+//! move that can have changed an owner chain. The steps after that may be lost, and the chain tells how the
+//! move went on:
+//!
+//! - This group won the next epoch: the database is attached from the offer, and then recovered like any
+//!   other.
+//! - The other group won it: the database has moved away (`Recovery::carry_all`).
+//! - Nobody has claimed it: a move that the archive shows before its release fails, and any other is resumed
+//!   by the new incarnation.
+
+use super::Error;
+use super::replayed::Replayed;
+use orion_api::GroupName;
+use orion_storage::owner::{Cause, Chains, Incarnation};
+
+/// Attaches the databases that `incarnation` of `group` claimed after the end of its archive.
+pub(super) async fn attach_claimed(
+    chains: &Chains,
+    (group, incarnation): (&GroupName, Incarnation),
+    replayed: &Replayed,
+) -> Result<(), Error> {
+    for record in replayed.state.running_moves() {
+        let next = chains.owner_in(record.database, record.epoch.next()).await?;
+        let is_claimed_here = next.is_some_and(|owner| {
+            matches!(owner.cause, Cause::Moved | Cause::Cancelled)
+                && (owner.operation, &owner.group) == (record.id, group)
+                && owner.incarnation <= incarnation
+        });
+        if is_claimed_here {
+            let mailbox = chains.mailbox(record.database, record.epoch, record.id);
+            let offer = mailbox.offer().await?.ok_or_else(|| mailbox.damaged_offer())?;
+            replayed
+                .state
+                .attach(&record, &offer, replayed.next.saturating_sub(1))?;
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,764 @@
+//! Recovery of a group that lost every disk: from its archive and the bases' checkpoints to a new incarnation.
+//!
+//! # Steps (each may be repeated by anyone after a crash; all attempts go on with the operation that `taken` names)
+//! 1. `groups/<group>/taken/<n>`: incarnation n is over. Its members find that when they start.
+//! 2. The archive of n is sealed: whoever still leads n finds the seal with its next object, and serves no more. What it wrote
+//!    before is replayed through the state machine, to the seal or the first gap.
+//! 3. `groups/<group>/planned/<n+1>`: up to where it was replayed, and the checkpoint that each database begins from: the one that
+//!    the log names, or a newer one, where the base has it and the archive does not reach so far, or where that one is gone. And
+//!    which databases have none of these, and are given up because somebody said so.
+//! 4. Each database: its base is cloned at that checkpoint under the next epoch, which copies no page; what the replay has
+//!    on top is materialized; the owner chain gets the epoch.
+//! 5. The state with these databases becomes the first snapshot in the archive of n + 1: its seed, in two copies.
+//! 6. `groups/<group>/recovered/<n+1>`: from now on a node without data begins n + 1 with the seed.
+//!
+//! Moves that were running are settled by the owner chain: see [`moves`].
+//!
+//! INVARIANT: a recovery changes and deletes nothing of incarnation n; its archive goes when the next one has been there for the
+//! retention ([`upkeep`](super::upkeep)). A member of it that still runs writes below other epochs' paths.
+//! INVARIANT: whatever two attempts do, at once or one long after the other, both write the same: the plan fixes the entries and the
+//! checkpoints, the owner chain what came of them, and one `recovered` counts. (Their writers fence each other: one may end with an
+//! error.) Tested by `what_was_planned_is_recovered_whatever_came_later`.
+//! INVARIANT: nothing is taken while a database has lost its pages, unless it is to be given up; what is given up becomes a tombstone,
+//! whose objects stay for the retention of dropped ones. Tested by `a_database_that_lost_its_base_is_given_up_only_by_wish`.
+//! CRASH: before 6 no incarnation can begin; the recovery is run again.
+
+use super::chain::Chain;
+use super::object::Life;
+use super::replayed::{self, End, Replayed};
+use super::{Error, Lost, moves, snapshots};
+use crate::group::Database;
+use crate::materialize;
+use futures::future::OptionFuture;
+use futures::{StreamExt, TryStreamExt, stream};
+use orion_api::{DatabaseId, DatabaseName, Epoch, GroupName, Version};
+use orion_core::causes;
+use orion_core::clock::now_ms;
+use orion_storage::base::{Bases, Checkpoint};
+use orion_storage::overlay::{Pages, Snapshot};
+use orion_storage::owner::{
+    self, Cause, Chains, Claim, Founding, Incarnation, Owner, Plan, Recovered, Taking, Wish,
+};
+use orion_storage::store::Store;
+use std::collections::{BTreeSet, HashMap};
+use std::fs::File;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
+use tokio::sync::Semaphore;
+use uuid::Uuid;
+
+/// Looks before a loss is believed, and the pause between two.
+const LOOKS: usize = 3;
+const BETWEEN_LOOKS: Duration = Duration::from_millis(300);
+
+/// How long an archive is looked at to see whether it grows: three times as long as a leader waits for more by default.
+const WATCHED: Duration = Duration::from_secs(3);
+
+/// Databases that are worked on at once: each is some seventy requests in a row.
+const AT_ONCE: usize = 64;
+
+/// LIMIT: those of them whose changes are not [small](materialize::is_small), and take up to 50 MiB each.
+const LARGE_AT_ONCE: usize = 8;
+
+/// How often it is said how far a step is.
+const PROGRESS: Duration = Duration::from_secs(10);
+
+/// Where a recovery reads and writes.
+#[derive(Debug)]
+pub struct Recovery {
+    pub store: Store,
+    pub chains: Chains,
+    pub pages: Arc<Pages>,
+    pub group: GroupName,
+    /// For files, which may vanish.
+    pub dir: PathBuf,
+    /// Databases that are dropped if their pages are lost. Others stop everything before it begins.
+    pub may_drop: BTreeSet<DatabaseName>,
+    /// The incarnation that was lost. Where a newer one is there, nothing is left to be done. None: the newest is lost.
+    pub lost: Option<Incarnation>,
+}
+
+/// What came of a recovery.
+pub struct Outcome {
+    /// The incarnation that can begin.
+    pub recovered: Recovered,
+    /// What the archive held; nothing where an earlier attempt had done everything.
+    pub replayed: Option<Replayed>,
+    /// The databases in it, tombstones included.
+    pub databases: Vec<Arc<Database>>,
+    /// Those that became tombstones because their pages are lost.
+    pub given_up: Vec<DatabaseName>,
+}
+
+impl Recovery {
+    /// The newest incarnation that ever had a log, or is to get one.
+    pub async fn life(&self) -> Result<owner::Life, Error> {
+        Ok(self.chains.life(&self.group).await?)
+    }
+
+    /// What the archive of an incarnation holds. Changes nothing.
+    ///
+    /// INVARIANT: a wrong object store does not look like a group that has lost everything. Tested by `a_look_into_another_store_fails`.
+    pub async fn look(&self, incarnation: Incarnation) -> Result<Replayed, Error> {
+        if incarnation == owner::Life::First.incarnation()
+            && self.chains.founder(&self.group, incarnation).await?.is_none()
+        {
+            return Err(Error::NeverBegun(self.group.clone()));
+        }
+        self.replay(incarnation, u64::MAX).await
+    }
+
+    async fn replay(&self, incarnation: Incarnation, upto: u64) -> Result<Replayed, Error> {
+        // What it cached would hide from `read_what_is_needed` that a base has lost a page, until it is pushed out.
+        let pages = Arc::new(self.pages.without_cache());
+        let replayed = replayed::replay(&self.chain(incarnation), pages, &self.dir, upto).await?;
+        moves::attach_claimed(&self.chains, (&self.group, incarnation), &replayed).await?;
+        Ok(replayed)
+    }
+
+    /// Whether somebody writes into the archive of an incarnation, as a leader does while it is written to.
+    pub async fn is_written(&self, incarnation: Incarnation) -> Result<bool, Error> {
+        let chain = self.chain(incarnation);
+        let before = chain.parts(0).await?;
+        tokio::time::sleep(WATCHED).await;
+        Ok(chain.parts(0).await? != before)
+    }
+
+    /// The incarnation that is to be over when the wish of `id` is carried out: the one that was lost when it was said first.
+    pub async fn wish(&self, id: Uuid) -> Result<Incarnation, Error> {
+        let lost = self.last_begun().await?;
+        Ok(self.chains.wish(&self.group, Wish { id, lost }).await?.lost)
+    }
+
+    /// The incarnation that is meant by who says now that the group is lost.
+    pub async fn last_begun(&self) -> Result<Incarnation, Error> {
+        let life = self.life().await?;
+        let newest = life.incarnation();
+        let is_begun = self.chains.founder(&self.group, newest).await?.is_some();
+        match life {
+            // Lost only when it was there: such a one can begin, or be gone on with.
+            owner::Life::Again(_) | owner::Life::BeingRecovered(_) if !is_begun => {
+                Ok(Incarnation(newest.0 - 1))
+            }
+            owner::Life::First if !is_begun => Err(Error::NeverBegun(self.group.clone())),
+            _ => Ok(newest),
+        }
+    }
+
+    /// Recovers the newest incarnation. The caller knows that it is lost.
+    ///
+    /// INVARIANT: where it is said which one is lost, a newer one is never ended. Tested by
+    /// `a_wish_to_recover_is_carried_out_once`.
+    pub async fn run(&self) -> Result<Outcome, Error> {
+        let mut known = 0;
+        let taking = match self.life().await? {
+            owner::Life::BeingRecovered(taking) => taking,
+            owner::Life::Again(recovered) if self.lost.is_some_and(|lost| lost < recovered.incarnation) => {
+                return Ok(done(recovered));
+            }
+            newest => {
+                let old = newest.incarnation();
+                let Some(founder) = self.chains.founder(&self.group, old).await? else {
+                    return match newest {
+                        owner::Life::Again(recovered) => Ok(done(recovered)),
+                        _ => Err(Error::NeverBegun(self.group.clone())),
+                    };
+                };
+                // INVARIANT: every step rests on put-if-absent. Tested by `nothing_is_recovered_on_a_store_without_conditions`.
+                let founding = Founding {
+                    group: self.group.clone(),
+                    incarnation: old,
+                    founder,
+                };
+                self.chains.try_conditions(&founding).await?;
+                // Before anything is ended: without an archive there is nothing to begin from.
+                let replayed = self.look(old).await?;
+                self.must_be_archived(&replayed)?;
+                self.choose_all(&replayed).await?;
+                known = replayed.next;
+                let taking = Taking {
+                    group: self.group.clone(),
+                    incarnation: old,
+                    operation: Uuid::new_v4(),
+                };
+                self.chains.take(&taking).await?
+            }
+        };
+        fail::fail_point!("recover::after_take");
+        let new = Incarnation(taking.incarnation.0 + 1);
+        let (replayed, plan) = self.settle(&taking, known).await?;
+        fail::fail_point!("recover::after_plan");
+        let databases = self.carry_all(&replayed, &plan, new).await?;
+        let recovered = self.seed(&replayed, &databases, new, taking.operation).await?;
+        fail::fail_point!("recover::after_recovered");
+        let is_given_up = |(before, after): &(Arc<Database>, &Arc<Database>)| {
+            let was_lost = plan.dropped.contains(&before.id) || self.may_drop.contains(&before.name);
+            was_lost && before.is_owned() && after.is_dropped()
+        };
+        let pairs = replayed.state.databases().into_iter().zip(&databases);
+        Ok(Outcome {
+            recovered,
+            given_up: pairs
+                .filter(is_given_up)
+                .map(|(before, _)| before.name.clone())
+                .collect(),
+            replayed: Some(replayed),
+            databases,
+        })
+    }
+
+    fn chain(&self, incarnation: Incarnation) -> Chain {
+        Chain {
+            store: self.store.clone(),
+            life: Life {
+                group: self.group.clone(),
+                incarnation,
+            },
+        }
+    }
+
+    fn must_be_archived(&self, replayed: &Replayed) -> Result<(), Error> {
+        match replayed.next {
+            0 => Err(Error::NothingArchived(self.group.clone())),
+            _ => Ok(()),
+        }
+    }
+
+    /// Steps 2 and 3. Before, the archive was read up to `known`.
+    async fn settle(&self, taking: &Taking, known: u64) -> Result<(Replayed, Plan), Error> {
+        let old = taking.incarnation;
+        let sealed = self.chain(old).seal(taking.operation).await?;
+        // INVARIANT: a second attempt, to which nothing is `known`, believes a gap or damage only after several looks. Tested by
+        // `a_second_attempt_does_not_end_the_archive_where_it_was_garbled`.
+        let is_short = |seen: &Replayed| known == 0 && matches!(seen.end, End::Gap { .. } | End::Damaged(_));
+        let replayed = until_believed(|| self.look(old), |seen| seen.as_ref().is_ok_and(is_short)).await?;
+        self.must_be_archived(&replayed)?;
+        must_reach(&replayed, known)?;
+        if sealed > 0 && replayed.end == End::Newest {
+            // It did not see the seal: the store's list was out of date.
+            must_reach(&replayed, sealed.max(replayed.next + 1))?;
+        }
+        fail::fail_point!("recover::after_seal");
+        let new = Incarnation(old.0 + 1);
+        let plan = self.plan(&replayed, new, taking.operation).await?;
+        let Some(next) = plan.next.filter(|next| *next != replayed.next) else {
+            return Ok((replayed, plan));
+        };
+        // What another attempt planned from had less in it, or more.
+        let replayed = self.replay(old, next).await?;
+        must_reach(&replayed, next)?;
+        Ok((replayed, plan))
+    }
+
+    /// Step 3.
+    async fn plan(&self, replayed: &Replayed, new: Incarnation, operation: Uuid) -> Result<Plan, Error> {
+        if let Some(plan) = self.chains.planned(&self.group, new).await? {
+            return Ok(plan);
+        }
+        let (checkpoints, lost) = self.choose_all(replayed).await?;
+        let plan = Plan {
+            operation,
+            next: Some(replayed.next),
+            checkpoints,
+            dropped: lost.into_iter().map(|lost| lost.database).collect(),
+        };
+        Ok(self.chains.plan(&self.group, new, &plan).await?)
+    }
+
+    /// The checkpoints that the databases' next epochs begin from, and the databases that are to be given up.
+    async fn choose_all(&self, replayed: &Replayed) -> Result<(Vec<Checkpoint>, Vec<Lost>), Error> {
+        let mut active = replayed.state.databases();
+        active.retain(|database| database.is_owned());
+        let choose = |database: Arc<Database>| async move { self.choose(&database).await };
+        let choices = for_each("looking at their pages", active, choose).await?;
+        let (mut checkpoints, mut lost) = (Vec::new(), Vec::new());
+        for choice in choices {
+            match choice {
+                Choice::Nothing => {}
+                Choice::From(checkpoint) => checkpoints.push(checkpoint),
+                Choice::Lost(one) => lost.push(one),
+            }
+        }
+        match lost.iter().all(|lost| self.may_drop.contains(&lost.name)) {
+            true => Ok((checkpoints, lost)),
+            false => Err(Error::BasesLost(lost)),
+        }
+    }
+
+    /// The databases whose pages are lost. Changes nothing.
+    pub async fn lost(&self, replayed: &Replayed) -> Result<Vec<Lost>, Error> {
+        match self.choose_all(replayed).await {
+            Ok((_, lost)) | Err(Error::BasesLost(lost)) => Ok(lost),
+            Err(other) => Err(other),
+        }
+    }
+
+    /// The checkpoint that a database's next epoch begins from.
+    async fn choose(&self, database: &Database) -> Result<Choice, Error> {
+        match self.chains.current(database.id).await? {
+            // It was dropped or moved away since, and has no next epoch here.
+            Some(owner) if owner.is_dropped() || owner.group != self.group => return Ok(Choice::Nothing),
+            None if self.is_purged(database).await? => return Ok(Choice::Nothing),
+            // Somebody else deleted its chain of owners.
+            None => {
+                return Ok(Choice::Lost(lost(database, database.published.load().version)));
+            }
+            Some(_) => {}
+        }
+        let look = || self.look_for_base(database);
+        until_believed(look, |choice| matches!(choice, Ok(Choice::Lost(_)))).await
+    }
+
+    /// Whether a database without a chain of owners was purged: a drop releases the name long before that.
+    ///
+    /// INVARIANT: not where the store never had it. Tested by `a_database_whose_chains_are_missing_is_not_taken_for_purged`.
+    async fn is_purged(&self, database: &Database) -> Result<bool, Error> {
+        Ok(self.chains.was_released(&database.name, database.id).await?)
+    }
+
+    async fn look_for_base(&self, database: &Database) -> Result<Choice, Error> {
+        let snapshot = database.published.load_full();
+        let named = snapshot.checkpoint.as_deref().copied();
+        let lost = |version| Ok(Choice::Lost(lost(database, version)));
+        let there = self.bases().checkpoints(database.id, database.base_epoch).await;
+        let there = match there.map_err(Error::from) {
+            Ok(there) => there,
+            Err(error) if error.is_loss() => return lost(snapshot.version),
+            Err(error) => return Err(error),
+        };
+        let from = match starting_point(snapshot.version, named, &there) {
+            Ok(Some(from)) => from,
+            Ok(None) => return Ok(Choice::Nothing),
+            Err(version) => return lost(version),
+        };
+        match self.read_what_is_needed(&snapshot, from).await {
+            Ok(()) => Ok(Choice::From(from)),
+            Err(error) if error.is_loss() => {
+                self.bases().forget(&from);
+                lost(from.version)
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    /// All that step 4 reads of a base: its header, and the pages of which the archive has only differences.
+    ///
+    /// INVARIANT: a base that lost a table keeps no other database from being recovered. Tested by
+    /// `a_database_that_lost_a_page_under_a_change_is_given_up_only_by_wish`.
+    async fn read_what_is_needed(&self, snapshot: &Arc<Snapshot>, from: Checkpoint) -> Result<(), Error> {
+        self.bases().header(&from).await?;
+        let snapshot = self.at_checkpoint(snapshot, Some(from)).await?;
+        Ok(materialize::check(&self.pages, &snapshot).await?)
+    }
+
+    /// Step 4 for all databases.
+    async fn carry_all(
+        &self,
+        replayed: &Replayed,
+        plan: &Plan,
+        new: Incarnation,
+    ) -> Result<Vec<Arc<Database>>, Error> {
+        let chosen: HashMap<DatabaseId, Checkpoint> = plan
+            .checkpoints
+            .iter()
+            .map(|checkpoint| (checkpoint.database, *checkpoint))
+            .collect();
+        let carry = |database: Arc<Database>| {
+            // A database that was attached after the plan was made starts from its offer.
+            let offered = || database.published.load().checkpoint.as_deref().copied();
+            let is_attached_late = database.stored_below.load(Ordering::Relaxed) >= replayed.next;
+            let from = chosen.get(&database.id).copied();
+            let from = from.or_else(|| offered().filter(|_| is_attached_late));
+            let is_lost = plan.dropped.contains(&database.id);
+            async move {
+                let carried = match database.is_owned() {
+                    true if is_lost => self.give_up(&database, new, plan.operation).await,
+                    true => self.carry_or_give_up(&database, from, new, plan.operation).await,
+                    false => return Ok(database),
+                };
+                match carried {
+                    Err(Error::Elsewhere(owner)) if owner.group != self.group => {
+                        replayed.state.note_moved(&database, &owner.group)?;
+                        Ok(database)
+                    }
+                    carried => carried.inspect(|_| replayed.state.fail_departure(database.id)),
+                }
+            }
+        };
+        for_each("carrying them over", replayed.state.databases(), carry).await
+    }
+
+    /// Step 4 for a database that had its pages when the plan was made, and may have lost them since.
+    ///
+    /// INVARIANT: of an attempt that carries it and one that gives it up, which have one operation, each goes by what the owner chain has.
+    /// Tested by `a_database_that_is_given_up_while_it_is_carried_is_dropped` and `a_database_that_was_carried_and_lost_then_can_be_given_up`.
+    async fn carry_or_give_up(
+        &self,
+        database: &Arc<Database>,
+        from: Option<Checkpoint>,
+        new: Incarnation,
+        operation: Uuid,
+    ) -> Result<Arc<Database>, Error> {
+        let is_loss = |carried: &Result<_, Error>| carried.as_ref().is_err_and(Error::is_loss);
+        let carry = || async {
+            let carried = self.carry(database, from, new, operation).await;
+            if let Some(from) = from.filter(|_| is_loss(&carried)) {
+                self.bases().forget(&from);
+            }
+            carried
+        };
+        let carried = until_believed(carry, is_loss).await;
+        let error = match carried {
+            Err(error) if error.is_loss() => error,
+            carried => return carried,
+        };
+        if self.can_begin_anew(database, from).await? {
+            let folder = Bases::path(database.id, database.epoch.next());
+            return Err(Error::Unfinished(folder, Box::new(error)));
+        }
+        tracing::warn!(database = %database.name, error = causes::text(&error), "its pages are lost");
+        if !self.may_drop.contains(&database.name) {
+            let version = database.published.load().version;
+            return Err(Error::BasesLost(vec![lost(database, version)]));
+        }
+        self.give_up(database, new, operation).await
+    }
+
+    /// Whether the next epoch is nobody's yet, and what it begins from is whole.
+    ///
+    /// INVARIANT: such a database is not given up. Tested by `damage_in_what_an_attempt_left_gives_no_database_up`.
+    async fn can_begin_anew(&self, database: &Database, from: Option<Checkpoint>) -> Result<bool, Error> {
+        let owner = self.chains.current(database.id).await?;
+        if owner.is_none_or(|owner| owner.epoch != database.epoch) {
+            return Ok(false);
+        }
+        let Some(from) = from else { return Ok(true) };
+        match self
+            .read_what_is_needed(&database.published.load_full(), from)
+            .await
+        {
+            Err(error) if error.is_loss() => Ok(false),
+            read => read.map(|()| true),
+        }
+    }
+
+    /// Step 4.
+    async fn carry(
+        &self,
+        database: &Arc<Database>,
+        from: Option<Checkpoint>,
+        new: Incarnation,
+        operation: Uuid,
+    ) -> Result<Arc<Database>, Error> {
+        let epoch = database.epoch.next();
+        match self.chains.current(database.id).await? {
+            Some(owner) if owner.group != self.group => return Err(Error::Elsewhere(Box::new(owner))),
+            Some(owner) if owner.is_dropped() => return Ok(database.as_dropped(now_ms())),
+            // Nothing of it is there any more.
+            None if self.is_purged(database).await? => return Ok(database.as_dropped(0)),
+            None => {
+                let lost = lost(database, database.published.load().version);
+                return Err(Error::BasesLost(vec![lost]));
+            }
+            Some(owner) if owner.epoch == epoch && owner.operation == operation => {
+                return self.carried(database, &owner).await;
+            }
+            Some(owner) if owner.epoch != database.epoch => return Err(Error::Elsewhere(Box::new(owner))),
+            Some(_) => {}
+        }
+        fail::fail_point!("recover::late", database.name.as_str() == "late", |_| Err(
+            Error::Stopped
+        ));
+        fail::fail_point!("recover::raced", database.name.as_str() == "raced", |_| Err(
+            Error::Stopped
+        ));
+        let snapshot = self.at_checkpoint(&database.published.load_full(), from).await?;
+        let stored = self.store_in(epoch, &snapshot, from).await?;
+        let next = Owner {
+            database: database.id,
+            epoch,
+            group: self.group.clone(),
+            incarnation: new,
+            start_version: snapshot.version,
+            checkpoint: stored,
+            chain: snapshot.chain,
+            cause: Cause::Recovered,
+            operation,
+        };
+        fail::fail_point!("recover::before_claim");
+        match self.chains.claim(&next).await? {
+            Claim::Won => self.carried(database, &next).await,
+            Claim::AlreadyOurs(owner) | Claim::Lost(owner) if owner.is_dropped() => {
+                Ok(database.as_dropped(now_ms()))
+            }
+            Claim::AlreadyOurs(owner) => self.carried(database, &owner).await,
+            Claim::Lost(owner) => Err(Error::Elsewhere(Box::new(owner))),
+        }
+    }
+
+    /// Step 4 for a database whose pages are lost. The name is released last: who comes after a crash finds the tombstone
+    /// and does the rest.
+    async fn give_up(
+        &self,
+        database: &Arc<Database>,
+        new: Incarnation,
+        operation: Uuid,
+    ) -> Result<Arc<Database>, Error> {
+        let tombstone = database.tombstone(&self.group, new, operation);
+        match self.chains.bury(&tombstone).await? {
+            // It was carried, and may be served by now. If this attempt's seed counts, the new incarnation ends the drop as any other.
+            Claim::AlreadyOurs(owner) if !owner.is_dropped() => {
+                let carried = database.in_epoch(owner.epoch, Snapshot::empty(database.id, owner.epoch));
+                return Ok(carried.as_dropped(now_ms()));
+            }
+            Claim::Lost(owner) if !owner.is_dropped() => return Err(Error::Elsewhere(Box::new(owner))),
+            Claim::Won | Claim::AlreadyOurs(_) | Claim::Lost(_) => {}
+        }
+        fail::fail_point!(
+            "recover::before_release",
+            database.name.as_str() == "gone",
+            |_| Err(Error::Stopped)
+        );
+        self.chains
+            .release_name(&database.name, database.id, operation)
+            .await?;
+        Ok(database.as_dropped(now_ms()))
+    }
+
+    /// The state on top of the checkpoint that was chosen for it.
+    ///
+    /// INVARIANT: never an older one than the state names: what changed between the two is not in the state any more.
+    async fn at_checkpoint(
+        &self,
+        snapshot: &Arc<Snapshot>,
+        from: Option<Checkpoint>,
+    ) -> Result<Arc<Snapshot>, Error> {
+        let version = |checkpoint: &Checkpoint| checkpoint.version;
+        let planned = from.as_ref().map_or(Version(0), version);
+        let named = snapshot.checkpoint.as_deref().map_or(Version(0), version);
+        if planned < named {
+            return Err(Error::Outdated {
+                database: snapshot.database,
+                planned,
+                named,
+            });
+        }
+        let Some(from) = from.filter(|from| Some(from) != snapshot.checkpoint.as_deref()) else {
+            return Ok(Arc::clone(snapshot));
+        };
+        let header = self.bases().header(&from).await?;
+        Ok(Arc::new(match from.version > snapshot.version {
+            true => {
+                Snapshot::at_checkpoint(snapshot.epoch, Arc::new(from), &header, snapshot.expiries.clone())
+            }
+            false => snapshot.materialized(Arc::new(from), header.extent.page_count, 0),
+        }))
+    }
+
+    /// Makes the base of `epoch` with everything that `snapshot` has. None where nothing was ever written, and where another
+    /// attempt has claimed the epoch: whose base counts, the next claim says.
+    ///
+    /// INVARIANT: nothing is written into a base that may be served already. Who claims the epoch after the look here has the same
+    /// pages, and who serves it then fences this writer before it writes others. Tested by
+    /// `a_recovery_that_comes_late_changes_no_page`.
+    async fn store_in(
+        &self,
+        epoch: Epoch,
+        snapshot: &Arc<Snapshot>,
+        from: Option<Checkpoint>,
+    ) -> Result<Option<Checkpoint>, Error> {
+        if snapshot.version == Version(0) && from.is_none() {
+            return Ok(None);
+        }
+        if let Some(from) = &from {
+            self.bases().clone_at(from, epoch).await?;
+        }
+        fail::fail_point!("recover::after_clone");
+        let mut writer = self.bases().writer(snapshot.database, epoch).await?;
+        let claimed = self.chains.newer(snapshot.database, snapshot.epoch).await?;
+        if claimed.is_some() {
+            writer.close().await?;
+            return Ok(None);
+        }
+        // Records whose time is over are left to the new incarnation: to find them all tables would have to be whole.
+        let stored = materialize::store(&self.pages, snapshot, &mut writer, 0).await?;
+        writer.close().await?;
+        Ok(Some(stored))
+    }
+
+    /// The database in the epoch that the owner chain has for it.
+    async fn carried(&self, database: &Arc<Database>, owner: &Owner) -> Result<Arc<Database>, Error> {
+        let Some(checkpoint) = owner.checkpoint else {
+            return Ok(database.in_epoch(owner.epoch, Snapshot::empty(database.id, owner.epoch)));
+        };
+        let header = self.bases().header(&checkpoint).await?;
+        let expiries = database.published.load().expiries.clone();
+        let snapshot = Snapshot::at_checkpoint(owner.epoch, Arc::new(checkpoint), &header, expiries);
+        Ok(database.in_epoch(owner.epoch, snapshot))
+    }
+
+    /// Steps 5 and 6.
+    async fn seed(
+        &self,
+        replayed: &Replayed,
+        databases: &[Arc<Database>],
+        new: Incarnation,
+        operation: Uuid,
+    ) -> Result<Recovered, Error> {
+        if let Some(recovered) = self.chains.recovered(&self.group, new).await? {
+            // Another attempt was faster. The incarnation may live by now, and what was replayed here may have been let go.
+            return Ok(recovered);
+        }
+        let index = replayed.next - 1;
+        let file = self.dir.join("seed");
+        replayed.state.write_seed(index, databases, &file)?;
+        let (life, taken_at_ms) = (self.chain(new).life, now_ms());
+        let upload = async || {
+            let file = File::open(&file).map_err(Error::io("open the seed"))?;
+            snapshots::upload(&self.store, &life, file, index, taken_at_ms).await
+        };
+        // INVARIANT: twice, as two snapshots are kept: nothing of its incarnation is of use without it. Tested by
+        // `a_damaged_seed_loses_nothing`.
+        let (seed, _) = (upload().await?, upload().await?);
+        fail::fail_point!("recover::after_seed");
+        let recovered = Recovered {
+            group: self.group.clone(),
+            incarnation: new,
+            operation,
+            seed: seed.folder.to_string(),
+            index,
+        };
+        Ok(self.chains.recover(&recovered).await?)
+    }
+
+    fn bases(&self) -> &Bases {
+        &self.pages.bases
+    }
+}
+
+/// Which of the checkpoints that are `there` a database is recovered from, whose archive reaches `replayed` and names `named`. None if
+/// the archive has all of it; the error is the version whose pages are lost.
+pub(crate) fn starting_point(
+    replayed: Version,
+    named: Option<Checkpoint>,
+    there: &[Checkpoint],
+) -> Result<Option<Checkpoint>, Version> {
+    let newest = there.iter().max_by_key(|checkpoint| checkpoint.version).copied();
+    match (named, newest) {
+        (_, Some(newest)) if newest.version > replayed => Ok(Some(newest)),
+        (Some(named), _) if there.contains(&named) => Ok(Some(named)),
+        // The named one was given up, because a newer one had taken its place.
+        (Some(named), Some(newest)) if newest.version > named.version => Ok(Some(newest)),
+        (Some(named), _) => Err(named.version),
+        (None, _) => Ok(None),
+    }
+}
+
+/// What `work` makes of each of the databases, in their order.
+async fn for_each<T, F: Future<Output = Result<T, Error>>>(
+    step: &str,
+    databases: Vec<Arc<Database>>,
+    work: impl Fn(Arc<Database>) -> F,
+) -> Result<Vec<T>, Error> {
+    let (all, large) = (databases.len(), Semaphore::new(LARGE_AT_ONCE));
+    let one = async |database: Arc<Database>| {
+        let is_small = materialize::is_small(&database.published.load());
+        let _turn = OptionFuture::from((!is_small).then(|| large.acquire())).await;
+        work(database).await
+    };
+    let mut each = stream::iter(databases).map(one).buffered(AT_ONCE);
+    let (mut made, mut said) = (Vec::new(), Instant::now());
+    while let Some(one) = each.try_next().await? {
+        made.push(one);
+        if said.elapsed() >= PROGRESS {
+            tracing::info!("{} of {all} databases: {step}", made.len());
+            said = Instant::now();
+        }
+    }
+    Ok(made)
+}
+
+/// A loss is believed when it was seen several times: a member that still runs may have retired a checkpoint between two looks, a single
+/// answer may be damaged on its way, and SlateDB also calls it damage where another attempt was first to write a manifest.
+async fn until_believed<F: Future>(look: impl Fn() -> F, is_loss: impl Fn(&F::Output) -> bool) -> F::Output {
+    for _ in 1..LOOKS {
+        let seen = look().await;
+        if !is_loss(&seen) {
+            return seen;
+        }
+        tokio::time::sleep(BETWEEN_LOOKS).await;
+    }
+    look().await
+}
+
+/// INVARIANT: what was read of the archive once is recovered, or nothing is.
+fn must_reach(replayed: &Replayed, next: u64) -> Result<(), Error> {
+    match replayed.next < next {
+        true => Err(Error::Shorter {
+            known: next,
+            found: replayed.next,
+        }),
+        false => Ok(()),
+    }
+}
+
+/// What a database's next epoch begins from.
+enum Choice {
+    /// Nothing was ever materialized.
+    Nothing,
+    From(Checkpoint),
+    Lost(Lost),
+}
+
+fn lost(database: &Database, version: Version) -> Lost {
+    Lost {
+        database: database.id,
+        name: database.name.clone(),
+        version,
+    }
+}
+
+/// An earlier attempt did everything.
+fn done(recovered: Recovered) -> Outcome {
+    Outcome {
+        recovered,
+        replayed: None,
+        databases: Vec::new(),
+        given_up: Vec::new(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::replayed::tests::{archived, pages};
+    use super::*;
+
+    #[tokio::test]
+    async fn a_recovery_that_finds_less_than_before_is_refused() {
+        let (store, dir) = (Store::memory(), tempfile::tempdir().expect("a folder"));
+        let Life { group, incarnation } = archived(&store, dir.path()).await.life;
+        let recovery = Recovery {
+            chains: Chains::new(store.clone()),
+            pages: pages(&store),
+            store,
+            group: group.clone(),
+            dir: dir.path().to_owned(),
+            may_drop: BTreeSet::new(),
+            lost: None,
+        };
+        let taking = Taking {
+            group,
+            incarnation,
+            operation: Uuid::new_v4(),
+        };
+        let refused = recovery.settle(&taking, 13).await.map(drop);
+        assert!(
+            matches!(refused, Err(Error::Shorter { known: 13, found: 12 })),
+            "{refused:?}"
+        );
+        let (replayed, plan) = recovery.settle(&taking, 12).await.expect("it is all there");
+        assert_eq!((replayed.next, plan.next), (12, Some(12)));
+    }
+}

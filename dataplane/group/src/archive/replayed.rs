@@ -1,0 +1,400 @@
+//! Replaying the archive of an incarnation: reads only.
+
+use super::chain::{self, Chain};
+use super::object::Object;
+use super::snapshots::{self, Stored};
+use super::{Error, object};
+use crate::group::{self, Replay};
+use futures::{StreamExt, stream};
+use openraft::entry::RaftEntry;
+use orion_api::DatabaseId;
+use orion_core::causes;
+use orion_storage::overlay::Pages;
+use orion_storage::owner::Chains;
+use std::collections::HashMap;
+use std::ops::ControlFlow;
+use std::path::Path;
+use std::sync::Arc;
+use uuid::Uuid;
+
+/// Objects that are fetched ahead.
+const AHEAD: usize = 4;
+
+/// What the archive holds.
+pub struct Replayed {
+    /// The state at its end.
+    pub state: Replay,
+    /// The index behind its end.
+    pub next: u64,
+    /// Everything that was acknowledged before this is in it: ms since 1970, 0 if nobody knows.
+    pub complete_until_ms: u64,
+    /// For each database the same of the object with its last commit.
+    pub committed_ms: HashMap<DatabaseId, u64>,
+    /// The snapshot that it began with.
+    pub snapshot: Option<Stored>,
+    /// Why it ends there.
+    pub end: End,
+    /// Entries from this index on are left out.
+    upto: u64,
+}
+
+/// Why a replay ends where it does.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum End {
+    /// Nothing is behind it.
+    Newest,
+    /// A recovery sealed it.
+    Seal(Uuid),
+    /// The next object begins later: what is behind is lost.
+    Gap {
+        /// Where it begins.
+        found: u64,
+    },
+    /// The next object is damaged: it and what is behind are lost.
+    Damaged(String),
+    /// What is behind it is left out: an earlier attempt at the recovery did not have it.
+    Planned,
+}
+
+/// Replays the newest snapshot that is whole, and the chain behind it to the first gap, but no entry from `upto` on. `dir` is for
+/// the snapshot's file.
+///
+/// A leader that still runs lets go of what is before its newer snapshots, also while this reads it. So where something is
+/// missing and there is a newer snapshot by now, it begins again with that.
+pub(crate) async fn replay(
+    chain: &Chain,
+    pages: Arc<Pages>,
+    dir: &Path,
+    upto: u64,
+) -> Result<Replayed, Error> {
+    let mut stored = list(chain, upto).await?;
+    loop {
+        let newest = stored.last().cloned();
+        let mut replayed = begin(chain, Arc::clone(&pages), dir, stored).await?;
+        replayed.upto = upto;
+        go_on(chain, &mut replayed).await?;
+        if replayed.next == upto {
+            replayed.end = End::Planned;
+        }
+        if !matches!(replayed.end, End::Gap { .. } | End::Damaged(_)) {
+            return Ok(replayed);
+        }
+        stored = list(chain, upto).await?;
+        if stored.last() == newest.as_ref() {
+            return Ok(replayed);
+        }
+    }
+}
+
+/// The snapshots that have nothing that is left out.
+///
+/// INVARIANT: not the seed of an attempt that did not count, which may have given up databases that were served. Tested by
+/// `a_replay_begins_with_the_seed_that_counted`.
+async fn list(chain: &Chain, upto: u64) -> Result<Vec<Stored>, Error> {
+    let mut stored = snapshots::list(&chain.store, &chain.life).await?;
+    stored.retain(|stored| stored.index < upto);
+    let chains = Chains::new(chain.store.clone());
+    if let Some(recovered) = chains
+        .recovered(&chain.life.group, chain.life.incarnation)
+        .await?
+    {
+        let seed = Stored::seed_of(&recovered)?;
+        stored.retain(|stored| stored.index != seed.index || stored.is_same(&seed));
+    }
+    Ok(stored)
+}
+
+/// Replays what is in the chain behind the end.
+///
+/// Objects are merged while they are read: one that was listed may be gone, and what took its place was not listed. So an end
+/// where something was missing is believed when another look comes to the same.
+async fn go_on(chain: &Chain, replayed: &mut Replayed) -> Result<(), Error> {
+    let mut seen = None;
+    loop {
+        let is_whole = read(chain, replayed).await?;
+        let end = Some((replayed.next, replayed.end.clone()));
+        if is_whole || end == seen {
+            return Ok(());
+        }
+        seen = end;
+    }
+}
+
+/// Lists once and replays what is there. False if something was missing.
+async fn read(chain: &Chain, replayed: &mut Replayed) -> Result<bool, Error> {
+    let parts = chain.parts(0).await?;
+    if let Some(part) = chain::overlapping(parts.clone(), replayed.next) {
+        // Only what it adds counts: mostly that is nothing.
+        for (_, object) in chain.read(part).await?.into_iter().flatten() {
+            if let Ok(Object::Entries(entries)) = object {
+                apply(replayed, &entries)?;
+            }
+        }
+    }
+    let parts = chain::behind(parts, replayed.next);
+    let fetched = stream::iter(parts).map(|part| chain.read(part));
+    let mut fetched = std::pin::pin!(fetched.buffered(AHEAD));
+    replayed.end = End::Newest;
+    let (mut is_whole, mut damaged) = (true, None);
+    while let Some(objects) = fetched.next().await {
+        let Some(objects) = objects? else {
+            is_whole = false;
+            continue;
+        };
+        for (first, object) in objects {
+            if take(replayed, first, object, &mut damaged)?.is_break() {
+                return Ok(!matches!(replayed.end, End::Gap { .. }));
+            }
+        }
+    }
+    if let Some(what) = damaged {
+        replayed.end = End::Damaged(what);
+    }
+    Ok(is_whole)
+}
+
+/// Replays one object, if it goes on from the end. `damaged` is what is wrong with one that begins in what is there already:
+/// nobody knows whether it reaches beyond, until the next one is seen.
+fn take(
+    replayed: &mut Replayed,
+    first: u64,
+    object: Result<Object, Error>,
+    damaged: &mut Option<String>,
+) -> Result<ControlFlow<()>, Error> {
+    if replayed.next == replayed.upto {
+        return Ok(ControlFlow::Break(()));
+    }
+    if first == replayed.next {
+        *damaged = None;
+    }
+    if first > replayed.next {
+        replayed.end = match damaged.take() {
+            Some(what) => End::Damaged(what),
+            None => End::Gap { found: first },
+        };
+        return Ok(ControlFlow::Break(()));
+    }
+    match object {
+        Ok(Object::Seal(operation)) => replayed.end = End::Seal(operation),
+        Ok(Object::Entries(entries)) => apply(replayed, &entries)?,
+        Err(error @ Error::Damaged { .. }) => {
+            let what = causes::text(&error);
+            if first == replayed.next {
+                replayed.end = End::Damaged(what);
+                return Ok(ControlFlow::Break(()));
+            }
+            *damaged = Some(what);
+        }
+        Err(error) => return Err(error),
+    }
+    Ok(ControlFlow::Continue(()))
+}
+
+fn apply(replayed: &mut Replayed, object: &object::Entries) -> Result<(), Error> {
+    let mut is_new = false;
+    for entry in &object.entries {
+        if entry.index() == replayed.next && replayed.next < replayed.upto {
+            replayed.state.apply(entry)?;
+            replayed.next = entry.index() + 1;
+            is_new = true;
+        }
+    }
+    // What it says of time is true of it as a whole.
+    if !is_new || object.last().is_some_and(|last| last.index >= replayed.upto) {
+        return Ok(());
+    }
+    // The newest that knows it: an earlier leader's clock may have been ahead.
+    if object.complete_until_ms > 0 {
+        replayed.complete_until_ms = object.complete_until_ms;
+    }
+    for block in object.blocks.iter().filter(|block| block.last_version.0 > 0) {
+        if let Some(database) = block.database {
+            replayed.committed_ms.insert(database, object.complete_until_ms);
+        }
+    }
+    Ok(())
+}
+
+/// The newest of these snapshots that is whole, or nothing. Whatever else than damage is in the way ends the replay: it would come
+/// to less than there is.
+async fn begin(
+    chain: &Chain,
+    pages: Arc<Pages>,
+    dir: &Path,
+    mut stored: Vec<Stored>,
+) -> Result<Replayed, Error> {
+    let file = dir.join("snapshot");
+    while let Some(newest) = stored.pop() {
+        let mut loaded = load(chain, &pages, &newest, &file).await;
+        if loaded.is_err() {
+            // As of the chain's objects, damage is believed when it was seen twice.
+            loaded = load(chain, &pages, &newest, &file).await;
+        }
+        match loaded {
+            Ok(state) => {
+                return Ok(Replayed {
+                    state,
+                    next: newest.index + 1,
+                    complete_until_ms: newest.taken_at_ms,
+                    committed_ms: HashMap::new(),
+                    snapshot: Some(newest),
+                    end: End::Newest,
+                    upto: u64::MAX,
+                });
+            }
+            Err(error @ (Error::Damaged { .. } | Error::Group(group::Error::CorruptSnapshot { .. }))) => {
+                tracing::warn!(
+                    error = causes::text(&error),
+                    "a snapshot in the archive cannot be used; the one before is"
+                )
+            }
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(Replayed {
+        state: Replay::new(pages),
+        next: 0,
+        complete_until_ms: 0,
+        committed_ms: HashMap::new(),
+        snapshot: None,
+        end: End::Newest,
+        upto: u64::MAX,
+    })
+}
+
+/// The state that a snapshot holds.
+async fn load(chain: &Chain, pages: &Arc<Pages>, stored: &Stored, file: &Path) -> Result<Replay, Error> {
+    snapshots::download(&chain.store, stored, file).await?;
+    let mut state = Replay::new(Arc::clone(pages));
+    state.load(file)?;
+    Ok(state)
+}
+
+#[cfg(test)]
+pub(super) mod tests {
+    use super::super::object::tests::{life, of_format};
+    use super::*;
+    use bytes::Bytes;
+    use openraft::EntryPayload;
+    use orion_raft::log;
+    use orion_raft::raft::Entry;
+    use orion_storage::base::{self, Bases};
+    use orion_storage::overlay::PageCache;
+    use orion_storage::owner::Recovered;
+    use orion_storage::store::Store;
+    use orion_testkit::garbled::Garbled;
+    use parking_lot::Mutex;
+    use std::time::Duration;
+
+    pub(in crate::archive) fn pages(store: &Store) -> Arc<Pages> {
+        let bases = Arc::new(Bases::new(store.clone(), base::Options::default()));
+        let (cache, runtime) = (PageCache::new(1 << 20), tokio::runtime::Handle::current());
+        Arc::new(Pages::new(cache, bases, runtime, Duration::from_secs(30)))
+    }
+
+    /// An object of two entries, complete until the moment of the index behind it.
+    fn two(first: u64) -> Bytes {
+        let entry = |index| Entry::new(log::log_id(1, 1, index), EntryPayload::Blank);
+        let entries: Vec<Entry> = (first..first + 2).map(entry).collect();
+        object::encode(&life(), &entries, first + 2)
+    }
+
+    /// Entries 0 to 11, and a snapshot up to 4 that was taken at 5.
+    pub(in crate::archive) async fn archived(store: &Store, dir: &Path) -> Chain {
+        let chain = Chain {
+            store: store.clone(),
+            life: life(),
+        };
+        for first in [0, 2, 4, 6, 8, 10] {
+            let before = chain.put(first, two(first)).await.expect("put");
+            assert!(before.is_none());
+        }
+        let file = dir.join("state");
+        let state = Replay::new(pages(store));
+        state.write_seed(4, &[], &file).expect("written");
+        let file = std::fs::File::open(file).expect("there");
+        snapshots::upload(store, &chain.life, file, 4, 5)
+            .await
+            .expect("uploaded");
+        chain
+    }
+
+    #[tokio::test]
+    async fn what_is_garbled_on_its_way_is_asked_for_again() {
+        let (store, dir) = (Store::memory(), tempfile::tempdir().expect("a folder"));
+        let chain = archived(&store, dir.path()).await;
+        for path in store.list(&chain.life.path()).await.expect("listed") {
+            let garbled = Garbled {
+                next: Mutex::new(vec![path.clone()]),
+                ..Garbled::new(store.objects())
+            };
+            let chain = Chain {
+                store: Store::wrap(Arc::new(garbled)),
+                ..chain.clone()
+            };
+            let replayed = replay(&chain, pages(&store), dir.path(), u64::MAX).await;
+            let replayed = replayed.expect("replayed");
+            assert_eq!((replayed.next, replayed.end), (12, End::Newest), "{path}");
+            let begun_with = replayed.snapshot.map(|snapshot| snapshot.index);
+            assert_eq!(begun_with, Some(4), "{path}");
+        }
+    }
+
+    #[tokio::test]
+    async fn a_replay_begins_with_the_seed_that_counted() {
+        let (store, dir) = (Store::memory(), tempfile::tempdir().expect("a folder"));
+        let chain = archived(&store, dir.path()).await;
+        let seed = snapshots::list(&store, &chain.life)
+            .await
+            .expect("listed")
+            .remove(0);
+        let file = std::fs::File::open(dir.path().join("state")).expect("there");
+        let later = snapshots::upload(&store, &chain.life, file, seed.index, seed.taken_at_ms + 1).await;
+        later.expect("of another attempt");
+        let recovered = Recovered {
+            group: chain.life.group.clone(),
+            incarnation: chain.life.incarnation,
+            operation: Uuid::new_v4(),
+            seed: seed.folder.to_string(),
+            index: seed.index,
+        };
+        Chains::new(store.clone())
+            .recover(&recovered)
+            .await
+            .expect("it counts");
+        let replayed = replay(&chain, pages(&store), dir.path(), u64::MAX).await;
+        assert_eq!(replayed.expect("replayed").snapshot, Some(seed));
+    }
+
+    #[tokio::test]
+    async fn a_failure_that_is_no_damage_ends_a_replay() {
+        let (store, dir) = (Store::memory(), tempfile::tempdir().expect("a folder"));
+        let chain = archived(&store, dir.path()).await;
+        let replayed = async |dir: &Path| {
+            let replayed = replay(&chain, pages(&store), dir, u64::MAX).await;
+            replayed.map(drop)
+        };
+        let failed = replayed(&dir.path().join("none")).await;
+        assert!(matches!(failed, Err(Error::Io { .. })), "{failed:?}");
+        let of_later_release = of_format(2, &two(12));
+        let before = chain.put(12, of_later_release).await.expect("put");
+        assert!(before.is_none());
+        let failed = replayed(dir.path()).await;
+        assert!(
+            matches!(failed, Err(Error::Format { format: 2, .. })),
+            "{failed:?}"
+        );
+    }
+
+    #[tokio::test]
+    async fn a_replay_leaves_out_what_it_is_told_to() {
+        let (store, dir) = (Store::memory(), tempfile::tempdir().expect("a folder"));
+        let chain = archived(&store, dir.path()).await;
+        for (upto, complete_until_ms) in [(1, 0), (4, 4), (5, 5), (7, 6), (11, 10), (12, 12)] {
+            let replayed = replay(&chain, pages(&store), dir.path(), upto).await;
+            let replayed = replayed.expect("replayed");
+            assert_eq!((replayed.next, replayed.end), (upto, End::Planned));
+            assert_eq!(replayed.complete_until_ms, complete_until_ms, "up to {upto}");
+        }
+    }
+}

@@ -1,0 +1,328 @@
+//! Snapshots in the archive: the local snapshot of a leader (catalog and overlays) as objects.
+//!
+//! ```text
+//! archive/<group>/<incarnation>/snapshots/<index>-<time>-<operation>/<part>    8 MiB of the file each, from 0
+//! archive/<group>/<incarnation>/snapshots/<index>-<time>-<operation>/head      what it is; written last
+//! head  "ORIONSNH" · format u32 · XXH3-64 of the rest, seeded with format - 1 · protobuf `Head`   (little-endian)
+//! ```
+//! The time is in the name, ms since 1970, so that what may go can be told from a list. The operation is a new one for each attempt: two leaders that write one for the same index never mix their parts.
+//!
+//! CRASH: without a head there is no snapshot; its parts are garbage, which goes with the next that are let go.
+
+use super::Error;
+use super::object::Life;
+use bytes::{BufMut, Bytes, BytesMut};
+use object_store::path::Path;
+use orion_core::durable;
+use orion_storage::owner::Recovered;
+use orion_storage::store::Store;
+use prost::Message;
+use std::fs::File;
+use std::io::Write;
+use std::num::NonZeroU64;
+use std::ops::Range;
+use std::os::unix::fs::FileExt;
+use std::sync::Arc;
+use uuid::Uuid;
+use xxhash_rust::xxh3::{Xxh3, xxh3_64_with_seed};
+
+const MAGIC: &[u8; 8] = b"ORIONSNH";
+const FORMAT: u32 = 1;
+const PREFIX: usize = 8 + 4 + 8;
+const PART_BYTES: usize = 8 << 20;
+const HEAD: &str = "head";
+
+/// A snapshot that is whole.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Stored {
+    /// It holds everything up to this index.
+    pub index: u64,
+    /// Wall clock of the writer before it was taken, ms since 1970: everything that was acknowledged before is in it.
+    pub(crate) taken_at_ms: u64,
+    /// Where its objects are.
+    pub folder: Path,
+}
+
+/// What a head says.
+#[derive(Clone, PartialEq, prost::Message)]
+pub(crate) struct Head {
+    /// It holds everything up to this index.
+    #[prost(uint64, tag = "1")]
+    pub(crate) index: u64,
+    /// Wall clock of the writer before it was taken, ms since 1970: everything that was acknowledged before is in it.
+    #[prost(uint64, tag = "2")]
+    pub(crate) taken_at_ms: u64,
+    /// How many parts.
+    #[prost(uint64, tag = "3")]
+    pub(crate) parts: u64,
+    /// Bytes of all.
+    #[prost(uint64, tag = "4")]
+    pub(crate) bytes: u64,
+    /// XXH3-64 of all.
+    #[prost(fixed64, tag = "5")]
+    pub(crate) sum: u64,
+    /// Its own folder: a copy under another name is not taken.
+    #[prost(string, tag = "6")]
+    pub(crate) folder: String,
+}
+
+/// Where the snapshots of a life are.
+pub(crate) fn root(life: &Life) -> Path {
+    life.path().join("snapshots")
+}
+
+/// Puts the local snapshot `file`, which holds everything up to `index`, into the archive.
+pub(crate) async fn upload(
+    store: &Store,
+    life: &Life,
+    file: File,
+    index: u64,
+    taken_at_ms: u64,
+) -> Result<Stored, Error> {
+    let operation = Uuid::new_v4().simple();
+    let folder = root(life).join(format!("{index:020}-{taken_at_ms:020}-{operation}"));
+    let len = file
+        .metadata()
+        .map_err(Error::io("read the local snapshot"))?
+        .len();
+    let file = Arc::new(file);
+    let (mut parts, mut bytes, mut sum) = (0, 0, Xxh3::new());
+    while bytes < len {
+        let range = bytes..len.min(bytes + PART_BYTES as u64);
+        let read = next_part(Arc::clone(&file), range, sum).await;
+        let (part, further) = read.map_err(Error::io("read the local snapshot"))?;
+        sum = further;
+        bytes += part.len() as u64;
+        let path = path_of(&folder, parts);
+        if let Err(error) = store.put_if_absent(&path, part).await {
+            // The next attempt has another folder. What cannot be deleted now goes with the snapshots of its age.
+            let _ = store
+                .delete_all((0..=parts).map(|part| path_of(&folder, part)).collect())
+                .await;
+            return Err(error.into());
+        }
+        parts += 1;
+    }
+    fail::fail_point!("archive::before_snapshot_head");
+    let head = Head {
+        index,
+        taken_at_ms,
+        parts,
+        bytes,
+        sum: sum.digest(),
+        folder: folder.to_string(),
+    };
+    let path = folder.clone().join(HEAD);
+    store.put_if_absent(&path, encode(&head)).await?;
+    Ok(Stored {
+        index,
+        taken_at_ms,
+        folder,
+    })
+}
+
+fn path_of(folder: &Path, part: u64) -> Path {
+    folder.clone().join(format!("{part:020}"))
+}
+
+/// With `sum` continued over it.
+async fn next_part(file: Arc<File>, range: Range<u64>, mut sum: Xxh3) -> std::io::Result<(Bytes, Xxh3)> {
+    let read = durable::aside(move || {
+        let len = range.end - range.start;
+        let mut part = vec![0; len as usize];
+        file.read_exact_at(&mut part, range.start)?;
+        durable::uncache(&file, range.start, NonZeroU64::new(len));
+        sum.update(&part);
+        Ok((part.into(), sum))
+    });
+    read.await?
+}
+
+/// The snapshots that have a head, oldest first. One list.
+pub(crate) async fn list(store: &Store, life: &Life) -> Result<Vec<Stored>, Error> {
+    let mut found: Vec<Stored> = store
+        .list(&root(life))
+        .await?
+        .into_iter()
+        .filter_map(|path| head_of(&path))
+        .collect();
+    found.sort_by_key(|stored| stored.index);
+    Ok(found)
+}
+
+/// The snapshot that `path` is the head of.
+fn head_of(path: &Path) -> Option<Stored> {
+    let (folder, file) = path.as_ref().rsplit_once('/')?;
+    (file == HEAD).then(|| Stored::at(Path::from(folder)))?
+}
+
+impl Stored {
+    /// The one that an incarnation began with.
+    pub(super) fn seed_of(recovered: &Recovered) -> Result<Stored, Error> {
+        let folder = Path::from(recovered.seed.as_str());
+        let stored = Stored::at(folder.clone()).filter(|stored| stored.index == recovered.index);
+        stored.ok_or_else(|| Error::damaged(&folder, "it is no snapshot's folder"))
+    }
+
+    /// It is that one, or a copy of it.
+    pub(super) fn is_same(&self, other: &Stored) -> bool {
+        (self.index, self.taken_at_ms) == (other.index, other.taken_at_ms)
+    }
+
+    /// The snapshot of this folder, by its name.
+    fn at(folder: Path) -> Option<Stored> {
+        let mut numbers = folder.filename()?.split('-');
+        let index = numbers.next()?.parse().ok()?;
+        let taken_at_ms = numbers.next()?.parse().ok()?;
+        Some(Stored {
+            index,
+            taken_at_ms,
+            folder,
+        })
+    }
+}
+
+/// What the head of a snapshot says.
+pub(crate) async fn head(store: &Store, stored: &Stored) -> Result<Head, Error> {
+    let path = stored.folder.clone().join(HEAD);
+    let found = store.get(&path).await?;
+    let found = found.ok_or_else(|| Error::damaged(&path, "it is gone"))?;
+    let head = decode(&path, &found)?;
+    match head.index == stored.index && head.folder == stored.folder.as_ref() {
+        true => Ok(head),
+        false => Err(Error::damaged(&path, "it is another snapshot's")),
+    }
+}
+
+/// Writes the file that was uploaded to `file`, and answers what its head says.
+///
+/// INVARIANT: what is written has the checksum that its head names, or this is an error.
+pub(crate) async fn download(store: &Store, stored: &Stored, file: &std::path::Path) -> Result<Head, Error> {
+    let head = head(store, stored).await?;
+    let mut out = File::create(file).map_err(Error::io("create a file for a snapshot"))?;
+    let (mut bytes, mut sum) = (0, Xxh3::new());
+    for part in 0..head.parts {
+        let path = path_of(&stored.folder, part);
+        let found = store.get(&path).await?;
+        let found = found.ok_or_else(|| Error::damaged(&path, "it is gone"))?;
+        bytes += found.len() as u64;
+        sum.update(&found);
+        out.write_all(&found).map_err(Error::io("write a snapshot"))?;
+    }
+    if bytes != head.bytes || sum.digest() != head.sum {
+        return Err(Error::damaged(
+            &stored.folder,
+            "its parts do not have its checksum",
+        ));
+    }
+    Ok(head)
+}
+
+/// Paths of everything below the snapshots that end before `index`.
+pub async fn older(store: &Store, life: &Life, index: u64) -> Result<Vec<Path>, Error> {
+    let all = store.list(&root(life)).await?.into_iter();
+    let is_older = |path: &Path| {
+        let folder = path.as_ref().rsplit('/').nth(1);
+        let of = folder.and_then(|name| name.split_once('-')?.0.parse::<u64>().ok());
+        of.is_some_and(|of| of < index)
+    };
+    Ok(all.filter(is_older).collect())
+}
+
+/// It covers the format too, so that a flipped bit there is not taken for a later release.
+fn sum(format: u32, content: &[u8]) -> [u8; 8] {
+    xxh3_64_with_seed(content, format.wrapping_sub(1).into()).to_le_bytes()
+}
+
+fn encode(head: &Head) -> Bytes {
+    let content = head.encode_to_vec();
+    let mut out = BytesMut::with_capacity(PREFIX + content.len());
+    out.put_slice(MAGIC);
+    out.put_u32_le(FORMAT);
+    out.put_slice(&sum(FORMAT, &content));
+    out.put_slice(&content);
+    out.freeze()
+}
+
+fn decode(path: &Path, found: &Bytes) -> Result<Head, Error> {
+    if found.len() < PREFIX || &found[..8] != MAGIC {
+        return Err(Error::damaged(path, "it is no head of a snapshot"));
+    }
+    let format = u32::from_le_bytes([found[8], found[9], found[10], found[11]]);
+    let content = found.slice(PREFIX..);
+    if found[12..PREFIX] != sum(format, &content) {
+        return Err(Error::damaged(path, "it does not have its checksum"));
+    }
+    if format != FORMAT {
+        return Err(Error::Format {
+            path: path.clone(),
+            format,
+        });
+    }
+    Head::decode(content).map_err(|_| Error::damaged(path, "it makes no sense"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::object::tests::life;
+    use super::*;
+    use orion_testkit::garbled::Garbled;
+
+    #[tokio::test]
+    async fn a_snapshot_comes_back_as_it_went_and_damage_is_found() {
+        let (store, dir) = (Store::memory(), tempfile::tempdir().expect("a folder"));
+        let (from, to) = (dir.path().join("from"), dir.path().join("to"));
+        let content: Vec<u8> = (0..PART_BYTES + 12345).map(|at| (at / 7) as u8).collect();
+        std::fs::write(&from, &content).expect("written");
+        let stored = upload(&store, &life(), File::open(&from).expect("there"), 77, 5)
+            .await
+            .expect("uploaded");
+        assert_eq!(list(&store, &life()).await.expect("listed"), vec![stored.clone()]);
+        let head = download(&store, &stored, &to).await.expect("downloaded");
+        assert_eq!((head.index, head.taken_at_ms, head.parts), (77, 5, 2));
+        assert!(std::fs::read(&to).expect("there") == content);
+        let part = path_of(&stored.folder, 1);
+        store.delete_all(vec![part.clone()]).await.expect("deleted");
+        assert!(download(&store, &stored, &to).await.is_err(), "a part is gone");
+        store.put_if_absent(&part, "x".into()).await.expect("put");
+        assert!(download(&store, &stored, &to).await.is_err(), "a part is another");
+    }
+
+    #[tokio::test]
+    async fn an_upload_that_fails_leaves_no_part() {
+        let store = Store::wrap(Arc::new(Garbled {
+            refuses: Some(format!("{:020}", 1)),
+            ..Garbled::new(Store::memory().objects())
+        }));
+        let file = tempfile::tempfile().expect("a file");
+        file.set_len(PART_BYTES as u64 + 1).expect("two parts");
+        upload(&store, &life(), file, 77, 5).await.expect_err("refused");
+        assert_eq!(store.list(&root(&life())).await.expect("listed"), []);
+    }
+
+    #[test]
+    fn any_flipped_bit_in_a_head_is_found() {
+        let head = Head {
+            index: 9,
+            folder: "a/b".into(),
+            ..Head::default()
+        };
+        let path = Path::from("a/b/head");
+        let whole = encode(&head);
+        assert_eq!(decode(&path, &whole).expect("intact"), head);
+        for bit in 0..whole.len() * 8 {
+            let mut damaged = whole.to_vec();
+            damaged[bit / 8] ^= 1 << (bit % 8);
+            let found = decode(&path, &damaged.into());
+            assert!(
+                matches!(found, Err(Error::Damaged { .. })),
+                "bit {bit}: {found:?}"
+            );
+        }
+        let content = &whole[PREFIX..];
+        assert_eq!(sum(1, content), xxhash_rust::xxh3::xxh3_64(content).to_le_bytes());
+        let later = [MAGIC, &2u32.to_le_bytes()[..], &sum(2, content), content].concat();
+        let found = decode(&path, &later.into());
+        assert!(matches!(found, Err(Error::Format { format: 2, .. })), "{found:?}");
+    }
+}

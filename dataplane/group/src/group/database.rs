@@ -1,0 +1,273 @@
+//! One database in the catalog: what the log says of it, and its newest version. Its connections and its commit queue are `orion_engine::database`.
+
+use super::moves::Destination;
+use super::parts::Parts;
+use arc_swap::{ArcSwap, ArcSwapOption};
+use orion_api::{DatabaseId, DatabaseName, Epoch, GroupName, Version};
+use orion_core::entry::{self, Limits, Policy, TokenKeys};
+use orion_core::secret::Secret;
+use orion_storage::overlay::Snapshot;
+use orion_storage::owner::{Cause, Incarnation, Owner};
+use parking_lot::{Mutex, RwLock};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64};
+use uuid::Uuid;
+
+/// Whether a database is served.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum State {
+    /// Served.
+    Active,
+    /// A move has stopped its writes. The group still owns it, and serves reads.
+    Fenced,
+    /// A move has offered it to another group. The owner chain decides which of the two serves it next.
+    Released,
+    /// Another group owns it; [`Database::destination`] says which.
+    Moved {
+        /// Wall clock of the leader, milliseconds since 1970.
+        at_ms: u64,
+    },
+    /// A tombstone; its objects stay until retention is over.
+    Dropped {
+        /// Wall clock of the leader, milliseconds since 1970.
+        at_ms: u64,
+    },
+    /// A tombstone whose objects are gone.
+    Purged {
+        /// When it was dropped.
+        dropped_at_ms: u64,
+        /// When its objects went.
+        at_ms: u64,
+    },
+}
+
+/// One database of the group.
+#[derive(Debug)]
+pub struct Database {
+    pub id: DatabaseId,
+    pub name: DatabaseName,
+    /// Position in the name chain, needed to release the name.
+    pub name_position: u64,
+    /// The epoch in which this group owns it.
+    pub epoch: Epoch,
+    /// The epoch in the path of its base. A move keeps the base, and a recovery clones it to a new path.
+    pub base_epoch: Epoch,
+    /// The secret of the group that created it, if it has ever been offered. Else this group's applies.
+    pub secret: Option<Secret>,
+    /// Where it went, once it has [moved](State::Moved).
+    pub destination: ArcSwapOption<Destination>,
+    pub created_at_ms: u64,
+    pub state: RwLock<State>,
+    pub limits: ArcSwap<Limits>,
+    /// None: the group's keys sign its tokens.
+    pub token_keys: ArcSwapOption<TokenKeys>,
+    /// None: the defaults, as nearly all have them.
+    pub(super) policy: ArcSwapOption<Policy>,
+    /// The newest applied version. INVARIANT: only applied commits get here, so whoever reads it reads
+    /// nothing that may still vanish.
+    pub published: ArcSwap<Snapshot>,
+    /// What it has in the object store is damaged or gone: nothing can be added to that. As the leader found it.
+    pub is_stuck: AtomicBool,
+    /// The most that its base had since it last shrank by half.
+    pub(crate) most_pages: AtomicU32,
+    /// The index behind the newest entry that says what the object store has of it; 0 where a snapshot has that entry.
+    pub stored_below: AtomicU64,
+    /// Parts of a transaction that has no commit yet.
+    pub(super) parts: Mutex<Parts>,
+    /// Held by who writes into its base, from before the look whether it is served.
+    ///
+    /// INVARIANT: a purge waits for that: nobody would delete what is written after it. Tested by `a_purge_waits_for_a_materialization`.
+    pub writing_base: tokio::sync::Mutex<()>,
+    /// With which versions epochs after the first one here began.
+    pub(super) origins: Vec<Origin>,
+}
+
+/// The beginning of an epoch that followed another one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Origin {
+    /// The epoch.
+    pub(crate) epoch: Epoch,
+    /// Of the versions of epochs before it only those up to this one count.
+    pub(crate) start_version: Version,
+}
+
+impl Database {
+    /// What is said of one that [is stuck](Database::is_stuck).
+    pub const STUCK: &str = "what the object store has of this database is damaged or gone, so that nothing can be added to it; the node's log says what";
+
+    /// What is said of one that is [unmergeable](super::Catalog::unmergeable).
+    pub const UNMERGEABLE: &str = "this database's tables in the object store cannot be merged: one may be damaged, and then writes will come to be refused; the node's log says more";
+
+    pub(super) fn new(create: &entry::Create, id: DatabaseId, name: DatabaseName) -> Database {
+        let epoch = Epoch(create.epoch);
+        Database {
+            id,
+            name,
+            name_position: create.name_position,
+            epoch,
+            base_epoch: epoch,
+            secret: None,
+            destination: ArcSwapOption::empty(),
+            created_at_ms: create.created_at_ms,
+            state: RwLock::new(State::Active),
+            limits: ArcSwap::from_pointee(create.limits.unwrap_or_default()),
+            token_keys: ArcSwapOption::empty(),
+            policy: ArcSwapOption::empty(),
+            published: ArcSwap::from_pointee(Snapshot::empty(id, epoch)),
+            is_stuck: AtomicBool::new(false),
+            most_pages: AtomicU32::new(0),
+            stored_below: 0.into(),
+            parts: Mutex::default(),
+            writing_base: tokio::sync::Mutex::default(),
+            origins: Vec::new(),
+        }
+    }
+
+    /// The database of the views: empty, and in no catalog.
+    pub fn of_views() -> Database {
+        let create = entry::Create {
+            epoch: 1,
+            ..entry::Create::default()
+        };
+        Database::new(&create, Database::VIEWS, DatabaseName::of_views())
+    }
+
+    /// Its id.
+    pub const VIEWS: DatabaseId = DatabaseId::from_bytes([0; 16]);
+
+    /// The end of its chain of owners, which a group in this incarnation adds.
+    pub fn tombstone(&self, group: &GroupName, incarnation: Incarnation, operation: Uuid) -> Owner {
+        let snapshot = self.published.load();
+        Owner {
+            database: self.id,
+            epoch: self.epoch.next(),
+            group: group.clone(),
+            incarnation,
+            start_version: snapshot.version,
+            checkpoint: snapshot.checkpoint.as_deref().copied(),
+            chain: snapshot.chain,
+            cause: Cause::Dropped,
+            operation,
+        }
+    }
+
+    /// Becomes what the same database is in a snapshot.
+    ///
+    /// INVARIANT: one that has not changed keeps its version, by whose notes its cached pages are found. Tested by
+    /// `a_database_that_a_snapshot_does_not_change_keeps_its_cached_pages`.
+    pub(super) fn take_over(&self, other: &Database) {
+        self.destination.store(other.destination.load_full());
+        *self.state.write() = *other.state.read();
+        self.limits.store(other.limits.load_full());
+        self.token_keys.store(other.token_keys.load_full());
+        self.policy.store(other.policy.load_full());
+        let state = |of: &Snapshot| (of.epoch, of.version, of.chain, of.checkpoint.clone());
+        let arrived = other.published.load_full();
+        if state(&self.published.load()) != state(&arrived) {
+            self.published.store(arrived);
+        }
+        *self.parts.lock() = std::mem::take(&mut *other.parts.lock());
+    }
+
+    /// False if a version of an earlier epoch is not a part of this one's history: it was lost with that epoch's end.
+    pub fn has(&self, epoch: Epoch, version: Version) -> bool {
+        let mut later = self.origins.iter().filter(|origin| origin.epoch > epoch);
+        later.all(|origin| version <= origin.start_version)
+    }
+
+    /// Pages of a transaction that has no commit yet.
+    #[cfg(any(test, feature = "testing"))]
+    pub fn pages_in_parts(&self) -> usize {
+        self.parts
+            .lock()
+            .arrived()
+            .iter()
+            .map(|part| part.pages.len())
+            .sum()
+    }
+
+    /// Others sign its tokens from now on.
+    pub(super) fn set_token_keys(&self, keys: Option<TokenKeys>) {
+        let mut keys = keys.filter(|keys| !keys.own.is_empty());
+        for key in keys.iter_mut().flat_map(|keys| &mut keys.own) {
+            // So that it does not hold the whole snapshot that it came in.
+            *key = bytes::Bytes::copy_from_slice(key);
+        }
+        self.token_keys.store(keys.map(Arc::new));
+    }
+
+    /// Its policies.
+    pub fn policy(&self) -> Policy {
+        self.policy.load().as_deref().copied().unwrap_or_default()
+    }
+
+    /// Other policies hold from now on.
+    pub(super) fn set_policy(&self, policy: Option<Policy>) {
+        let policy = policy.filter(|policy| *policy != Policy::default());
+        self.policy.store(policy.map(Arc::new));
+    }
+
+    /// The newest version; none once it is dropped.
+    pub fn newest(&self) -> Option<Arc<Snapshot>> {
+        Some(self.published.load_full()).filter(|snapshot| self.has_been(snapshot))
+    }
+
+    /// False of the empty snapshot that a drop publishes.
+    ///
+    /// INVARIANT: nobody is answered from that one: it would say that the database had no tables. The state changes before it is
+    /// published. Tested by `what_a_drop_overtakes_does_not_see_an_empty_database`.
+    pub fn has_been(&self, snapshot: &Snapshot) -> bool {
+        snapshot.version > Version(0) || !self.is_dropped()
+    }
+
+    /// Orders the catalog entries of one name: by database, and then by epoch.
+    pub(crate) fn recency(&self) -> (u64, Epoch) {
+        (self.created_at_ms, self.epoch)
+    }
+
+    /// Its state.
+    pub fn state(&self) -> State {
+        *self.state.read()
+    }
+
+    /// Whether it takes writes.
+    pub fn is_active(&self) -> bool {
+        self.state() == State::Active
+    }
+
+    /// Whether this group owns it, and so may write to its base.
+    pub fn is_owned(&self) -> bool {
+        matches!(self.state(), State::Active | State::Fenced)
+    }
+
+    /// Whether its name leads to this group: until it is dropped, or its move has completed.
+    pub fn holds_name(&self) -> bool {
+        matches!(self.state(), State::Active | State::Fenced | State::Released)
+    }
+
+    /// Whether a move has fenced it or has gone further.
+    pub fn is_leaving(&self) -> bool {
+        matches!(
+            self.state(),
+            State::Fenced | State::Released | State::Moved { .. }
+        )
+    }
+
+    /// Whether a move has released it, so that another group may have newer versions.
+    pub fn has_left(&self) -> bool {
+        matches!(self.state(), State::Released | State::Moved { .. })
+    }
+
+    /// Whether it is a tombstone. A database that has moved away is not.
+    pub fn is_dropped(&self) -> bool {
+        matches!(self.state(), State::Dropped { .. } | State::Purged { .. })
+    }
+
+    /// When its objects went, if they have.
+    pub fn purged_at_ms(&self) -> Option<u64> {
+        match *self.state.read() {
+            State::Purged { at_ms, .. } => Some(at_ms),
+            _ => None,
+        }
+    }
+}

@@ -1,0 +1,155 @@
+//! The groups that this node is a member of. The first is its home: the one that its configuration names `group`.
+//!
+//! INVARIANT: a name means one database. Names are given out by the object store, for all groups that share it
+//! ([`orion_storage::owner`]), so at most one group has a database of a name that is served.
+
+use super::moves::Destination;
+use super::{Database, Group};
+use arc_swap::ArcSwap;
+use futures::stream::FuturesUnordered;
+use futures::{StreamExt, future};
+use orion_api::{DatabaseId, GroupName};
+use parking_lot::Mutex;
+use std::sync::Arc;
+
+/// All of them. They come while the node starts and when somebody makes one, and stay until it stops.
+#[derive(Debug, Default)]
+pub struct Groups {
+    all: ArcSwap<Vec<Arc<Group>>>,
+    adding: Mutex<()>,
+}
+
+impl Groups {
+    /// One more.
+    pub fn add(&self, group: Arc<Group>) {
+        let _one = self.adding.lock();
+        let mut all = self.all().to_vec();
+        all.push(group);
+        self.all.store(Arc::new(all));
+    }
+
+    /// The home first.
+    pub fn all(&self) -> Arc<Vec<Arc<Group>>> {
+        self.all.load_full()
+    }
+
+    /// A served database by name, and its group. Near the end of a move two groups have it, and the later
+    /// epoch counts.
+    pub fn find(&self, name: &str) -> Option<(Arc<Group>, Arc<Database>)> {
+        let all = self.all.load();
+        let found = all
+            .iter()
+            .filter_map(|group| Some((group, group.catalog.find(name)?)));
+        let (group, database) = found.max_by_key(|(_, database)| database.recency())?;
+        Some((Arc::clone(group), database))
+    }
+
+    /// Whether one of the groups is about to attach a database of this name.
+    pub fn is_claiming(&self, name: &str) -> bool {
+        let all = self.all.load();
+        all.iter().any(|group| group.catalog.moves.is_claiming(name))
+    }
+
+    /// Where the last database of this name went, if it has moved to a group that this node is not in.
+    pub fn destination(&self, name: &str) -> Option<Arc<Destination>> {
+        let all = self.all.load();
+        let named = all.iter().flat_map(|group| group.catalog.named(name));
+        let destination = named
+            .max_by_key(|database| database.recency())?
+            .destination
+            .load_full()?;
+        self.get(&destination.group).is_none().then_some(destination)
+    }
+
+    /// Whether this database was dropped, or has moved to a group that this node is not in.
+    pub fn has_lost(&self, id: DatabaseId) -> bool {
+        let all = self.all.load();
+        let known = all.iter().filter_map(|group| group.catalog.get(id));
+        known
+            .max_by_key(|database| database.epoch)
+            .is_some_and(|database| {
+                let destination = database.destination.load();
+                database.is_dropped()
+                    || (destination.as_ref()).is_some_and(|to| self.get(&to.group).is_none())
+            })
+    }
+
+    /// Whether the home group lists a group that this node has not started yet.
+    pub fn lacks_created(&self) -> bool {
+        let created = self.all.load().first().map(|home| home.catalog.created_groups());
+        created
+            .iter()
+            .flatten()
+            .any(|group| self.get(&group.name).is_none())
+    }
+
+    /// Waits for the next step of a move, or change of placement settings, in any of the groups.
+    pub fn placement_changed(&self) -> impl Future<Output = ()> + Send + use<> {
+        let all = self.all.load();
+        let mut changes: Vec<_> = all
+            .iter()
+            .map(|group| group.catalog.placement_changes())
+            .collect();
+        async move {
+            let changes = changes.iter_mut().map(|changes| changes.changed());
+            changes.collect::<FuturesUnordered<_>>().next().await;
+        }
+    }
+
+    /// See [`Group::is_current`].
+    pub fn are_current(&self) -> bool {
+        self.all.load().iter().all(|group| group.is_current())
+    }
+
+    /// A group by name.
+    pub fn get(&self, name: &GroupName) -> Option<Arc<Group>> {
+        self.all.load().iter().find(|group| group.name == *name).cloned()
+    }
+
+    /// Databases of all groups with changes that are not in the base.
+    pub fn dirty(&self) -> Vec<Arc<Database>> {
+        let all = self.all.load();
+        all.iter().flat_map(|group| group.catalog.dirty()).collect()
+    }
+
+    /// How many databases of all groups are [unmergeable](super::Catalog::unmergeable).
+    pub fn unmergeable(&self) -> usize {
+        let all = self.all.load();
+        let counts = all.iter().map(|group| group.catalog.unmergeable.lock().len());
+        counts.sum()
+    }
+
+    /// Bytes of all overlays of all groups.
+    pub fn overlay_bytes(&self) -> u64 {
+        let all = self.all.load();
+        all.iter().map(|group| group.catalog.overlay_bytes()).sum()
+    }
+
+    /// Of those that this node leads: only their overlays it can make smaller. Those of the others are bounded where they are led.
+    pub(crate) fn led_overlay_bytes(&self, counts: impl Fn(&Group) -> bool) -> u64 {
+        let all = self.all.load();
+        let led = all.iter().filter(|group| group.serves() && counts(group));
+        led.map(|group| group.catalog.overlay_bytes()).sum()
+    }
+
+    /// The same, without those of databases that cannot be materialized, and what one has beyond its own limit: others must not wait for them. Tested by
+    /// `a_large_transaction_leaves_room_to_other_databases`.
+    ///
+    /// LIMIT: at most half of `most` is left out, so that memory has a limit where a whole bucket is gone.
+    pub fn overlay_bytes_before(&self, most: u64) -> u64 {
+        let all = self.all.load();
+        let led = all.iter().filter(|group| group.serves());
+        let excused: u64 = led.map(|group| group.catalog.excused_bytes()).sum();
+        self.led_overlay_bytes(|_| true)
+            .saturating_sub(excused.min(most / 2))
+    }
+
+    /// Waits until `condition` holds; looks when any of the groups applied something, [as for a client](Group::wait_applied_for_client).
+    pub async fn wait_applied(&self, condition: impl Fn() -> bool) {
+        let all = self.all();
+        let waits = all
+            .iter()
+            .map(|group| Box::pin(group.wait_applied_for_client(&condition)));
+        future::select_all(waits).await;
+    }
+}

@@ -1,0 +1,119 @@
+//! Imports in the catalog.
+//!
+//! An import writes the base of a database before the database exists. A *marker* among the group's objects
+//! records that, so that a later leader can delete the base if the import never ends.
+//!
+//! INVARIANT: no database is created on a base that is being deleted, and no empty one on a base that has
+//! pages. A leader rewrites the marker before it deletes the base, which makes the entry `Import` fail, and a
+//! plain `Create` is refused for an id that has a marker. Tested by `an_abandoned_import_creates_no_database`.
+
+use super::{Catalog, Database, ObjectKey};
+use bytes::Bytes;
+use orion_api::{DatabaseId, DatabaseName, Epoch, Version};
+use orion_core::entry::{self, SetObject};
+use orion_core::page::{Chain, Extent, PageSize};
+use orion_raft::raft::Refused;
+use orion_storage::base::{Checkpoint, Header};
+use orion_storage::overlay::{Expiries, Snapshot};
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+
+/// The kind of the markers. Manifests cannot name it.
+const KIND: &str = "_imports";
+
+/// The record of an import whose base may have objects.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct ImportMarker {
+    pub database: DatabaseId,
+    pub name: DatabaseName,
+    /// The base is to be deleted.
+    pub is_abandoned: bool,
+    /// The version of the marker in the catalog; 0 for one that is not there yet.
+    #[serde(skip)]
+    pub version: u64,
+}
+
+impl ImportMarker {
+    /// The entry that stores it, unless the catalog's has changed.
+    pub fn stored(&self) -> entry::Kind {
+        let json = serde_json::to_vec(self).expect("names and a flag are JSON");
+        entry::Kind::SetObject(set(self.database, self.version, json.into()))
+    }
+
+    /// The entry that removes it.
+    pub fn removed(&self) -> entry::Kind {
+        entry::Kind::SetObject(set(self.database, self.version, Bytes::new()))
+    }
+}
+
+fn set(database: DatabaseId, before: u64, object: Bytes) -> SetObject {
+    SetObject {
+        kind: KIND.to_owned(),
+        name: database.to_string(),
+        before,
+        object,
+    }
+}
+
+/// The header of an imported base.
+pub fn imported_header(database: DatabaseId, extent: Extent) -> Header {
+    Header {
+        database,
+        epoch: Epoch(1),
+        version: Version(1),
+        extent,
+        chain: Chain::START.next(database.as_bytes()),
+    }
+}
+
+impl Catalog {
+    /// The markers of all imports.
+    pub fn import_markers(&self) -> Vec<ImportMarker> {
+        let objects = self.objects.of_kind(KIND).into_iter();
+        let ids = objects.filter_map(|object| object.key.name.parse().ok());
+        ids.filter_map(|id| self.import_marker(id)).collect()
+    }
+
+    /// The marker of one import.
+    pub fn import_marker(&self, database: DatabaseId) -> Option<ImportMarker> {
+        let (kind, name) = (KIND.to_owned(), database.to_string());
+        let object = self.objects.get(&ObjectKey { kind, name })?;
+        Some(ImportMarker {
+            version: object.version,
+            ..serde_json::from_slice(&object.json).ok()?
+        })
+    }
+
+    /// Adds `database` with the pages that `import` names. `index` is that of the entry.
+    pub(super) fn apply_import(
+        &self,
+        database: Arc<Database>,
+        import: &entry::Import,
+        index: u64,
+    ) -> Result<(), Refused> {
+        let id = database.id;
+        let marker = self.import_marker(id).filter(|marker| !marker.is_abandoned);
+        if marker.is_none_or(|marker| marker.version != import.marker) {
+            return Err(Refused::Object);
+        }
+        let extent = Extent {
+            page_count: import.page_count,
+            page_size: Some(PageSize::new(import.page_size).ok_or(Refused::Malformed)?),
+        };
+        let header = imported_header(id, extent);
+        let checkpoint = Checkpoint {
+            database: id,
+            epoch: header.epoch,
+            version: header.version,
+            id: uuid::Uuid::from_slice(&import.checkpoint).map_err(|_| Refused::Malformed)?,
+        };
+        let first = Snapshot::at_checkpoint(header.epoch, Arc::new(checkpoint), &header, Expiries::default());
+        database.published.store(Arc::new(first));
+        if !self.insert(database) {
+            return Err(Refused::Taken);
+        }
+        // Last: a missing marker and a missing database together mean that the base may be deleted.
+        self.objects.set(&set(id, import.marker, Bytes::new()), index);
+        Ok(())
+    }
+}

@@ -1,0 +1,581 @@
+//! The state machine: what each committed entry does to the catalog and to the databases.
+//!
+//! Every rule here is a function of the entry and of the state, so that all members decide the same.
+
+use super::catalog::Catalog;
+use super::database::{Database, State};
+use super::parts::Parts;
+use super::rules::{self, Position};
+use super::snapshot_file::{Captured, Loaded};
+use super::{Error, ObjectKey, settings};
+use crate::group::snapshot_file::ReadSnapshot;
+use futures::{FutureExt, Stream, TryStreamExt};
+use openraft::entry::RaftEntry;
+use openraft::storage::{EntryResponder, RaftStateMachine};
+use openraft::type_config::alias::{SnapshotMetaOf, SnapshotOf};
+use openraft::{EntryPayload, OptionalSend, RaftSnapshotBuilder};
+use orion_api::{DatabaseId, Epoch, Version};
+use orion_core::alone;
+use orion_core::background_io::Urgent;
+use orion_core::durable;
+use orion_core::entry::{self, Commit, Kind, Proposal};
+use orion_core::page::Chain;
+use orion_raft::raft::{Applied, Entry, LogId, Refused, SnapshotFile, StoredMembership, Types, end_help};
+use orion_storage::base::Checkpoint;
+use orion_storage::overlay::{Pages, Snapshot};
+use std::io;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use tokio::task::JoinHandle;
+
+/// LIMIT: notes of a group's materialized pages, of about 30 bytes each. Else every page that was ever written
+/// would cost memory. Tested by `notes_of_materialized_pages_are_bounded_over_all_databases`, for which they are few.
+const GROUP_NOTES_MAX: u64 = if cfg!(test) { 200 } else { 500_000 };
+
+/// Bytes of pages that take a millisecond or two to copy and sum.
+const LARGE_BYTES: u64 = 4 << 20;
+
+/// openraft's side of the catalog.
+pub(crate) struct Machine {
+    catalog: Arc<Catalog>,
+    pages: Arc<Pages>,
+    last: Option<LogId>,
+    membership: StoredMembership,
+    /// Where local snapshots of this group lie.
+    path: PathBuf,
+    /// The newest format level that this release reads.
+    reads_format: u32,
+    asked: Option<Asked>,
+}
+
+/// The local snapshot that openraft asked for last: at the start, or to send it.
+struct Asked {
+    last: Option<LogId>,
+    check: Option<JoinHandle<io::Result<Result<(), Error>>>>,
+}
+
+impl Machine {
+    /// An empty state machine; openraft installs the last local snapshot, if there is one at `path`.
+    pub(crate) fn new(catalog: Arc<Catalog>, pages: Arc<Pages>, path: PathBuf, reads_format: u32) -> Machine {
+        Machine {
+            catalog,
+            pages,
+            last: None,
+            membership: StoredMembership::default(),
+            path,
+            reads_format,
+            asked: None,
+        }
+    }
+
+    /// An error if the file is known to be damaged.
+    ///
+    /// INVARIANT: it is checked while it is sent: nothing is applied during this call, and 500 MB took three seconds. Its receiver refuses a damaged
+    /// one, so only one that is asked for again is checked, and a later attempt hears of it here. Tested by
+    /// `a_damaged_local_snapshot_is_written_anew_after_it_was_sent`.
+    fn meta_to_send(&mut self, file: &SnapshotFile) -> Result<SnapshotMetaOf<Types>, Error> {
+        let (meta, file) = (file.meta()?, file.clone());
+        let last = meta.last_log_id;
+        let Some(asked) = self.asked.as_mut().filter(|asked| asked.last == last) else {
+            self.asked = Some(Asked { last, check: None });
+            return Ok(meta);
+        };
+        let checked = asked.check.take_if(|check| check.is_finished());
+        if let Some(Ok(Ok(Err(damage)))) = checked.and_then(FutureExt::now_or_never) {
+            return Err(damage);
+        }
+        let check = || tokio::spawn(durable::aside(move || file.check()));
+        asked.check.get_or_insert_with(check);
+        Ok(meta)
+    }
+
+    /// Becomes what a snapshot held.
+    pub(super) fn take_over(&mut self, meta: &SnapshotMetaOf<Types>, loaded: Loaded) {
+        *self.catalog.departed.write() = loaded.departed;
+        self.catalog.replace(loaded.databases);
+        self.catalog.objects.replace(loaded.objects);
+        self.catalog.moves.replace(loaded.moves);
+        if let Some(key) = loaded.signing_key {
+            self.catalog.secret().set(key);
+        }
+        self.catalog
+            .format_level
+            .store(loaded.format_level, Ordering::Relaxed);
+        self.catalog
+            .archived_below
+            .fetch_max(loaded.archived_below, Ordering::Relaxed);
+        self.catalog
+            .has_ended
+            .fetch_or(loaded.has_ended, Ordering::Relaxed);
+        self.catalog
+            .applied_index
+            .store(meta.last_log_id.map_or(0, |id| id.index), Ordering::Release);
+        self.last = meta.last_log_id;
+        self.membership = meta.last_membership.clone();
+        self.catalog.note_placement_change();
+    }
+
+    /// The members, by the newest entry that says so.
+    pub(super) fn membership(&self) -> &StoredMembership {
+        &self.membership
+    }
+
+    pub(super) fn apply_entry(&mut self, entry: &Entry) -> Applied {
+        let id = entry.log_id();
+        self.last = Some(id);
+        let applied = match &entry.payload {
+            EntryPayload::Blank => {
+                // A new term: what a writer of an earlier one left of a transaction will never be committed.
+                aside_if(self.catalog.is_large(), || self.catalog.drop_parts());
+                Applied::Nothing
+            }
+            EntryPayload::Membership(membership) => {
+                let before = std::mem::replace(
+                    &mut self.membership,
+                    StoredMembership::new(Some(id), membership.clone()),
+                );
+                let left = before
+                    .membership()
+                    .nodes()
+                    .map(|(node, _)| *node)
+                    .filter(|node| membership.get_node(node).is_none());
+                self.catalog.departed.write().extend(left);
+                Applied::Nothing
+            }
+            EntryPayload::Normal(proposal) => match self.apply_command(proposal) {
+                Ok(version) => Applied::Done(version),
+                Err(refused) => Applied::Refused(refused),
+            },
+        };
+        // The first entry of a term has no bytes and keeps its segment of the log all the same, until a snapshot has it.
+        let bytes = match &entry.payload {
+            EntryPayload::Normal(proposal) => proposal.len() as u64,
+            EntryPayload::Blank | EntryPayload::Membership(_) => 1,
+        };
+        self.catalog.applied_bytes.fetch_add(bytes, Ordering::Relaxed);
+        self.catalog.applied_index.store(id.index, Ordering::Release);
+        applied
+    }
+
+    /// INVARIANT: entries of a format that this release may not know are not applied: it would refuse what the others do.
+    pub(super) fn check_readable(&self, entry: &Entry) -> Result<(), Error> {
+        match &entry.payload {
+            EntryPayload::Normal(proposal) => match &proposal.command.kind {
+                Some(Kind::SetFormatLevel(set)) => self.check_level(set.level),
+                _ => Ok(()),
+            },
+            EntryPayload::Blank | EntryPayload::Membership(_) => Ok(()),
+        }
+    }
+
+    /// The same of a whole snapshot.
+    pub(super) fn check_level(&self, level: u32) -> Result<(), Error> {
+        if level <= self.reads_format {
+            return Ok(());
+        }
+        self.catalog.unreadable_level.send_replace(level);
+        Err(Error::FormatLevel {
+            level,
+            reads: self.reads_format,
+        })
+    }
+
+    fn apply_command(&self, proposal: &Proposal) -> Result<Option<Version>, Refused> {
+        match proposal.command.kind.as_ref().ok_or(Refused::Malformed)? {
+            Kind::Commit(commit) => self.commit(commit, proposal).map(Some),
+            Kind::Pages(pages) => self.pages_part(pages).map(|()| None),
+            Kind::Create(create) => self.create(create).map(|()| None),
+            Kind::Import(import) => {
+                let database = self.new_database(&import.create)?;
+                self.catalog
+                    .apply_import(database, import, self.index())
+                    .map(|()| None)
+            }
+            Kind::Drop(drop) => self.drop_database(drop).map(|()| None),
+            Kind::Purged(purged) => self.purged(purged).map(|()| None),
+            Kind::Forget(forget) => self.forget(forget).map(|()| None),
+            Kind::Materialized(materialized) => self.materialized(materialized).map(|()| None),
+            Kind::Unpin(unpin) => self.owned(&unpin.database).map(|_| None),
+            Kind::Move(step) => self.catalog.apply_move(step, self.index()).map(|()| None),
+            Kind::SetLimits(limits) => {
+                self.active(&limits.database)?
+                    .limits
+                    .store(Arc::new(limits.limits.unwrap_or_default()));
+                Ok(None)
+            }
+            Kind::SetTokenKeys(set) => {
+                self.active(&set.database)?.set_token_keys(set.keys.clone());
+                Ok(None)
+            }
+            Kind::SetPolicy(set) => {
+                self.active(&set.database)?.set_policy(set.policy);
+                Ok(None)
+            }
+            Kind::End(_) if self.catalog.served() + self.catalog.moves.arrivals() > 0 => Err(Refused::Holds),
+            Kind::End(_) => {
+                self.catalog.has_ended.store(true, Ordering::Relaxed);
+                Ok(None)
+            }
+            Kind::SetFormatLevel(level) => {
+                self.catalog
+                    .format_level
+                    .fetch_max(level.level, Ordering::Relaxed);
+                Ok(None)
+            }
+            Kind::Archived(archived) => {
+                self.catalog
+                    .archived_below
+                    .fetch_max(archived.below, Ordering::Relaxed);
+                Ok(None)
+            }
+            Kind::SetObject(set) => self.set_object(set).map(|()| None),
+            Kind::SetSigningKey(set) => {
+                let key = set.key.as_ref().try_into().map_err(|_| Refused::Malformed)?;
+                let is_first = self.catalog.secret().set(key);
+                is_first.then_some(None).ok_or(Refused::Taken)
+            }
+        }
+    }
+
+    fn set_object(&self, set: &entry::SetObject) -> Result<(), Refused> {
+        let key = ObjectKey {
+            kind: set.kind.clone(),
+            name: set.name.clone(),
+        };
+        if self.catalog.moves.freezes(&key) {
+            return Err(Refused::Fenced);
+        }
+        if !self.catalog.objects.set(set, self.index()) {
+            return Err(Refused::Object);
+        }
+        if settings::is_setting(&set.kind) {
+            self.catalog.note_placement_change();
+        }
+        Ok(())
+    }
+
+    /// The index of the entry that is being applied.
+    fn index(&self) -> u64 {
+        self.last.map_or(0, |id| id.index)
+    }
+
+    /// By the `rules`, and as the next link of its database's chain.
+    fn commit(&self, commit: &Commit, proposal: &Proposal) -> Result<Version, Refused> {
+        fail::fail_point!("machine::commit");
+        let body = commit.body().map_err(|_| Refused::Malformed)?;
+        let database = self.active(&body.database)?;
+        let before = database.published.load();
+        rules::commit(&Position::of(&before), body.epoch(), body.base_version())?;
+        let chain = Chain::try_from(commit.chain.as_ref()).map_err(|_| Refused::Malformed)?;
+        if before.chain.next(&commit.body) != chain {
+            return Err(Refused::Chain);
+        }
+        let parts = database
+            .parts
+            .lock()
+            .take(body.transaction, body.parts, &body.parts_hash);
+        let parts = parts.ok_or(Refused::Malformed)?;
+        let is_cut = body.page_count < before.extent.page_count;
+        // However short the differences are: each may have to be made an image of.
+        let page_bytes = body.pages.len() as u64 * u64::from(body.page_size);
+        let is_large = !parts.is_empty() || page_bytes >= LARGE_BYTES || (is_cut && before.is_large());
+        let publish = move || {
+            let images = proposal.images.upgrade();
+            let images = images.as_deref().map_or(&[][..], Vec::as_slice);
+            let next = before.apply(&body, &parts, chain, images);
+            let next = next.ok_or(Refused::Malformed)?;
+            let version = next.version;
+            self.pages.keep_new(&next, images);
+            if before.changed_since.is_none() {
+                self.catalog.mark(database.id, true);
+            }
+            self.catalog.publish(&database, next);
+            let after = database.published.load();
+            let has_image = |no| after.slot(no).is_some_and(|slot| slot.prior().is_none());
+            // Where the new ones are not at hand, they are made from these.
+            for change in parts.iter().chain(&body.pages) {
+                if let Some(no) = change.number().filter(|no| !images.is_empty() || has_image(*no)) {
+                    self.pages.forget(&before, no);
+                }
+            }
+            Ok(version)
+        };
+        aside_if(is_large, publish)
+    }
+
+    fn pages_part(&self, pages: &entry::Pages) -> Result<(), Refused> {
+        fail::fail_point!("machine::part");
+        let database = self.active(&pages.database)?;
+        if Epoch(pages.epoch) != database.published.load().epoch {
+            return Err(Refused::Epoch);
+        }
+        let added = database.parts.lock().add(pages.clone());
+        added.then_some(()).ok_or(Refused::Malformed)
+    }
+
+    fn create(&self, create: &entry::Create) -> Result<(), Refused> {
+        let database = self.new_database(create)?;
+        let is_imported = self.catalog.import_marker(database.id).is_some();
+        (!is_imported && self.catalog.insert(database))
+            .then_some(())
+            .ok_or(Refused::Taken)
+    }
+
+    fn new_database(&self, create: &entry::Create) -> Result<Arc<Database>, Refused> {
+        if self.catalog.has_ended() {
+            return Err(Refused::Ended);
+        }
+        let id = database_id(&create.database)?;
+        let name = create.name.parse().map_err(|_| Refused::Malformed)?;
+        let database = Arc::new(Database::new(create, id, name));
+        self.note_stored(&database);
+        Ok(database)
+    }
+
+    fn drop_database(&self, drop: &entry::Drop) -> Result<(), Refused> {
+        let database = self.active(&drop.database)?;
+        *database.state.write() = State::Dropped {
+            at_ms: drop.dropped_at_ms,
+        };
+        self.catalog.release_name(&database);
+        self.catalog
+            .fail_departure(database.id, "the database was dropped", drop.dropped_at_ms);
+        self.catalog.mark(database.id, false);
+        // Nothing of it is applied any more that would take them.
+        *database.parts.lock() = Parts::default();
+        let is_large = database.published.load().is_large();
+        // Nothing reads it any more but transactions that pinned a version already.
+        let publish = || {
+            let empty = Snapshot::empty(database.id, database.epoch);
+            self.catalog.publish(&database, empty);
+        };
+        aside_if(is_large, publish);
+        Ok(())
+    }
+
+    fn purged(&self, purged: &entry::Purged) -> Result<(), Refused> {
+        let database = self
+            .catalog
+            .get(database_id(&purged.database)?)
+            .ok_or(Refused::NoDatabase)?;
+        let state = &mut *database.state.write();
+        let State::Dropped { at_ms } = *state else {
+            return Err(Refused::NoDatabase);
+        };
+        *state = State::Purged {
+            dropped_at_ms: at_ms,
+            at_ms: purged.purged_at_ms,
+        };
+        Ok(())
+    }
+
+    fn forget(&self, forget: &entry::Forget) -> Result<(), Refused> {
+        let ids: Result<Vec<_>, _> = forget.databases.iter().map(|id| database_id(id)).collect();
+        self.catalog.forget(&ids?);
+        Ok(())
+    }
+
+    /// INVARIANT: refused unless it is of the database's epoch and newer than what is materialized.
+    fn materialized(&self, materialized: &entry::Materialized) -> Result<(), Refused> {
+        fail::fail_point!("machine::materialized");
+        let database = self.owned(&materialized.database)?;
+        let before = database.published.load_full();
+        let (epoch, version) = (Epoch(materialized.epoch), Version(materialized.version));
+        rules::materialized(&Position::of(&before), epoch, version)?;
+        let id = materialized
+            .checkpoint
+            .as_ref()
+            .try_into()
+            .map_err(|_| Refused::Malformed)?;
+        let checkpoint = Checkpoint {
+            database: database.id,
+            epoch: database.base_epoch,
+            id: uuid::Uuid::from_bytes(id),
+            version,
+        };
+        self.note_stored(&database);
+        let is_large = before.is_large();
+        let publish = move || {
+            let next = before.materialized(
+                Arc::new(checkpoint),
+                materialized.page_count,
+                materialized.records_expired_ms,
+            );
+            self.catalog.mark(database.id, next.changed_since.is_some());
+            self.pages
+                .keep_materialized(&before, &next, materialized.records_expired_ms);
+            self.catalog.publish(&database, next);
+            database.is_stuck.store(false, Ordering::Relaxed);
+            self.pages.forget_replaced(&before);
+            self.pages.discard(before);
+        };
+        aside_if(is_large, publish);
+        if self.catalog.notes() > GROUP_NOTES_MAX {
+            aside_if(true, || self.catalog.shed_notes(GROUP_NOTES_MAX / 4 * 3));
+        }
+        Ok(())
+    }
+
+    fn note_stored(&self, database: &Database) {
+        let below = self.last.map_or(0, |id| id.index + 1);
+        database.stored_below.store(below, Ordering::Relaxed);
+    }
+
+    /// A database whose pages and settings may change.
+    ///
+    /// INVARIANT: nothing is committed after a fence. Tested by `a_fenced_database_takes_no_change`.
+    fn active(&self, id: &[u8]) -> Result<Arc<Database>, Refused> {
+        let database = self.owned(id)?;
+        database.is_active().then_some(database).ok_or(Refused::Fenced)
+    }
+
+    /// A database whose base this group maintains.
+    fn owned(&self, id: &[u8]) -> Result<Arc<Database>, Refused> {
+        let database = self.catalog.get(database_id(id)?).ok_or(Refused::NoDatabase)?;
+        match database.state() {
+            State::Active | State::Fenced => Ok(database),
+            State::Released | State::Moved { .. } => Err(Refused::Fenced),
+            State::Dropped { .. } | State::Purged { .. } => Err(Refused::NoDatabase),
+        }
+    }
+}
+
+/// Runs what takes long, where it does, while Raft's other tasks go on elsewhere, and connections where a request's thread helps.
+///
+/// INVARIANT: nothing holds up heartbeats for a good part of the lease: 65,000 pages of one transaction would, and cost the
+/// group its leader. Tested by `the_largest_transaction_costs_no_leader_and_stops_no_other_database`.
+fn aside_if<T>(is_large: bool, work: impl FnOnce() -> T) -> T {
+    if is_large {
+        end_help();
+    }
+    alone::aside_if(is_large, work)
+}
+
+fn database_id(bytes: &[u8]) -> Result<DatabaseId, Refused> {
+    bytes
+        .try_into()
+        .map(DatabaseId::from_bytes)
+        .map_err(|_| Refused::Malformed)
+}
+
+impl RaftStateMachine<Types> for Machine {
+    type SnapshotData = SnapshotFile;
+    type SnapshotBuilder = Builder;
+
+    async fn applied_state(&mut self) -> io::Result<(Option<LogId>, StoredMembership)> {
+        Ok((self.last, self.membership.clone()))
+    }
+
+    async fn apply<S>(&mut self, mut entries: S) -> io::Result<()>
+    where
+        S: Stream<Item = io::Result<EntryResponder<Types>>> + Unpin + OptionalSend,
+    {
+        while let Some((entry, responder)) = entries.try_next().await? {
+            self.check_readable(&entry).map_err(io::Error::other)?;
+            let applied = self.apply_entry(&entry);
+            if let Some(responder) = responder {
+                responder.send(applied);
+            }
+        }
+        Ok(())
+    }
+
+    async fn get_snapshot_builder(&mut self) -> Builder {
+        let captured = Captured {
+            last: self.last,
+            membership: self.membership.clone(),
+            format_level: self.catalog.format_level(),
+            departed: self.catalog.departed.read().clone(),
+            signing_key: self.catalog.secret().bytes(),
+            archived_below: self.catalog.archived_below.load(Ordering::Relaxed),
+            has_ended: self.catalog.has_ended(),
+            objects: self.catalog.objects.all(),
+            moves: self.catalog.moves.all(),
+            databases: aside_if(self.catalog.is_large(), || {
+                self.catalog.all().iter().map(Captured::database).collect()
+            }),
+            path: self.path.clone(),
+        };
+        let catalog = Arc::clone(&self.catalog);
+        Builder { captured, catalog }
+    }
+
+    async fn install_snapshot(
+        &mut self,
+        meta: &SnapshotMetaOf<Types>,
+        snapshot: SnapshotFile,
+    ) -> io::Result<()> {
+        let path = self.path.clone();
+        let loaded = durable::aside(move || snapshot.adopt(&path)).await?;
+        let loaded = loaded.map_err(io::Error::other)?;
+        self.check_level(loaded.format_level).map_err(io::Error::other)?;
+        aside_if(self.catalog.is_large(), || self.take_over(meta, loaded));
+        Ok(())
+    }
+
+    async fn get_current_snapshot(&mut self) -> io::Result<Option<SnapshotOf<Types, SnapshotFile>>> {
+        let file = SnapshotFile {
+            path: self.path.clone(),
+        };
+        if !file.path.exists() {
+            return Ok(None);
+        }
+        let meta = match self.last {
+            // At the start: there is nothing here yet that could take the place of a damaged one, and it is loaded next.
+            None => file.meta().map_err(io::Error::other)?,
+            Some(_) => match self.meta_to_send(&file) {
+                Ok(meta) => meta,
+                Err(error) => {
+                    tracing::error!(%error, "the local snapshot is damaged, and is written anew");
+                    // Nothing is applied meanwhile.
+                    let _urgent = Urgent::new();
+                    self.asked = None;
+                    return self.get_snapshot_builder().await.build_snapshot().await.map(Some);
+                }
+            },
+        };
+        Ok(Some(SnapshotOf::<Types, SnapshotFile> { meta, snapshot: file }))
+    }
+}
+
+/// Writes a local snapshot.
+pub(crate) struct Builder {
+    pub(super) captured: Captured,
+    catalog: Arc<Catalog>,
+}
+
+impl RaftSnapshotBuilder<Types> for Builder {
+    type SnapshotData = SnapshotFile;
+
+    async fn build_snapshot(&mut self) -> io::Result<SnapshotOf<Types, SnapshotFile>> {
+        let captured = aside_if(self.catalog.is_large(), || self.captured.clone());
+        let written = durable::aside(move || captured.write()).await?;
+        let lacks_room = written.as_ref().is_err_and(|error| error.is_for_lack_of_room());
+        self.catalog
+            .snapshot_lacks_room
+            .store(lacks_room, Ordering::Relaxed);
+        match written {
+            Ok(snapshot) => Ok(SnapshotOf::<Types, SnapshotFile> {
+                meta: SnapshotMetaOf::<Types> {
+                    last_log_id: self.captured.last,
+                    last_membership: self.captured.membership.clone(),
+                },
+                snapshot,
+            }),
+            // To Raft a snapshot that failed is the end of the group. One that holds nothing is older than any and
+            // changes nothing; the next that is asked for may be smaller, because what was materialized meanwhile
+            // is not in it.
+            Err(error) if lacks_room => {
+                tracing::warn!(%error, "no room for a local snapshot; it will be tried again");
+                Ok(SnapshotOf::<Types, SnapshotFile> {
+                    meta: SnapshotMetaOf::<Types>::default(),
+                    snapshot: SnapshotFile {
+                        path: self.captured.path.clone(),
+                    },
+                })
+            }
+            Err(error) => Err(io::Error::other(error)),
+        }
+    }
+}

@@ -1,0 +1,161 @@
+//! What this member answers the others.
+
+use super::handle::lacks;
+use super::{Error, Group};
+use crate::group::snapshot_file::ReadSnapshot;
+use async_trait::async_trait;
+use futures::StreamExt;
+use futures::stream::BoxStream;
+use openraft::raft::{
+    AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
+    VoteRequest, VoteResponse,
+};
+use openraft::type_config::alias::SnapshotOf;
+use orion_core::causes;
+use orion_core::durable;
+use orion_raft::peer::wire::{Join, Joined, KnownGroup, KnownMember, ReadAt, ReadIndex, Stored};
+use orion_raft::peer::{Gone, Member};
+use orion_raft::raft::{SnapshotFile, Types, Vote};
+use orion_storage::owner::Incarnation;
+use std::error::Error as StdError;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// So long after a read had to wait for an entry, this member is told of each commit at once.
+const EAGER: Duration = Duration::from_secs(1);
+
+fn gone(error: &(dyn StdError + 'static)) -> Gone {
+    Gone(causes::text(error))
+}
+
+#[async_trait]
+impl Member for Group {
+    fn incarnation(&self) -> Incarnation {
+        self.incarnation
+    }
+
+    fn known(&self) -> KnownGroup {
+        let metrics = self.metrics();
+        let membership = metrics.membership_config.membership().clone();
+        let votes = |id: &u64| membership.voter_ids().any(|voter| voter == *id);
+        let members = membership.nodes().map(|(id, node)| KnownMember {
+            node: *id,
+            address: node.address.clone(),
+            votes: votes(id),
+        });
+        KnownGroup {
+            name: self.name.to_string(),
+            leader: metrics.current_leader.unwrap_or(0),
+            members: members.collect(),
+            incarnation: self.incarnation.0,
+            has_ended: self.catalog.has_ended(),
+        }
+    }
+
+    fn append(
+        &self,
+        requests: BoxStream<'static, AppendEntriesRequest<Types>>,
+    ) -> BoxStream<'static, Result<AppendResult<Types>, Gone>> {
+        let calls = Arc::clone(&self.calls);
+        let requests = requests.inspect(move |request| {
+            calls.note(request.leader_commit.map(|id| id.index));
+        });
+        let answers = self.raft.stream_append(requests);
+        answers.map(|answer| answer.map_err(|error| gone(&error))).boxed()
+    }
+
+    fn is_full(&self) -> bool {
+        !self.has_disk_room() || self.disk_hangs()
+    }
+
+    fn retire(&self, why: String) {
+        Group::retire(self, why);
+    }
+
+    fn note_call(&self, committed: Option<u64>) {
+        self.calls.note(committed);
+    }
+
+    fn is_patient(&self) -> bool {
+        self.awaited.lock().is_none_or(|at| at.elapsed() > EAGER)
+    }
+
+    /// INVARIANT: answered without waiting for the entries that came before it: a leader whose followers' disks stall for longer than its
+    /// lease would take no more writes. (Raft's thread does wait for a disk that was quick until then, once: `log/flusher.rs`.) Tested by
+    /// `a_disk_that_stalls_costs_no_lease`.
+    ///
+    /// LIMIT: it waits for a snapshot that is being installed. No write could count on this member meanwhile either.
+    async fn heartbeat(&self, request: AppendEntriesRequest<Types>) -> Result<AppendResult<Types>, Gone> {
+        let arrived = Instant::now();
+        let answer = self.raft.append_entries(request).await;
+        if let Ok(Ok(_)) = answer {
+            self.log.election().note_leader(arrived);
+        }
+        answer.map_err(|error| gone(&error))
+    }
+
+    /// INVARIANT: a voter that was started again votes for nobody as long as a leader may count on a vote that it gave
+    /// before. openraft sees to that where it finds the vote, which a disk from a backup lacks. A leader that asks for its own
+    /// replacement counts on nothing. Tested by `a_voter_that_was_started_again_waits`.
+    async fn vote(&self, request: VoteRequest<Types>, pre: bool) -> Result<VoteResponse<Types>, Gone> {
+        if Instant::now() < self.votes_from && request.leadership_transfer_from.is_none() {
+            return Err(Gone("this voter was started again and does not vote yet".into()));
+        }
+        // INVARIANT: nobody is voted for who lacks what the archive has. A disk from a backup has forgotten what it acknowledged, and would
+        // make a majority with a member that never had it. Tested by `who_lacks_what_is_archived_starts_and_votes_only_for_who_has_it`.
+        if lacks(request.last_log_id.map(|id| id.index), self.committed_below) {
+            return Err(Gone("the candidate lacks entries that the archive has".into()));
+        }
+        let voted = match pre {
+            true => self.raft.pre_vote(request).await,
+            false => self.raft.vote(request).await,
+        };
+        // Only now: a pre-vote may have waited behind the write of a vote.
+        if pre && self.log.election().is_under_way() {
+            return Err(Gone("an election is under way".into()));
+        }
+        voted.map_err(|error| gone(&error))
+    }
+
+    async fn transfer(
+        &self,
+        request: TransferLeaderRequest<Types>,
+    ) -> Result<TransferLeaderResponse<Types>, Gone> {
+        let transferred = self.raft.handle_transfer_leader(request).await;
+        transferred.map_err(|error| gone(&error))
+    }
+
+    async fn shrink_snapshot(&self) -> bool {
+        self.receive_again().await
+    }
+
+    /// INVARIANT: Raft gets no damaged one: it would take it for a disk that fails, and end. Tested by
+    /// `a_flipped_bit_in_a_local_snapshot_is_corruption_and_never_another_state`.
+    async fn install(&self, vote: Vote, file: SnapshotFile) -> Result<SnapshotResponse<Types>, Gone> {
+        let arrived = file.clone();
+        let checked = durable::aside(move || arrived.check()).await;
+        checked
+            .map_err(|error| gone(&error))?
+            .map_err(|error| gone(&error))?;
+        let meta = file.meta().map_err(|error| gone(&error))?;
+        let snapshot = SnapshotOf::<Types, SnapshotFile> { meta, snapshot: file };
+        let installed = self.raft.install_full_snapshot(vote, snapshot).await;
+        installed.map_err(|error| gone(&error))
+    }
+
+    async fn read_index(&self, question: ReadIndex) -> Result<ReadAt, Gone> {
+        self.read_at(question).await.map_err(|error: Error| gone(&error))
+    }
+
+    async fn try_store(&self) -> Stored {
+        Stored {
+            works: self.can_store().await,
+            cached_bytes: self.pages.cache.bytes(),
+        }
+    }
+
+    async fn join(&self, join: Join) -> Result<Joined, Gone> {
+        self.take_in(join).await.map_err(|error| gone(&error))
+    }
+}

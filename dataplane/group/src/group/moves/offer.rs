@@ -1,0 +1,127 @@
+//! From a released database to its offer, and from an offer to the database in its next epoch.
+
+use super::{DATABASE_OBJECTS, MoveRecord, Side};
+use crate::group::database::Origin;
+use crate::group::{Catalog, Database, ObjectKey};
+use bytes::Bytes;
+use orion_api::{DatabaseId, Epoch, Version};
+use orion_core::entry::{self, Offer, TokenKeys};
+use orion_core::page::{Chain, Extent, PageSize};
+use orion_core::secret::Secret;
+use orion_storage::base::{Checkpoint, Header};
+use orion_storage::overlay::{Expiries, Snapshot};
+use std::sync::Arc;
+
+impl Catalog {
+    /// The offer for the database that `record` has released. None if the group has no secret yet.
+    pub fn offer(
+        &self,
+        record: &MoveRecord,
+        database: &Database,
+        target_token_keys: Option<TokenKeys>,
+    ) -> Option<Offer> {
+        let snapshot = database.published.load();
+        let secret = database.secret.as_ref().unwrap_or(self.secret()).bytes()?;
+        let object = record.object.clone().and_then(|name| {
+            let kind = DATABASE_OBJECTS.to_owned();
+            self.objects.get(&ObjectKey { kind, name })
+        });
+        let origins = database.origins.iter();
+        Some(Offer {
+            create: Some(entry::Create {
+                database: Bytes::copy_from_slice(database.id.as_bytes()),
+                name: database.name.to_string(),
+                epoch: database.epoch.0,
+                created_at_ms: database.created_at_ms,
+                limits: Some(**database.limits.load()),
+                name_position: database.name_position,
+            }),
+            base_epoch: database.base_epoch.0,
+            version: snapshot.version.0,
+            chain: Bytes::copy_from_slice(snapshot.chain.as_bytes()),
+            checkpoint: (snapshot.checkpoint.as_ref())
+                .map_or_else(Bytes::new, |at| Bytes::copy_from_slice(at.id.as_bytes())),
+            page_count: snapshot.extent.page_count,
+            page_size: snapshot.extent.page_size.map_or(0, PageSize::bytes),
+            policy: Some(database.policy()),
+            source_token_keys: database.token_keys.load().as_deref().cloned(),
+            target_token_keys,
+            secret: Bytes::copy_from_slice(&secret),
+            origins: origins.map(|at| (at.epoch.0, at.start_version.0)).collect(),
+            expiries: snapshot.expiries.iter().collect(),
+            object: object.map(|object| entry::SetObject {
+                kind: object.key.kind.clone(),
+                name: object.key.name.clone(),
+                before: 0,
+                object: object.json.clone(),
+            }),
+        })
+    }
+}
+
+impl Database {
+    /// The offered database in the epoch after the source's, as one side of the move attaches it. None if
+    /// the offer is malformed.
+    ///
+    /// A move loses no version, so it adds no [`Origin`]: every session token of the source stays valid.
+    pub fn from_offer(offer: &Offer, side: Side) -> Option<Database> {
+        let released = offer.create.as_ref()?;
+        let id = DatabaseId::from_bytes(released.database.as_ref().try_into().ok()?);
+        let (epoch, base_epoch) = (Epoch(released.epoch).next(), Epoch(offer.base_epoch));
+        let create = entry::Create {
+            epoch: epoch.0,
+            ..released.clone()
+        };
+        let origins = offer.origins.iter().map(|(epoch, start_version)| Origin {
+            epoch: Epoch(*epoch),
+            start_version: Version(*start_version),
+        });
+        let database = Database {
+            base_epoch,
+            secret: Some(Secret::from_bytes(offer.secret.as_ref().try_into().ok()?)),
+            origins: origins.collect(),
+            ..Database::new(&create, id, create.name.parse().ok()?)
+        };
+        database.set_policy(offer.policy);
+        database.set_token_keys(match side {
+            Side::Source => offer.source_token_keys.clone(),
+            Side::Target => offer.target_token_keys.clone(),
+        });
+        if offer.version > 0 {
+            database
+                .published
+                .store(Arc::new(offered_snapshot(offer, id, epoch)?));
+        }
+        Some(database)
+    }
+}
+
+fn offered_snapshot(offer: &Offer, database: DatabaseId, owning: Epoch) -> Option<Snapshot> {
+    let (epoch, version) = (Epoch(offer.base_epoch), Version(offer.version));
+    let checkpoint = Checkpoint {
+        database,
+        epoch,
+        version,
+        id: uuid::Uuid::from_slice(&offer.checkpoint).ok()?,
+    };
+    let header = Header {
+        database,
+        epoch,
+        version,
+        extent: Extent {
+            page_count: offer.page_count,
+            page_size: PageSize::new(offer.page_size),
+        },
+        chain: Chain::try_from(offer.chain.as_ref()).ok()?,
+    };
+    let mut expiries = Expiries::default();
+    for (at_ms, count) in &offer.expiries {
+        expiries.add(*at_ms, *count);
+    }
+    Some(Snapshot::at_checkpoint(
+        owning,
+        Arc::new(checkpoint),
+        &header,
+        expiries,
+    ))
+}

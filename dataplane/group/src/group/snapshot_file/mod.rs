@@ -1,0 +1,86 @@
+//! A local snapshot: the catalog and the overlays of a group, as one file.
+//!
+//! ```text
+//! "ORIONSNP" · format u32 · then frames: length u32 · XXH3-64 of the message · protobuf message
+//! first frame  Head: last log id, membership, format level, move records, numbers of databases and of objects
+//! then         one Database per database and tombstone
+//! then         one Object per object of a manifest
+//! ```
+//! (little-endian). Written beside the old one, synced, renamed over it, and the folder synced.
+//!
+//! CRASH: the old file or the new one is there, never a half; the log is purged only after the new one is.
+
+mod messages;
+mod moves;
+mod read;
+mod write;
+
+pub(super) use read::ReadSnapshot;
+
+use super::database::{Database, State};
+use super::moves::{Destination, MoveRecord};
+use super::objects::Object;
+use openraft::type_config::alias::SnapshotMetaOf;
+use orion_core::entry::{self, Limits, Policy, TokenKeys};
+use orion_raft::raft::{LogId, StoredMembership, Types};
+use orion_storage::overlay::Snapshot;
+use parking_lot::Mutex;
+use std::collections::BTreeSet;
+use std::fs::File;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+/// Held while one is given its name: a slow write of an older one and the arrival of a newer one may end at the same time.
+static NAMING: Mutex<()> = Mutex::new(());
+
+const MAGIC: &[u8; 8] = b"ORIONSNP";
+const FORMAT: u32 = 1;
+
+/// The file's name in the group's folder.
+pub(super) const NAME: &str = "snapshot";
+
+/// What a file held.
+pub(super) struct Loaded {
+    pub(super) format_level: u32,
+    pub(super) departed: BTreeSet<u64>,
+    pub(super) signing_key: Option<[u8; 32]>,
+    pub(super) archived_below: u64,
+    pub(super) has_ended: bool,
+    pub(super) databases: Vec<Arc<Database>>,
+    pub(super) objects: Vec<Arc<Object>>,
+    pub(super) moves: Vec<Arc<MoveRecord>>,
+}
+
+/// A file that is open.
+pub(super) struct Opened {
+    pub(super) file: File,
+    pub(super) meta: SnapshotMetaOf<Types>,
+}
+
+/// The state at one log id, shared with what goes on being applied.
+#[derive(Clone, Debug)]
+pub(crate) struct Captured {
+    pub(super) last: Option<LogId>,
+    pub(super) membership: StoredMembership,
+    pub(super) format_level: u32,
+    pub(super) departed: BTreeSet<u64>,
+    pub(super) signing_key: Option<[u8; 32]>,
+    pub(super) archived_below: u64,
+    pub(super) has_ended: bool,
+    pub(super) databases: Vec<CapturedDatabase>,
+    pub(super) objects: Vec<Arc<Object>>,
+    pub(super) moves: Vec<Arc<MoveRecord>>,
+    pub(super) path: PathBuf,
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct CapturedDatabase {
+    database: Arc<Database>,
+    state: State,
+    destination: Option<Arc<Destination>>,
+    limits: Limits,
+    token_keys: Option<Arc<TokenKeys>>,
+    policy: Policy,
+    snapshot: Arc<Snapshot>,
+    parts: Vec<entry::Pages>,
+}

@@ -1,0 +1,287 @@
+//! From the state of a group to its local snapshot.
+
+use super::messages::{
+    ChangeMessage, CheckpointMessage, DatabaseMessage, ExpiryMessage, Head, MovedMessage, ObjectMessage,
+    OriginMessage, RecordMessage, ShrinkMessage, SlotMessage,
+};
+use super::moves::MoveMessage;
+use super::{Captured, CapturedDatabase, FORMAT, MAGIC, NAMING};
+use crate::group::Error;
+use crate::group::database::{Database, State};
+use crate::group::snapshot_file::ReadSnapshot;
+use bytes::Bytes;
+use orion_core::durable;
+use orion_core::entry::{self, Policy};
+use orion_core::page::{PageNo, PageSize};
+use orion_raft::log::membership_to_bytes;
+use orion_raft::raft::SnapshotFile;
+use orion_storage::overlay::{Content, Prior, Slot, StoredRecord};
+use orion_storage::store::InPieces;
+use parking_lot::Mutex;
+use prost::Message;
+use std::fs::File;
+use std::io::{BufWriter, Seek, SeekFrom, Write};
+use std::sync::Arc;
+use xxhash_rust::xxh3::{Xxh3, xxh3_64};
+
+/// Changed pages that are encoded at a time.
+const SLOTS_AT_ONCE: usize = if cfg!(test) { 4 } else { 32 };
+
+/// Held while one is written.
+static WRITING: Mutex<()> = Mutex::new(());
+
+impl Captured {
+    pub(in crate::group) fn database(database: &Arc<Database>) -> CapturedDatabase {
+        CapturedDatabase {
+            state: *database.state.read(),
+            destination: database.destination.load_full(),
+            limits: **database.limits.load(),
+            token_keys: database.token_keys.load_full(),
+            policy: database.policy(),
+            snapshot: database.published.load_full(),
+            parts: database.parts.lock().arrived().to_vec(),
+            database: Arc::clone(database),
+        }
+    }
+
+    /// Writes the file, durable under its name when this returns.
+    pub(in crate::group) fn write(&self) -> Result<SnapshotFile, Error> {
+        // Two may be wanted at once, and both would have the same name until they are whole.
+        let _one = WRITING.lock();
+        let written = self.try_write();
+        if written.is_err() {
+            // Half a snapshot would keep the space that a full disk needs back.
+            let _ = std::fs::remove_file(self.path.with_extension("new"));
+        }
+        written
+    }
+
+    fn try_write(&self) -> Result<SnapshotFile, Error> {
+        fail::fail_point!("snapshot::before_write");
+        let temporary = self.path.with_extension("new");
+        let io = |what| {
+            move |source| Error::Io {
+                what,
+                path: self.path.clone(),
+                source,
+            }
+        };
+        fail::fail_point!(
+            "snapshot::no_room",
+            orion_core::failpoints::strikes(&self.path),
+            |_| {
+                Err(io("write the local snapshot")(
+                    std::io::ErrorKind::StorageFull.into(),
+                ))
+            }
+        );
+        let file = File::create(&temporary).map_err(io("create the local snapshot"))?;
+        let mut out = BufWriter::with_capacity(64 << 10, InPieces::new(&file));
+        self.write_to(&mut out).map_err(io("write the local snapshot"))?;
+        out.flush().map_err(io("write the local snapshot"))?;
+        file.sync_all().map_err(io("sync the local snapshot"))?;
+        fail::fail_point!("snapshot::before_rename");
+        let named = SnapshotFile {
+            path: self.path.clone(),
+        };
+        let _naming = NAMING.lock();
+        // INVARIANT: none takes the place of a newer one, up to which the log may be gone. Tested by
+        // `an_older_local_snapshot_does_not_replace_a_newer_one`.
+        let is_newer = match named.path.exists().then(|| named.last()) {
+            Some(Ok(there)) => there > self.last,
+            // Nobody can use a damaged one.
+            None | Some(Err(Error::CorruptSnapshot { .. })) => false,
+            Some(Err(other)) => return Err(other),
+        };
+        if is_newer {
+            std::fs::remove_file(&temporary).map_err(io("remove an outdated local snapshot"))?;
+            return Ok(named);
+        }
+        durable::install(&temporary, &self.path).map_err(io("rename the local snapshot"))?;
+        fail::fail_point!("snapshot::after_rename");
+        Ok(named)
+    }
+
+    fn write_to(&self, out: &mut (impl Write + Seek)) -> std::io::Result<()> {
+        out.write_all(MAGIC)?;
+        out.write_all(&FORMAT.to_le_bytes())?;
+        let head = Head {
+            last: self.last.map(Into::into),
+            membership_at: self.membership.log_id().map(Into::into),
+            membership: membership_to_bytes(self.membership.membership()),
+            format_level: self.format_level,
+            departed: self.departed.iter().copied().collect(),
+            databases: self.databases.len() as u64,
+            signing_key: self
+                .signing_key
+                .map_or_else(Bytes::new, |key| Bytes::copy_from_slice(&key)),
+            archived_below: self.archived_below,
+            objects: self.objects.len() as u64,
+            has_ended: self.has_ended,
+            moves: self.moves.iter().map(|record| MoveMessage::of(record)).collect(),
+        };
+        write_frame(out, &head)?;
+        self.databases
+            .iter()
+            .try_for_each(|database| write_database(out, database))?;
+        self.objects.iter().try_for_each(|object| {
+            let message = ObjectMessage {
+                kind: object.key.kind.clone(),
+                name: object.key.name.clone(),
+                version: object.version,
+                json: object.json.clone(),
+            };
+            write_frame(out, &message)
+        })
+    }
+}
+
+fn write_frame(out: &mut impl Write, message: &impl Message) -> std::io::Result<()> {
+    let bytes = message.encode_to_vec();
+    write_header(out, bytes.len(), xxh3_64(&bytes))?;
+    out.write_all(&bytes)
+}
+
+fn write_header(out: &mut impl Write, len: usize, checksum: u64) -> std::io::Result<()> {
+    let len = u32::try_from(len).map_err(std::io::Error::other)?;
+    out.write_all(&len.to_le_bytes())?;
+    out.write_all(&checksum.to_le_bytes())
+}
+
+/// One frame too, but a large one is written in pieces and its header last: else there would be a second copy of the overlay in memory.
+/// Protobuf reads messages that follow each other as one, with their lists joined.
+fn write_database(out: &mut (impl Write + Seek), database: &CapturedDatabase) -> std::io::Result<()> {
+    let mut slots = database.snapshot.slots().map(slot_message);
+    let mut next_slots = || slots.by_ref().take(SLOTS_AT_ONCE).collect::<Vec<_>>();
+    let message = DatabaseMessage {
+        slots: next_slots(),
+        ..database.message()
+    };
+    if database.parts.is_empty() && message.slots.len() < SLOTS_AT_ONCE {
+        return write_frame(out, &message);
+    }
+    let slots = std::iter::repeat_with(next_slots).take_while(|slots| !slots.is_empty());
+    let slots = slots.map(|slots| DatabaseMessage {
+        slots,
+        ..DatabaseMessage::default()
+    });
+    let parts = database.parts.iter().map(|part| DatabaseMessage {
+        parts: vec![part.clone()],
+        ..DatabaseMessage::default()
+    });
+    let header = out.stream_position()?;
+    write_header(out, 0, 0)?;
+    let (mut len, mut checksum) = (0, Xxh3::new());
+    for piece in [message].into_iter().chain(slots).chain(parts) {
+        let bytes = piece.encode_to_vec();
+        len += bytes.len();
+        checksum.update(&bytes);
+        out.write_all(&bytes)?;
+    }
+    out.seek(SeekFrom::Start(header))?;
+    write_header(out, len, checksum.digest())?;
+    out.seek(SeekFrom::End(0)).map(drop)
+}
+
+impl CapturedDatabase {
+    /// Without its slots and parts.
+    fn message(&self) -> DatabaseMessage {
+        let (database, snapshot) = (&self.database, &self.snapshot);
+        let (dropped_at_ms, purged_at_ms) = match self.state {
+            State::Active | State::Fenced | State::Released | State::Moved { .. } => (None, None),
+            State::Dropped { at_ms } => (Some(at_ms), None),
+            State::Purged { dropped_at_ms, at_ms } => (Some(dropped_at_ms), Some(at_ms)),
+        };
+        let moved = match (self.state, &self.destination) {
+            (State::Moved { at_ms }, Some(destination)) => Some(MovedMessage {
+                at_ms,
+                group: destination.group.to_string(),
+                endpoint: destination.endpoint.clone(),
+            }),
+            _ => None,
+        };
+        let secret = database.secret.as_ref().and_then(|secret| secret.bytes());
+        let record = |(key, record): (&Bytes, &StoredRecord)| RecordMessage {
+            version: record.version.0,
+            record: Some(entry::Record {
+                key: key.clone(),
+                value: record.value.clone(),
+                expires_at_ms: record.expires_at_ms,
+            }),
+        };
+        DatabaseMessage {
+            create: Some(entry::Create {
+                database: Bytes::copy_from_slice(database.id.as_bytes()),
+                name: database.name.to_string(),
+                epoch: snapshot.epoch.0,
+                created_at_ms: database.created_at_ms,
+                limits: Some(self.limits),
+                name_position: database.name_position,
+            }),
+            dropped_at_ms,
+            purged_at_ms,
+            version: snapshot.version.0,
+            chain: Bytes::copy_from_slice(snapshot.chain.as_bytes()),
+            page_count: snapshot.extent.page_count,
+            page_size: snapshot.extent.page_size.map_or(0, PageSize::bytes),
+            checkpoint: snapshot.checkpoint.as_ref().map(|checkpoint| CheckpointMessage {
+                id: Bytes::copy_from_slice(checkpoint.id.as_bytes()),
+                version: checkpoint.version.0,
+                page_count: snapshot.base_page_count,
+            }),
+            base_limit: snapshot.base_limit,
+            shrinks: snapshot
+                .shrinks()
+                .iter()
+                .map(|(version, page_count)| ShrinkMessage {
+                    version: version.0,
+                    page_count: *page_count,
+                })
+                .collect(),
+            slots: Vec::new(),
+            records: snapshot.records().map(record).collect(),
+            expiries: snapshot
+                .expiries
+                .iter()
+                .map(|(at_ms, many)| ExpiryMessage { at_ms, many })
+                .collect(),
+            parts: Vec::new(),
+            origins: database
+                .origins
+                .iter()
+                .map(|origin| OriginMessage {
+                    epoch: origin.epoch.0,
+                    start_version: origin.start_version.0,
+                })
+                .collect(),
+            token_keys: self.token_keys.as_deref().cloned(),
+            policy: Some(self.policy).filter(|policy| *policy != Policy::default()),
+            base_epoch: (database.base_epoch != database.epoch).then_some(database.base_epoch.0),
+            secret: secret.map_or_else(Bytes::new, |secret| Bytes::copy_from_slice(&secret)),
+            is_fenced: self.state == State::Fenced,
+            is_released: self.state == State::Released,
+            moved,
+        }
+    }
+}
+
+fn slot_message((page, newest): (PageNo, &Arc<Slot>)) -> SlotMessage {
+    let change = |slot: &Slot| ChangeMessage {
+        version: slot.version.0,
+        change: Some(entry::PageChange {
+            number: page.get(),
+            checksum: slot.checksum.0,
+            content: Some(match &slot.content {
+                Content::Image(image) => entry::PageContent::Image(image.clone()),
+                Content::Delta { delta, .. } => entry::PageContent::Delta(Bytes::copy_from_slice(delta)),
+            }),
+        }),
+    };
+    let mut changes: Vec<ChangeMessage> = newest.chain().map(change).collect();
+    changes.reverse();
+    SlotMessage {
+        page: page.get(),
+        from_zeros: matches!(newest.chain().last().and_then(Slot::prior), Some(Prior::Zeros)),
+        changes,
+    }
+}

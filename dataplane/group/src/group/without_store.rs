@@ -1,0 +1,127 @@
+//! A leader that cannot write to the object store makes way for a voter that can.
+//!
+//! It still commits, so nobody would replace it, until its overlays are full and it refuses all writes: for one node's route or credentials.
+//!
+//! INVARIANT: where the store is away for all, the leader stays: it has the pages in its cache. So the successor must have written while
+//! the leader could not, several times in a row. Tested by `nobody_is_better_off_where_the_store_is_the_same_for_all` and
+//! `a_leader_that_alone_has_no_store_makes_way`.
+
+use super::Group;
+use super::membership::voters;
+use futures::future::join_all;
+use object_store::path::Path;
+use object_store::{ObjectStoreExt, PutPayload};
+use orion_api::NodeId;
+use orion_raft::peer::wire::TryStore;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::{MissedTickBehavior, interval, timeout};
+
+const LOOK: Duration = Duration::from_secs(3);
+
+/// Looks in a row that must find somebody better off: a store that fails now and then costs no leader.
+const LOOKS: u32 = 3;
+
+/// How long a write may take that is to show that the store works.
+const WRITE: Duration = Duration::from_secs(2);
+
+/// The same before a hand-over, while the leader serves on.
+const WRITE_BEFORE_HAND_OVER: Duration = Duration::from_millis(500);
+
+/// Nodes that have the store, with what they have in their page caches.
+type CachedBytes = BTreeMap<NodeId, u64>;
+
+impl Group {
+    /// Runs for ever. It makes no request while the store answers.
+    pub async fn make_way_without_store(self: Arc<Group>) {
+        let mut looks = interval(LOOK);
+        looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let store = self.pages.bases.store().metrics();
+        let mut in_a_row = 0;
+        loop {
+            looks.tick().await;
+            let is_in_doubt = in_a_row > 0 || store.trouble().is_some();
+            let able = match is_in_doubt && self.serves() {
+                true => self.better_off().await,
+                false => Vec::new(),
+            };
+            in_a_row = if able.is_empty() { 0 } else { in_a_row + 1 };
+            if in_a_row < LOOKS {
+                continue;
+            }
+            in_a_row = 0;
+            if self.hand_over_to(move |node| able.contains(&node)).await {
+                tracing::warn!(group = %self.name, "the object store does not work from here: another node leads now");
+            }
+        }
+    }
+
+    /// The voters that can write to the store now, if this node cannot.
+    pub async fn better_off(&self) -> Vec<NodeId> {
+        let others = self.others_with_room();
+        if others.is_empty() || self.can_store().await {
+            return Vec::new();
+        }
+        self.those_that_can_store(others, WRITE)
+            .await
+            .into_keys()
+            .collect()
+    }
+
+    /// Of those that `may` lead next, where there is a choice. One without the store could serve no cold database, until it made way itself.
+    /// Tested by `a_leader_that_stops_or_leaves_hands_over_to_who_has_the_store`.
+    pub(super) async fn successors_with_store(&self, may: impl Fn(NodeId) -> bool) -> CachedBytes {
+        let mut others = self.reachable_with_room();
+        others.retain(|node| may(*node));
+        match others.len() > 1 {
+            true => self.those_that_can_store(others, WRITE_BEFORE_HAND_OVER).await,
+            false => CachedBytes::new(),
+        }
+    }
+
+    /// Of the other voters.
+    pub(super) fn reachable_with_room(&self) -> Vec<NodeId> {
+        let (mut others, reachable) = (self.others_with_room(), self.reachable());
+        others.retain(|node| reachable.contains(node));
+        others
+    }
+
+    /// Of the voters.
+    fn others_with_room(&self) -> Vec<NodeId> {
+        let voters = voters(&self.metrics()).into_iter().map(NodeId);
+        voters
+            .filter(|node| *node != self.node && !self.is_peer_full(*node))
+            .collect()
+    }
+
+    pub(super) async fn those_that_can_store(&self, nodes: Vec<NodeId>, within: Duration) -> CachedBytes {
+        let asked = nodes.into_iter().map(|node| self.if_it_can_store(node, within));
+        join_all(asked).await.into_iter().flatten().collect()
+    }
+
+    async fn if_it_can_store(&self, node: NodeId, within: Duration) -> Option<(NodeId, u64)> {
+        let link = self.peers.as_ref()?.links.to(node)?;
+        let request = link.request(Some((&self.name, self.incarnation)), TryStore {});
+        let answer = timeout(within, link.control.clone().try_store(request)).await;
+        let answer = answer.ok()?.ok()?.into_inner();
+        answer.works.then_some((node, answer.cached_bytes))
+    }
+
+    /// Whether a write and a read work, and soon.
+    pub(super) async fn can_store(&self) -> bool {
+        let objects = self.pages.bases.store().objects();
+        let both = async { self.write_probe().await && objects.get(&self.probe()).await.is_ok() };
+        timeout(WRITE, both).await.unwrap_or(false)
+    }
+
+    /// Writes an empty object, unless the group has ended: nobody would delete it.
+    pub async fn write_probe(&self) -> bool {
+        let objects = self.pages.bases.store().objects();
+        !self.catalog.has_ended() && objects.put(&self.probe(), PutPayload::new()).await.is_ok()
+    }
+
+    fn probe(&self) -> Path {
+        Path::from_iter(["groups", self.name.as_str(), "probe"])
+    }
+}

@@ -1,0 +1,359 @@
+//! One materialization of one database.
+
+use super::{Error, leftovers};
+use crate::group::{self, Group};
+use bytes::Bytes;
+use orion_api::Version;
+use orion_core::clock::now_ms;
+use orion_core::entry::{self, Kind};
+use orion_core::page::{Image, PageNo, PageSize};
+use orion_storage::base::{self, Checkpoint, Header, Tables, Writer};
+use orion_storage::overlay::{Pages, Snapshot};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Instant;
+
+/// Of the pages that are resolved at once: bounds what a large overlay takes in memory.
+const BYTES_AT_ONCE: usize = 4 << 20;
+
+/// Of the pages and records that a small materialization writes.
+const SMALL_BYTES: u64 = 1 << 20;
+
+/// Checkpoints given up at a time while the database is written to: more than the one that came. Hundreds may be outdated after a pause,
+/// and its next materialization waits for them.
+const GIVEN_UP_WHILE_WRITTEN: usize = 3;
+
+/// Fewer manifests that a tidying leaves do not pay for the requests of another one, which leaves some too.
+const MANIFESTS_LEFT_MAX: usize = 8;
+
+/// Fewer pages that a database gives up do not pay for the requests of a merge.
+const FREED_PAGES_MIN: u32 = 256;
+
+/// A base that is kept open between materializations.
+pub struct OpenBase {
+    pub writer: Writer,
+    pub used: Instant,
+    /// By half or more, since that was last asked.
+    has_shrunk: bool,
+}
+
+impl OpenBase {
+    pub fn new(writer: Writer) -> OpenBase {
+        OpenBase {
+            writer,
+            used: Instant::now(),
+            has_shrunk: false,
+        }
+    }
+
+    /// The merge that would pay now.
+    ///
+    /// LIMIT: the newest checkpoint holds the tables of before a merge, until the database is written to again.
+    pub fn take_merge(&mut self) -> Option<Tables> {
+        match std::mem::take(&mut self.has_shrunk) {
+            true => Some(Tables::All),
+            false => self.writer.needs_compaction().then_some(Tables::Due),
+        }
+    }
+}
+
+/// Runs steps 1 to 6 for one database. Answers the version that is materialized now.
+pub async fn materialize(
+    group: &Arc<Group>,
+    database: &Arc<group::Database>,
+    open: &mut Option<OpenBase>,
+) -> Result<Version, Error> {
+    let _one = database.writing_base.lock().await;
+    let result = attempt(group, database, open).await;
+    if result.is_err() {
+        // Fenced, or of unknown state: begin again with the open.
+        *open = None;
+    }
+    leftovers::note(group, database, result.is_err());
+    result
+}
+
+async fn attempt(
+    group: &Arc<Group>,
+    database: &Arc<group::Database>,
+    open: &mut Option<OpenBase>,
+) -> Result<Version, Error> {
+    // INVARIANT: a page that cannot be read does not fill the object store with those before it, at each attempt. Tested by
+    // `attempts_with_a_page_that_cannot_be_read_write_nothing`.
+    if database.is_stuck.load(Ordering::Relaxed) {
+        check(&group.pages, &database.published.load_full()).await?;
+    }
+    let base = match open {
+        Some(base) => base,
+        // INVARIANT: the base of a dropped database is not opened, here or to tidy it: after its purge that would make a new one, which
+        // nobody deletes. Tested by `upkeep_that_comes_after_a_purge_leaves_no_object`.
+        None if !database.is_owned() => return Ok(Version(0)),
+        None => open.insert(OpenBase::new(writer(group, database).await?)),
+    };
+    fail::fail_point!("materialize::after_open");
+    fail::fail_point!("materialize::held", database.name.as_str() == "held", |_| Err(
+        Error::Stopped
+    ));
+    group.barrier().await?;
+    let snapshot = database.published.load_full();
+    let done = snapshot
+        .checkpoint
+        .as_ref()
+        .map_or(Version(0), |checkpoint| checkpoint.version);
+    if snapshot.version <= done || !database.is_owned() {
+        return Ok(done);
+    }
+    must_have_checkpoint(&snapshot, &base.writer)?;
+    // INVARIANT: no page of a history that is not the archive's gets into a base. Tested by
+    // `the_copy_that_archives_later_writes_into_no_base`.
+    group.assent.wait(group.applied_index().0).await;
+    if group.retired().is_some() {
+        return Err(group::Error::NotLeader.into());
+    }
+    let now_ms = now_ms();
+    let checkpoint = store(&group.pages, &snapshot, &mut base.writer, now_ms).await?;
+    fail::fail_point!("materialize::before_propose");
+    let materialized = entry::Materialized {
+        database: Bytes::copy_from_slice(database.id.as_bytes()),
+        epoch: snapshot.epoch.0,
+        version: snapshot.version.0,
+        checkpoint: Bytes::copy_from_slice(checkpoint.id.as_bytes()),
+        page_count: snapshot.extent.page_count,
+        records_expired_ms: now_ms,
+    };
+    group.write(Kind::Materialized(materialized)).await?;
+    base.used = Instant::now();
+    base.has_shrunk |= has_halved(database, &snapshot);
+    if let Some(before) = &snapshot.checkpoint {
+        base.writer.replaced(before);
+    }
+    give_up_outdated(group, database, &mut base.writer, &checkpoint).await?;
+    Ok(snapshot.version)
+}
+
+/// Whether it has half of the most pages that its base had since this was last so.
+///
+/// LIMIT: as far as this node has materialized them, since its start.
+fn has_halved(database: &group::Database, snapshot: &Snapshot) -> bool {
+    let pages = snapshot.extent.page_count;
+    let most = database
+        .most_pages
+        .load(Ordering::Relaxed)
+        .max(snapshot.base_page_count);
+    let has_halved = most.saturating_sub(pages) >= pages.max(FREED_PAGES_MIN);
+    database
+        .most_pages
+        .store(if has_halved { pages } else { most }, Ordering::Relaxed);
+    has_halved
+}
+
+/// INVARIANT: a base that is gone, or lacks its newest manifests, is not opened. The two more of each attempt would hide those that are
+/// brought back. Tested by `nothing_takes_the_place_of_a_base_that_is_gone` and `nothing_takes_the_place_of_a_manifest_that_is_gone`.
+///
+/// INVARIANT: nor does a leader that no majority answers open one. It would fence the one that was elected meanwhile, again and again, until
+/// that one's overlay is full. Tested by `a_leader_that_nobody_confirms_opens_no_base_and_archives_no_snapshot`.
+async fn writer(group: &Group, database: &group::Database) -> Result<Writer, Error> {
+    group.check_is_confirmed().await?;
+    let bases = &group.pages.bases;
+    let named = database.published.load().checkpoint.as_deref().copied();
+    let there = match named {
+        Some(named) => bases.checkpoints(named.database, named.epoch).await?,
+        None => Vec::new(),
+    };
+    // That may have taken long, and a successor have given the checkpoint up.
+    group.check_is_confirmed().await?;
+    if let Some(named) = named.filter(|named| !there.contains(named)) {
+        return Err(lost(&named).into());
+    }
+    Ok(bases.writer(database.id, database.base_epoch).await?)
+}
+
+/// INVARIANT: changes are written only on top of the checkpoint that the log names. Into a base that lost it (an
+/// empty bucket, a file system that is not mounted) they would be a base of their own, in which every page that
+/// did not change is missing, and would be read as zeros. Tested by `a_lost_base_is_not_begun_anew`.
+fn must_have_checkpoint(snapshot: &Snapshot, writer: &Writer) -> Result<(), base::Error> {
+    let named = snapshot.checkpoint.as_deref();
+    match named.filter(|named| !writer.checkpoints().contains(named)) {
+        None => Ok(()),
+        Some(named) => Err(lost(named)),
+    }
+}
+
+fn lost(named: &Checkpoint) -> base::Error {
+    base::Error::Corrupt {
+        database: named.database,
+        epoch: named.epoch,
+        what: format!(
+            "checkpoint {} of version {} is not in the object store",
+            named.id, named.version
+        ),
+        source: None,
+    }
+}
+
+/// Steps 4 and 5: the snapshot's changes, without the records whose time is over, and a checkpoint of them.
+///
+/// LIMIT: records that the snapshot does not count may stay: those that a recovery found in the base and not in the archive.
+pub(crate) async fn store(
+    pages: &Arc<Pages>,
+    snapshot: &Arc<Snapshot>,
+    writer: &mut Writer,
+    now_ms: u64,
+) -> Result<Checkpoint, Error> {
+    // INVARIANT: before the pages: where records cannot be read, each attempt would leave those in the object store. Tested by
+    // `an_attempt_that_cannot_read_records_writes_no_page`.
+    if let Some(earliest_ms) = snapshot.expiries.earliest().filter(|at| *at <= now_ms) {
+        writer.delete_expired_records(earliest_ms, now_ms).await?;
+    }
+    write_pages(pages, snapshot, writer).await?;
+    write_records(snapshot, writer, now_ms).await?;
+    let header = Header {
+        database: snapshot.database,
+        // A recovery writes into the next one.
+        epoch: writer.epoch(),
+        version: snapshot.version,
+        extent: snapshot.extent,
+        chain: snapshot.chain,
+    };
+    writer.put_header(&header).await?;
+    fail::fail_point!("materialize::before_checkpoint");
+    Ok(writer.checkpoint(snapshot.version).await?)
+}
+
+/// Reads what [`store`] would read for the snapshot's pages, and writes nothing.
+pub(crate) async fn check(pages: &Arc<Pages>, snapshot: &Arc<Snapshot>) -> Result<(), Error> {
+    for part in changed(snapshot).chunks(pages_at_once(snapshot)) {
+        resolve(pages, snapshot, part.to_vec()).await?;
+    }
+    Ok(())
+}
+
+/// Whether storing its changes is mostly waiting for the object store, and takes little memory.
+pub(crate) fn is_small(snapshot: &Snapshot) -> bool {
+    let page_bytes = snapshot.extent.page_size.map_or(0, |size| size.len());
+    let images = (snapshot.slots().len() * page_bytes) as u64;
+    images.max(snapshot.overlay_bytes) <= SMALL_BYTES
+}
+
+fn pages_at_once(snapshot: &Snapshot) -> usize {
+    BYTES_AT_ONCE / snapshot.extent.page_size.unwrap_or(PageSize::DEFAULT).len()
+}
+
+fn changed(snapshot: &Snapshot) -> Vec<(PageNo, Version)> {
+    snapshot.slots().map(|(no, slot)| (no, slot.version)).collect()
+}
+
+/// What changed, and what is gone.
+async fn write_pages(pages: &Arc<Pages>, snapshot: &Arc<Snapshot>, writer: &mut Writer) -> Result<(), Error> {
+    fail::fail_point!("materialize::before_pages");
+    for part in changed(snapshot).chunks(pages_at_once(snapshot)) {
+        let images = resolve(pages, snapshot, part.to_vec()).await?;
+        writer.put_pages(images).await?;
+    }
+    // Up to the page count, not only to that of the last checkpoint: an attempt that nobody heard of may have
+    // written pages above it.
+    let end = snapshot.base_page_count.max(snapshot.extent.page_count);
+    let gone = (snapshot.base_limit.saturating_add(1)..=end).filter_map(PageNo::new);
+    let unwritten: Vec<PageNo> = gone.filter(|no| snapshot.slot(*no).is_none()).collect();
+    writer.delete_pages(unwritten).await?;
+    Ok(())
+}
+
+/// Differences are resolved, which may read the base after all, on a thread where waiting is allowed.
+async fn resolve(
+    pages: &Arc<Pages>,
+    snapshot: &Arc<Snapshot>,
+    part: Vec<(PageNo, Version)>,
+) -> Result<Vec<(PageNo, Version, Image)>, Error> {
+    let mut cold = pages.cold(snapshot, part.iter().map(|(no, _)| *no)).await;
+    let (pages, snapshot) = (Arc::clone(pages), Arc::clone(snapshot));
+    let resolved = tokio::task::spawn_blocking(move || {
+        let image = |(no, version)| {
+            let image = cold.remove(&no).map_or_else(|| pages.page(&snapshot, no), Ok)?;
+            Ok((no, version, image))
+        };
+        part.into_iter().map(image).collect::<Result<Vec<_>, Error>>()
+    });
+    resolved.await.map_err(|_| Error::Stopped)?
+}
+
+async fn write_records(snapshot: &Snapshot, writer: &mut Writer, now_ms: u64) -> Result<(), Error> {
+    for (key, record) in snapshot.records() {
+        let is_over = (1..=now_ms).contains(&record.expires_at_ms);
+        if record.value.is_empty() || is_over {
+            writer.delete_record(key).await?;
+        } else {
+            writer
+                .put_record(key, record.expires_at_ms, &record.value)
+                .await?;
+        }
+    }
+    Ok(())
+}
+
+/// What a tidying has left.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Left {
+    /// Nothing that is worth the requests of another one.
+    Little,
+    /// A checkpoint that a copy is taken of; or a manifest for each of many that were given up, which are too young to be collected.
+    More,
+}
+
+/// Gives up the outdated checkpoints of a database that nobody writes to any more, and deletes what only they held.
+pub async fn tidy(group: &Arc<Group>, database: &Arc<group::Database>) -> Result<Left, Error> {
+    let _one = database.writing_base.lock().await;
+    if !database.is_owned() {
+        return Ok(Left::Little);
+    }
+    let left = tidy_base(group, database).await;
+    leftovers::note(group, database, left.is_err());
+    left
+}
+
+async fn tidy_base(group: &Arc<Group>, database: &Arc<group::Database>) -> Result<Left, Error> {
+    let mut writer = writer(group, database).await?;
+    group.barrier().await?;
+    let outdated = writer.outdated();
+    let is_held = outdated.iter().any(|at| group.pages.walked.has(at));
+    let current = database.published.load().checkpoint.clone();
+    if let Some(current) = current.filter(|_| database.is_owned()) {
+        give_up_outdated(group, database, &mut writer, &current).await?;
+        writer.collect_garbage().await?;
+    }
+    writer.close().await?;
+    Ok(match is_held || outdated.len() > MANIFESTS_LEFT_MAX {
+        true => Left::More,
+        false => Left::Little,
+    })
+}
+
+/// Gives up checkpoints that were outdated for so long that no reader can have them.
+///
+/// INVARIANT: never the one that the log names, nor one that a copy is taken of here. Tested by `only_the_newest_checkpoint_stays` and
+/// `a_copy_that_takes_long_keeps_its_checkpoint`.
+async fn give_up_outdated(
+    group: &Arc<Group>,
+    database: &Arc<group::Database>,
+    writer: &mut Writer,
+    current: &Checkpoint,
+) -> Result<(), Error> {
+    let mut given_up = 0;
+    for checkpoint in writer.outdated() {
+        if given_up >= GIVEN_UP_WHILE_WRITTEN && database.published.load().changed_since.is_some() {
+            break;
+        }
+        if checkpoint.id == current.id || group.pages.walked.has(&checkpoint) {
+            continue;
+        }
+        let unpin = entry::Unpin {
+            database: Bytes::copy_from_slice(database.id.as_bytes()),
+            epoch: checkpoint.epoch.0,
+            checkpoint: Bytes::copy_from_slice(checkpoint.id.as_bytes()),
+        };
+        group.write(Kind::Unpin(unpin)).await?;
+        writer.delete_checkpoint(&checkpoint).await?;
+        given_up += 1;
+    }
+    Ok(())
+}

@@ -1,0 +1,197 @@
+//! Merging the tables of bases, beside the materializations: a merge of several GiB takes minutes, in which the
+//! database's overlay would fill up, and its writers would be refused.
+
+use super::leftovers;
+use crate::group::{Database, Group};
+use orion_api::DatabaseId;
+use orion_core::causes;
+use orion_storage::base::{self, Tables, Writer};
+use std::collections::VecDeque;
+use std::sync::Arc;
+use tokio::task::JoinSet;
+
+/// Large bases whose tables are merged at once: each reads and writes as fast as the object store lets it.
+const LARGE_AT_ONCE: usize = 2;
+
+/// The merge of a base of at most so many bytes is mostly waiting, far away for some seconds, and takes little memory.
+const SMALL_BYTES: u64 = 16 << 20;
+
+#[derive(Clone, Copy)]
+struct Merge {
+    database: DatabaseId,
+    tables: Tables,
+    is_small: bool,
+}
+
+/// What is merged, and what waits for it.
+pub(super) struct Merges {
+    group: Arc<Group>,
+    line: Line,
+    /// Each ends with whether it is still to be done.
+    tasks: JoinSet<(Merge, bool)>,
+}
+
+struct Line {
+    waiting: VecDeque<Merge>,
+    under_way: Vec<Merge>,
+    at_once: usize,
+}
+
+impl Line {
+    /// Once, however often it is wanted until its turn.
+    fn join(&mut self, merge: Merge) {
+        match self
+            .waiting
+            .iter_mut()
+            .find(|other| other.database == merge.database)
+        {
+            Some(other) => (other.tables, other.is_small) = (merge.tables.max(other.tables), merge.is_small),
+            None => self.waiting.push_back(merge),
+        }
+    }
+
+    /// The first one that there is a place for. It is under way then.
+    fn next(&mut self) -> Option<Merge> {
+        if self.under_way.len() >= self.at_once {
+            return None;
+        }
+        let large = self.under_way.iter().filter(|merge| !merge.is_small).count();
+        let is_free = |database| self.under_way.iter().all(|other| other.database != database);
+        let fits = |merge: &Merge| (merge.is_small || large < LARGE_AT_ONCE) && is_free(merge.database);
+        let merge = self.waiting.remove(self.waiting.iter().position(fits)?)?;
+        self.under_way.push(merge);
+        Some(merge)
+    }
+
+    fn ended(&mut self, database: DatabaseId) {
+        self.under_way.retain(|merge| merge.database != database);
+    }
+}
+
+impl Merges {
+    pub(super) fn new(group: Arc<Group>, at_once: usize) -> Merges {
+        let line = Line {
+            waiting: VecDeque::new(),
+            under_way: Vec::new(),
+            at_once,
+        };
+        Merges {
+            group,
+            line,
+            tasks: JoinSet::new(),
+        }
+    }
+
+    /// Merges the tables of this base when it is its turn.
+    pub(super) fn want(&mut self, base: &Writer, tables: Tables) {
+        self.line.join(Merge {
+            database: base.database(),
+            tables,
+            is_small: base.bytes() <= SMALL_BYTES,
+        });
+        self.begin();
+    }
+
+    /// Whoever leads now does what waits here.
+    pub(super) fn clear(&mut self) {
+        self.line.waiting.clear();
+    }
+
+    /// Waits for the next one to end, and begins another. For ever where none is under way.
+    pub(super) async fn next(&mut self) {
+        match self.tasks.join_next().await {
+            Some(Ok((merge, is_left))) => {
+                self.line.ended(merge.database);
+                if is_left && self.group.serves() {
+                    self.line.join(merge);
+                }
+            }
+            Some(Err(panic)) => {
+                tracing::error!(error = %panic, "a merge of a base's tables ended by a panic");
+                // Whose it was is not known, and a second merge of a database waits for the first.
+                self.line.under_way.clear();
+            }
+            None => std::future::pending().await,
+        }
+        self.begin();
+    }
+
+    /// Ends those under way. What is merged already stays.
+    pub(super) async fn end(&mut self) {
+        self.group.pages.bases.end_merges();
+        self.line.waiting.clear();
+        while self.tasks.join_next().await.is_some() {}
+    }
+
+    fn begin(&mut self) {
+        while let Some(next) = self.line.next() {
+            let Merge {
+                database: id, tables, ..
+            } = next;
+            let Some(database) = self.group.catalog.get(id).filter(|it| it.is_owned()) else {
+                self.line.ended(id);
+                continue;
+            };
+            let group = Arc::clone(&self.group);
+            self.tasks.spawn(async move {
+                // It would fence the merge of whoever was elected meanwhile.
+                if group.check_is_confirmed().await.is_err() {
+                    return (next, true);
+                }
+                if let Err(error) = merge(&group, &database, tables).await {
+                    let error = causes::text(&error);
+                    tracing::warn!(database = %id, error, "merging a base's tables did not get to its end; it goes on after the next materialization");
+                }
+                (next, false)
+            });
+        }
+    }
+}
+
+/// INVARIANT: damage is said by the first merge that meets it. Materializations go on for dozens of tables, in a quiet database for weeks,
+/// and by then the bucket may have no sound version any more. Tested by `a_damaged_table_is_said_by_the_first_merge_that_fails`.
+pub async fn merge(group: &Group, database: &Database, tables: Tables) -> Result<(), base::Error> {
+    let merged = group
+        .pages
+        .bases
+        .merge(database.id, database.base_epoch, tables)
+        .await;
+    leftovers::note(group, database, merged.is_err());
+    let mut unmergeable = group.catalog.unmergeable.lock();
+    match merged.as_ref().map_err(base::Error::kind) {
+        Ok(()) => _ = unmergeable.remove(&database.id),
+        Err(base::Kind::Corrupt) => _ = unmergeable.insert(database.id),
+        // It has not found out.
+        Err(_) => {}
+    }
+    merged
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn small_bases_are_merged_beside_large_ones_and_each_once_at_a_time() {
+        let mut line = Line {
+            waiting: VecDeque::new(),
+            under_way: Vec::new(),
+            at_once: 4,
+        };
+        let ids = [(); 6].map(|()| DatabaseId::random());
+        for number in [0, 1, 2, 3, 3, 4, 5] {
+            line.join(Merge {
+                database: ids[number],
+                tables: Tables::Due,
+                is_small: number >= 3,
+            });
+        }
+        let begun = |line: &mut Line| Vec::from_iter(std::iter::from_fn(|| Some(line.next()?.database)));
+        assert_eq!(begun(&mut line), [ids[0], ids[1], ids[3], ids[4]]);
+        line.waiting.push_front(line.under_way[2]);
+        line.ended(ids[4]);
+        assert_eq!(begun(&mut line), [ids[5]]);
+        line.ended(ids[0]);
+        assert_eq!(begun(&mut line), [ids[2]]);
+    }
+}

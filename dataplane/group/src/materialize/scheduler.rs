@@ -1,0 +1,417 @@
+//! When which database is materialized, and when a base that is open is closed.
+//!
+//! Lazy, because each flush of a changed database costs requests: by size, by age, at once where writes wait
+//! for room, and the largest first when all overlays together reach the node's limit. A database that did not
+//! change costs nothing.
+
+use super::Error;
+use super::job::{Left, OpenBase, is_small, materialize, tidy};
+use super::merges::Merges;
+use super::outage::Outage;
+use super::places::Places;
+use crate::group::{self, Group, Groups};
+use orion_api::{DatabaseId, Epoch};
+use orion_core::causes;
+use orion_storage::store;
+use std::cmp::Reverse;
+use std::collections::{HashMap, HashSet, VecDeque};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
+use tokio::task::{self, JoinError, JoinSet};
+use tokio_util::sync::CancellationToken;
+
+/// When to materialize.
+#[derive(Clone, Debug)]
+pub struct Options {
+    /// Bytes of a database's overlay.
+    pub flush_bytes: u64,
+    /// Age of its oldest change.
+    pub flush_age: Duration,
+    /// Bytes of all overlays at which writes wait; from three quarters of it on the largest go.
+    pub node_bytes: u64,
+    /// Materializations at once.
+    pub at_once: usize,
+    /// Those of them that are not [small](is_small).
+    pub large_at_once: usize,
+    /// A small one that takes no longer than this shows that the object store can take more.
+    pub quick: Duration,
+    /// Bases whose tables are merged at once.
+    pub merges_at_once: usize,
+    /// How long a base stays open after its last materialization.
+    pub idle: Duration,
+    /// Bases open at once.
+    pub open_max: usize,
+}
+
+impl Options {
+    /// The defaults for such a store.
+    pub fn new(store: &store::Config) -> Options {
+        Options {
+            // A flush costs about four requests whatever its size: 8 MiB make a good object.
+            flush_bytes: 8 << 20,
+            flush_age: Duration::from_secs(300),
+            node_bytes: 256 << 20,
+            // A small one is some seventeen requests in a row: far away a second of waiting, and here syncs of the disk that the log is on.
+            at_once: if store.is_remote() { 32 } else { 4 },
+            large_at_once: 4,
+            quick: store.retry.attempt / 2,
+            merges_at_once: if store.is_remote() { 8 } else { 2 },
+            idle: Duration::from_secs(120),
+            open_max: 64,
+        }
+    }
+}
+
+/// Materializes databases of one group while this node leads it.
+pub struct Scheduler {
+    group: Arc<Group>,
+    /// All of the node: together they have room for `node_bytes`.
+    groups: Arc<Groups>,
+    options: Options,
+    /// Open bases, with the epoch in which each was opened. Another group may write to the base between two
+    /// epochs, so a writer is never used in a later one.
+    open: HashMap<DatabaseId, (Epoch, OpenBase)>,
+    retry_after: HashMap<DatabaseId, Instant>,
+    /// Bases that were closed with outdated checkpoints, and when those can go, if nobody writes before.
+    ///
+    /// LIMIT: whoever leads next does not know of them; those of a database that is never written to again stay.
+    untidy: HashMap<DatabaseId, Instant>,
+    /// Those whose materialization found damage, and their last pause.
+    stuck: HashMap<DatabaseId, Duration>,
+    /// Those whose time it is: the large ones, then the small ones, each with the most urgent first.
+    due: VecDeque<Arc<group::Database>>,
+    /// Those of them, and of those under way, whose writers wait.
+    urgent: HashSet<DatabaseId>,
+    tasks: JoinSet<Ended>,
+    /// Whose they are.
+    busy: HashMap<task::Id, DatabaseId>,
+    places: Places<task::Id>,
+    merges: Merges,
+    outage: Outage,
+}
+
+/// What came of a task.
+enum Ended {
+    /// With the base, if it is open.
+    Materialization(Option<Box<(Epoch, OpenBase)>>, Result<(), Error>),
+    Tidying(Left),
+}
+
+/// Each writer that waits asks, and a look at tens of thousands of databases takes long: looks on request are so many times their length apart.
+const LOOKS_APART: u32 = 5;
+
+/// Pause after a failed attempt.
+const RETRY_AFTER: Duration = Duration::from_secs(2);
+
+/// After damage it doubles up to this: each attempt takes one of the places of all databases, and may leave an object. No longer,
+/// because writes are refused meanwhile, and what looks like damage may pass.
+const STUCK_RETRY_MAX: Duration = Duration::from_secs(60);
+
+impl Scheduler {
+    pub fn new(group: Arc<Group>, groups: Arc<Groups>, options: Options) -> Scheduler {
+        let merges = Merges::new(Arc::clone(&group), options.merges_at_once);
+        let places = Places::new(&options);
+        Scheduler {
+            group,
+            groups,
+            options,
+            open: HashMap::new(),
+            retry_after: HashMap::new(),
+            untidy: HashMap::new(),
+            stuck: HashMap::new(),
+            due: VecDeque::new(),
+            urgent: HashSet::new(),
+            tasks: JoinSet::new(),
+            merges,
+            outage: Outage::default(),
+            busy: HashMap::new(),
+            places,
+        }
+    }
+
+    /// Runs until `stop`, and to the end of what it began.
+    pub async fn run(mut self, stop: CancellationToken) {
+        let mut ticks = tokio::time::interval(Duration::from_millis(500));
+        ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        let group = Arc::clone(&self.group);
+        let catalog = &group.catalog;
+        let mut rests_until = Instant::now();
+        loop {
+            let asked = async move {
+                tokio::time::sleep_until(rests_until.into()).await;
+                catalog.asked_for_materialization().await;
+            };
+            tokio::select! {
+                () = stop.cancelled() => break,
+                _ = ticks.tick() => {}
+                () = asked => {}
+                () = self.merges.next() => continue,
+                Some(ended) = self.tasks.join_next_with_id() => {
+                    let ended = self.ended(ended);
+                    if ended.is_none_or(|id| !self.urgent.contains(&id)) {
+                        self.begin();
+                        continue;
+                    }
+                    // Its writers wait again already.
+                }
+            }
+            self.count_stuck();
+            if group.serves() {
+                let began = Instant::now();
+                self.due = self.due();
+                rests_until = began + began.elapsed() * LOOKS_APART;
+                self.begin();
+            } else {
+                // Whoever leads now has fenced these, or will.
+                self.open.clear();
+                self.untidy.clear();
+                self.merges.clear();
+                self.outage = Outage::default();
+            }
+            self.close_idle().await;
+        }
+        self.merges.end().await;
+        while let Some(ended) = self.tasks.join_next_with_id().await {
+            self.ended(ended);
+        }
+    }
+
+    /// Begins with those that are due, as many as may go at once. Large ones hold up no small one. Tested by
+    /// `small_materializations_go_beside_each_other_and_beside_large_ones`.
+    ///
+    /// Only where this node leads: to open a base as its writer fences whoever does.
+    fn begin(&mut self) {
+        if !self.group.serves() {
+            self.due.clear();
+            return;
+        }
+        while self.tasks.len() < self.options.at_once
+            && let Some(database) = self.next_due()
+        {
+            let is_small = is_small(&database.published.load());
+            self.urgent.remove(&database.id);
+            self.untidy.remove(&database.id);
+            let (id, group) = (database.id, Arc::clone(&self.group));
+            let open = self
+                .open
+                .remove(&id)
+                .filter(|(epoch, _)| *epoch == database.epoch);
+            let mut open = open.map(|(_, base)| base);
+            let task = self.tasks.spawn(async move {
+                let result = materialize(&group, &database, &mut open).await;
+                Ended::Materialization(
+                    open.map(|base| Box::new((database.epoch, base))),
+                    result.map(drop),
+                )
+            });
+            self.busy.insert(task.id(), id);
+            self.places.take(task.id(), is_small, Instant::now());
+        }
+        if !self.outage.is_on() {
+            self.begin_to_tidy();
+        }
+    }
+
+    /// The most urgent one that there is a place for.
+    fn next_due(&mut self) -> Option<Arc<group::Database>> {
+        let (for_small, for_large) = (self.places.has(true), self.places.has(false));
+        let due = self.due.iter().enumerate();
+        let mut fitting = due
+            .map(|(position, database)| (position, database.id, is_small(&database.published.load())))
+            // Thousands may be small.
+            .take_while(|(_, _, is_small)| for_small || !is_small)
+            .filter(|(_, _, is_small)| for_large || *is_small)
+            .map(|(position, id, _)| (position, id));
+        let position = match self.outage.is_on() {
+            true => self.outage.trial(fitting, Instant::now())?,
+            false => fitting.next()?.0,
+        };
+        self.due.remove(position)
+    }
+
+    fn tidy_later(&mut self, id: DatabaseId) {
+        let at = Instant::now() + self.group.pages.bases.outdated_for();
+        self.untidy.insert(id, at);
+    }
+
+    /// While few others are under way: each reads all manifests of its base.
+    fn begin_to_tidy(&mut self) {
+        let now = Instant::now();
+        let free = self.options.large_at_once.saturating_sub(self.tasks.len());
+        let is_time = |(id, at): (&DatabaseId, &Instant)| (*at <= now).then_some(*id);
+        let ids: Vec<DatabaseId> = self.untidy.iter().filter_map(is_time).take(free).collect();
+        for id in ids {
+            self.untidy.remove(&id);
+            let Some(database) = self.group.catalog.get(id) else {
+                continue;
+            };
+            let group = Arc::clone(&self.group);
+            let task = self.tasks.spawn(async move {
+                Ended::Tidying(tidy(&group, &database).await.unwrap_or_else(|error| {
+                    let error = causes::text(&error);
+                    tracing::warn!(database = %id, error, "outdated pages stay in the object store for now");
+                    Left::More
+                }))
+            });
+            self.busy.insert(task.id(), id);
+        }
+    }
+
+    /// Answers whose it was.
+    fn ended(&mut self, ended: Result<(task::Id, Ended), JoinError>) -> Option<DatabaseId> {
+        let task = ended.as_ref().map_or_else(JoinError::id, |(task, _)| *task);
+        let has_failed = !matches!(ended, Ok((_, Ended::Materialization(_, Ok(())))));
+        self.places.free(&task, has_failed, Instant::now());
+        let id = self.busy.remove(&task)?;
+        let (mut pause, mut is_news) = (RETRY_AFTER, true);
+        let failure = match ended {
+            Ok((_, Ended::Tidying(left))) => {
+                if left == Left::More {
+                    self.tidy_later(id);
+                }
+                None
+            }
+            Ok((_, Ended::Materialization(open, result))) => {
+                if let Some(mut open) = open {
+                    if let Some(tables) = open.1.take_merge() {
+                        self.merges.want(&open.1.writer, tables);
+                    }
+                    self.open.insert(id, *open);
+                }
+                match &result {
+                    Ok(()) => {
+                        self.outage.succeeded(id);
+                        // `count_stuck` may have said it again since the state machine took it back.
+                        let was_stuck = self.stuck.remove(&id).and_then(|_| self.group.catalog.get(id));
+                        if let Some(database) = was_stuck {
+                            database.is_stuck.store(false, Ordering::Relaxed);
+                        }
+                    }
+                    Err(error) if error.is_of_damage() => {
+                        let longer = |pause: &mut Duration| *pause = (*pause * 2).min(STUCK_RETRY_MAX);
+                        pause = *self.stuck.entry(id).and_modify(longer).or_insert(RETRY_AFTER);
+                    }
+                    Err(_) => is_news = self.outage.failed(id, Instant::now()),
+                }
+                result.err().map(|error| causes::text(&error))
+            }
+            Err(panic) => Some(panic.to_string()),
+        };
+        if let Some(error) = failure {
+            match (is_news, self.outage.is_on()) {
+                (true, false) => {
+                    tracing::warn!(database = %id, error, "a database was not materialized; it will be tried again")
+                }
+                (true, true) => {
+                    tracing::warn!(database = %id, error, "no database can be materialized; one after the other is tried until one is")
+                }
+                (false, _) => {}
+            }
+            self.retry_after.insert(id, Instant::now() + pause);
+        }
+        Some(id)
+    }
+
+    /// Says of databases that are stuck that they are, for as long as this node leads and until one is materialized. Of those that it leads
+    /// no more it says nothing, also not that they are unmergeable.
+    fn count_stuck(&mut self) {
+        let (catalog, leads) = (&self.group.catalog, self.group.serves());
+        let mut bytes = 0;
+        self.stuck.retain(|id, _| {
+            let Some(database) = catalog.get(*id) else {
+                return false;
+            };
+            let snapshot = database.published.load();
+            let is_materialized = snapshot
+                .checkpoint
+                .as_ref()
+                .is_some_and(|at| at.version == snapshot.version);
+            let is_stuck = leads && database.is_owned() && !is_materialized;
+            database.is_stuck.store(is_stuck, Ordering::Relaxed);
+            bytes += if is_stuck { snapshot.overlay_bytes } else { 0 };
+            is_stuck
+        });
+        catalog.stuck_bytes.store(bytes, Ordering::Relaxed);
+        let is_led = |id: &DatabaseId| leads && catalog.get(*id).is_some_and(|it| it.is_owned());
+        catalog.unmergeable.lock().retain(is_led);
+    }
+
+    /// INVARIANT: no room is expected of a database whose last attempt failed, and it goes behind others: a few large ones that cannot be stored would
+    /// else be all that is due at the node's limit. Tested by `databases_that_cannot_be_stored_keep_no_other_from_making_room`.
+    fn due(&mut self) -> VecDeque<Arc<group::Database>> {
+        let now = Instant::now();
+        self.urgent.extend(self.group.catalog.take_urgent());
+        self.retry_after.retain(|_, at| *at > now);
+        let catalog = &self.group.catalog;
+        let is_dirty = |database: Arc<group::Database>| database.published.load().changed_since.is_some();
+        self.outage.retain(|id| catalog.get(id).is_some_and(is_dirty));
+        let (urgent, options, outage) = (&self.urgent, &self.options, &self.outage);
+        let freed = |id, bytes| if outage.has_failed(id) { 0 } else { bytes };
+        let busy: HashSet<DatabaseId> = self.busy.values().copied().collect();
+        // Not this group's own count: for a moment that has an overlay which is materialized, and listed no more.
+        let mut node_bytes = self
+            .groups
+            .led_overlay_bytes(|group| group.name != self.group.name);
+        let mut dirty = Vec::new();
+        for database in catalog.dirty() {
+            let bytes = database.published.load().overlay_bytes;
+            node_bytes += bytes;
+            if busy.contains(&database.id) {
+                node_bytes -= freed(database.id, bytes);
+            } else if !self.retry_after.contains_key(&database.id) {
+                dirty.push((bytes, database));
+            }
+        }
+        dirty.sort_by_key(|(bytes, database)| Reverse((urgent.contains(&database.id), *bytes)));
+        dirty.retain(|(bytes, database)| {
+            let snapshot = database.published.load();
+            let is_old = snapshot
+                .changed_since
+                .is_some_and(|since| since.elapsed() >= options.flush_age);
+            let is_over = node_bytes > options.node_bytes / 4 * 3;
+            let is_due = is_old || is_over || *bytes >= options.flush_bytes || urgent.contains(&database.id);
+            if is_due {
+                node_bytes = node_bytes.saturating_sub(freed(database.id, *bytes));
+            }
+            is_due
+        });
+        dirty.sort_by_cached_key(|(_, database)| {
+            let goes_last = outage.has_failed(database.id) && !urgent.contains(&database.id);
+            (is_small(&database.published.load()), goes_last)
+        });
+        // Whoever is neither among them nor under way does not wait any more.
+        let due = dirty.iter().map(|(_, database)| database.id).chain(busy);
+        self.urgent = due.filter(|id| self.urgent.contains(id)).collect();
+        dirty.into_iter().map(|(_, database)| database).collect()
+    }
+
+    async fn close_idle(&mut self) {
+        // A writer of a database that has left is dropped, like one that another leader has fenced.
+        let catalog = &self.group.catalog;
+        let has_left = |id| catalog.get(id).is_some_and(|it| it.has_left());
+        self.open.retain(|id, _| !has_left(*id));
+        let mut by_age: Vec<(Instant, DatabaseId)> =
+            self.open.iter().map(|(id, (_, base))| (base.used, *id)).collect();
+        by_age.sort();
+        let too_many = self.open.len().saturating_sub(self.options.open_max);
+        let mut closing = Vec::new();
+        for (i, (used, id)) in by_age.into_iter().enumerate() {
+            if i >= too_many && used.elapsed() < self.options.idle {
+                break;
+            }
+            let Some((_, base)) = self.open.remove(&id) else {
+                continue;
+            };
+            if base.writer.checkpoints().len() > 1 {
+                self.tidy_later(id);
+            }
+            closing.push(async move {
+                if let Err(error) = base.writer.close().await {
+                    tracing::debug!(database = %id, error = causes::text(&error), "a base did not close in order");
+                }
+            });
+        }
+        futures::future::join_all(closing).await;
+    }
+}

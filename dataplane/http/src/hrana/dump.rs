@@ -1,0 +1,126 @@
+//! A dump as work: `sql::dump` in one unit, so in one read transaction.
+//!
+//! LIMIT: the text is held in memory until it is sent; a slow client must not hold an SQL thread.
+
+use super::unit::no_room;
+use orion_api::Code;
+use orion_core::room::Share;
+use orion_engine::database::{Progress, Work};
+use orion_sqlite::sql::{self, Budget, Connection, DumpError};
+use std::io::{self, Write};
+use std::time::Duration;
+
+/// The largest text.
+const BYTES_MAX: usize = 128 << 20;
+/// A dump reads everything: more than a statement may take.
+const TIME: Duration = Duration::from_secs(300);
+
+/// The work, and what came of it.
+#[derive(Debug)]
+pub struct Dump {
+    text: Text,
+    patterns: Vec<String>,
+    error: Option<DumpError>,
+}
+
+#[derive(Debug)]
+struct Text {
+    bytes: Vec<u8>,
+    share: Share,
+}
+
+impl Text {
+    fn new(share: Share) -> Text {
+        Text {
+            bytes: Vec::new(),
+            share,
+        }
+    }
+}
+
+impl Write for Text {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        if self.bytes.len() + bytes.len() > BYTES_MAX {
+            return Err(io::ErrorKind::FileTooLarge.into());
+        }
+        if !self.share.try_take(bytes.len() as u64) {
+            return Err(io::ErrorKind::OutOfMemory.into());
+        }
+        self.bytes.extend_from_slice(bytes);
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+impl Dump {
+    /// A dump whose text takes its bytes by `share`.
+    pub fn new(share: Share) -> Dump {
+        Dump {
+            text: Text::new(share),
+            patterns: Vec::new(),
+            error: None,
+        }
+    }
+
+    /// Limits the dump to the tables whose names match one of these LIKE patterns.
+    pub fn of_tables(self, patterns: Vec<String>) -> Dump {
+        Dump { patterns, ..self }
+    }
+
+    /// The text and what holds its bytes, or why there is none.
+    pub fn into_text(self) -> Result<(Vec<u8>, Share), (Code, String)> {
+        match self.error {
+            None => Ok((self.text.bytes, self.text.share)),
+            Some(DumpError::Write(error)) if error.kind() == io::ErrorKind::OutOfMemory => {
+                Err((Code::Overloaded, no_room(self.text.share.room())))
+            }
+            Some(DumpError::Write(_)) => Err((
+                Code::ResponseTooLarge,
+                format!("the dump would be larger than {BYTES_MAX} bytes: use `orion db export`"),
+            )),
+            Some(DumpError::Sql(error)) if error.code() == sql::Code::ResponseTooLarge => Err((
+                Code::ResponseTooLarge,
+                "a row is larger than the database's limit of results: raise that, or use `orion db export`"
+                    .to_owned(),
+            )),
+            Some(DumpError::Sql(error)) => {
+                let code = match error.kind() {
+                    sql::Kind::Gone => Code::DatabaseNotFound,
+                    sql::Kind::Corrupt => Code::Corrupt,
+                    // It would say the same the next time.
+                    sql::Kind::Invalid => Code::InvalidRequest,
+                    _ => Code::Unavailable,
+                };
+                Err((code, error.to_string()))
+            }
+        }
+    }
+}
+
+impl Work for Dump {
+    fn statements(&self, _visit: &mut dyn FnMut(&str)) {}
+
+    fn time(&self) -> Option<Duration> {
+        Some(TIME)
+    }
+
+    fn resume(&mut self, connection: &mut Connection) -> Progress {
+        // Not of the database's half, which the largest text fills: rows are kept only while they are written.
+        let rows = Share::of(self.text.share.room());
+        let budget = Budget::lasting(TIME, connection.options().limits.result_bytes).out_of(rows);
+        self.error = sql::dump_tables(connection, &self.patterns, &budget, &mut self.text).err();
+        if connection.take_wants_patience() {
+            // It only read, and its transaction is over: it begins anew where it may take its time.
+            self.restart();
+            return Progress::NeedsPatience;
+        }
+        Progress::Done
+    }
+
+    fn restart(&mut self) {
+        *self = Dump::new(self.text.share.another()).of_tables(std::mem::take(&mut self.patterns));
+    }
+}

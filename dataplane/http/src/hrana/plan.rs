@@ -1,0 +1,243 @@
+//! From the requests of a pipeline to a plan: what to run, with every text looked up and every mistake that
+//! needs no database already answered. Pure.
+//!
+//! Stored texts change while the plan is made and not while it runs: so a unit can be restarted without
+//! undoing anything.
+
+use super::{Texts, fault};
+use orion_api::Code;
+use orion_api::hrana::{Batch, Condition, Error, Outcome, Request, Response, Statement};
+use orion_sqlite::sql::{Args, words};
+use std::sync::Arc;
+
+/// What statements begin with that are not meant to write (sqlite.org/lang.html). Whatever is not understood here may be a write.
+const READING: [&str; 11] = [
+    "BEGIN",
+    "COMMIT",
+    "END",
+    "EXPLAIN",
+    "PRAGMA",
+    "RELEASE",
+    "ROLLBACK",
+    "SAVEPOINT",
+    "SELECT",
+    "VALUES",
+    "WITH",
+];
+
+/// LIMIT: so far the first word is looked for. A small body can name a stored text of a MiB a hundred thousand times.
+const BEGINNING_BYTES: usize = 1 << 10;
+
+/// What a pipeline comes to.
+#[derive(Debug)]
+pub struct Plan {
+    /// One for each request.
+    pub tasks: Vec<Task>,
+    /// Whether the stream is closed at the end.
+    pub closes: bool,
+}
+
+/// One request, ready to run.
+#[derive(Debug)]
+pub enum Task {
+    /// Needs no database.
+    Answered(Outcome),
+    /// Run one statement.
+    Execute(Call),
+    /// Run statements by conditions.
+    Batch(Vec<BatchStep>),
+    /// Run a script.
+    Sequence(Arc<str>),
+    /// Say what a statement is.
+    Describe(Arc<str>),
+    /// Is a transaction open?
+    GetAutocommit,
+    /// Close the stream: what is open is rolled back.
+    Close,
+}
+
+/// A statement with its arguments.
+#[derive(Debug)]
+pub struct Call {
+    /// The text.
+    pub sql: Arc<str>,
+    /// Its arguments.
+    pub args: Args,
+    /// Whether rows are to be sent.
+    pub want_rows: bool,
+}
+
+/// A step of a batch: its statement may be wrong already.
+#[derive(Debug)]
+pub struct BatchStep {
+    /// Skipped unless this holds.
+    pub condition: Option<Condition>,
+    /// What to run.
+    pub call: Result<Call, Error>,
+}
+
+impl Plan {
+    /// Makes a plan; `texts` are the stream's and change with `store_sql` and `close_sql`.
+    pub fn new(requests: Vec<Request>, texts: &mut Texts) -> Plan {
+        let mut closes = false;
+        let tasks = requests
+            .into_iter()
+            .map(|request| {
+                if closes {
+                    let error =
+                        Error::new(Code::StreamExpired, "the stream was closed by an earlier request");
+                    return Task::Answered(Outcome::Error(error));
+                }
+                closes = matches!(request, Request::Close);
+                task(request, texts).unwrap_or_else(|error| Task::Answered(Outcome::Error(error)))
+            })
+            .collect();
+        Plan { tasks, closes }
+    }
+
+    /// A plan of one batch, as a cursor runs it.
+    pub fn of_batch(batch: Batch, texts: &Texts) -> Plan {
+        let task = steps(batch, texts)
+            .map(Task::Batch)
+            .unwrap_or_else(|error| Task::Answered(Outcome::Error(error)));
+        Plan {
+            tasks: vec![task],
+            closes: false,
+        }
+    }
+
+    /// How many results it has: of requests, and of steps.
+    pub fn results(&self) -> usize {
+        let of = |task: &Task| match task {
+            Task::Batch(steps) => steps.len().max(1),
+            _ => 1,
+        };
+        self.tasks.iter().map(of).sum()
+    }
+
+    /// Whether it has a script, or a statement that is meant to write. SQLite cannot say that of one that does not compile.
+    ///
+    /// LIMIT: `WITH … INSERT` and its like count as queries until they ask for the turn. They may not find a new table.
+    pub fn means_to_write(&self) -> bool {
+        self.tasks.iter().any(|task| match task {
+            Task::Execute(call) => call.means_to_write(),
+            Task::Batch(steps) => steps
+                .iter()
+                .any(|step| step.call.as_ref().is_ok_and(Call::means_to_write)),
+            Task::Sequence(_) => true,
+            Task::Answered(_) | Task::Describe(_) | Task::GetAutocommit | Task::Close => false,
+        })
+    }
+
+    /// Shows every text that the plan runs.
+    pub fn texts(&self, visit: &mut dyn FnMut(&str)) {
+        for task in &self.tasks {
+            match task {
+                Task::Execute(call) => visit(&call.sql),
+                Task::Batch(steps) => steps
+                    .iter()
+                    .filter_map(|step| step.call.as_ref().ok())
+                    .for_each(|call| visit(&call.sql)),
+                Task::Sequence(sql) => visit(sql),
+                Task::Answered(_) | Task::Describe(_) | Task::GetAutocommit | Task::Close => {}
+            }
+        }
+    }
+}
+
+impl Call {
+    fn means_to_write(&self) -> bool {
+        let beginning = &self.sql[..self.sql.floor_char_boundary(BEGINNING_BYTES)];
+        let first = words(beginning).next().unwrap_or_default();
+        !READING.iter().any(|word| first.eq_ignore_ascii_case(word))
+    }
+}
+
+fn task(request: Request, texts: &mut Texts) -> Result<Task, Error> {
+    Ok(match request {
+        Request::Close => Task::Close,
+        Request::Execute(statement) => Task::Execute(call(statement, texts)?),
+        Request::Batch(batch) => Task::Batch(steps(batch, texts)?),
+        Request::Sequence { sql, sql_id } => Task::Sequence(texts.resolve(sql, sql_id)?),
+        Request::Describe { sql, sql_id } => Task::Describe(texts.resolve(sql, sql_id)?),
+        Request::StoreSql { sql_id, sql } => {
+            texts.store(sql_id, sql)?;
+            Task::Answered(Outcome::Ok(Response::StoreSql))
+        }
+        Request::CloseSql { sql_id } => {
+            texts.close(sql_id);
+            Task::Answered(Outcome::Ok(Response::CloseSql))
+        }
+        Request::GetAutocommit => Task::GetAutocommit,
+    })
+}
+
+fn call(statement: Statement, texts: &Texts) -> Result<Call, Error> {
+    let named = |arg: orion_api::hrana::NamedArg| (arg.name, arg.value);
+    Ok(Call {
+        sql: texts.resolve(statement.sql, statement.sql_id)?,
+        args: Args {
+            positional: statement.args,
+            named: statement.named_args.into_iter().map(named).collect(),
+        },
+        want_rows: statement.want_rows.unwrap_or(true),
+    })
+}
+
+fn steps(batch: Batch, texts: &Texts) -> Result<Vec<BatchStep>, Error> {
+    let steps = batch.steps.into_iter().enumerate().map(|(index, step)| {
+        if let Some(condition) = &step.condition {
+            check(condition, index)?;
+        }
+        Ok(BatchStep {
+            condition: step.condition,
+            call: call(step.stmt, texts),
+        })
+    });
+    steps.collect()
+}
+
+/// A condition may only ask about steps before its own.
+fn check(condition: &Condition, index: usize) -> Result<(), Error> {
+    match condition {
+        Condition::Ok(step) | Condition::Error(step) if *step as usize >= index => Err(fault(format!(
+            "the condition of step {index} asks about step {step}, which is not before it"
+        ))),
+        Condition::Ok(_) | Condition::Error(_) | Condition::IsAutocommit => Ok(()),
+        Condition::Not(condition) => check(condition, index),
+        Condition::And(conditions) | Condition::Or(conditions) => conditions
+            .iter()
+            .try_for_each(|condition| check(condition, index)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_first_word_says_whether_a_statement_is_meant_to_write() {
+        let means = |request| Plan::new(vec![request], &mut Texts::default()).means_to_write();
+        let after = |blanks: usize, sql: &str| " ".repeat(blanks) + sql;
+        for (sql, expected) in [
+            ("SELECT 'insert'", false),
+            ("-- update\n/* drop */ BEGIN", false),
+            (&format!("SELECT 'a{}'", "é".repeat(BEGINNING_BYTES)), false),
+            ("; /* select */ create table if not exists t (a)", true),
+            ("VACUUM", true),
+            ("\u{feff} \x0bSELECT 1", false),
+            ("\u{feff} \x0bDROP TABLE IF EXISTS t", true),
+            ("\u{a0}DROP TABLE IF EXISTS t", true),
+            (
+                &format!("SELECT{}", after(BEGINNING_BYTES - 13, "(SELECT 1)")),
+                false,
+            ),
+            (&after(BEGINNING_BYTES - 2, "DROP TABLE t"), true),
+            (&after(BEGINNING_BYTES, "DROP TABLE t"), true),
+        ] {
+            assert_eq!(means(Request::Execute(Statement::new(sql))), expected, "{sql}");
+        }
+        let (sql, sql_id) = (Some("SELECT 1; DROP TABLE t".into()), None);
+        assert!(means(Request::Sequence { sql, sql_id }));
+    }
+}

@@ -1,0 +1,191 @@
+//! What Hrana needs of a database: the part of the database layer that tests replace.
+
+use futures::future::BoxFuture;
+use orion_api::hrana::ReadPolicy;
+use orion_api::{Code, DatabaseId, NodeId, Version};
+use orion_core::entry::TokenKeys;
+use orion_core::secret::Secret;
+use orion_engine::database::{self, Access, Elsewhere, Error, RequestOptions, Work, WorkResult};
+use std::future::Future;
+use std::sync::Arc;
+
+/// A database that can be asked.
+pub trait Target: Clone + Send + Sync + 'static {
+    /// Its streams.
+    type Stream: StreamTarget;
+
+    /// Which it is.
+    fn id(&self) -> DatabaseId;
+
+    /// The secret of its group.
+    fn secret(&self) -> &Secret;
+
+    /// Keys of its own that sign its tokens; None: its group's do.
+    fn token_keys(&self) -> Option<Arc<TokenKeys>>;
+
+    /// How fresh reads are that do not say it themselves.
+    fn read_policy(&self) -> ReadPolicy;
+
+    /// Who knows the newest of its keys, if that is not this node.
+    fn leader_elsewhere(&self) -> Option<Elsewhere>;
+
+    /// The newest version that this node has applied.
+    fn version(&self) -> Option<Version> {
+        None
+    }
+
+    /// Whether a node is a member of its group.
+    fn is_in_group(&self, _node: NodeId) -> bool {
+        true
+    }
+    /// Charges it for a body or for results of so many bytes, and waits if it has had more than its part.
+    fn pay_for(&self, bytes: u64) -> impl Future<Output = ()> + Send;
+
+    /// Runs a unit on shared connections: to its end, or until it needs a connection of its own.
+    fn run<W: Work>(&self, work: W, options: &RequestOptions) -> impl Future<Output = WorkResult<W>> + Send;
+
+    /// A connection of its own, for as long as the handle lives.
+    fn open_stream(&self, access: Access) -> impl Future<Output = Result<Self::Stream, Error>> + Send;
+}
+
+/// A stream's connection. Dropping it rolls back what is open and closes it.
+pub trait StreamTarget: Send + Sync + 'static {
+    /// Runs a unit to its end.
+    fn run<W: Work>(&self, work: W, options: &RequestOptions) -> impl Future<Output = WorkResult<W>> + Send;
+
+    /// No transaction is open.
+    fn is_autocommit(&self) -> bool;
+
+    /// The database's other writes wait for its transaction.
+    fn holds_turn(&self) -> bool;
+}
+
+/// The databases that a node can reach.
+pub trait Databases: Send + Sync + 'static {
+    /// One of them.
+    type Database: Target;
+
+    /// The database with this name, if there is one.
+    fn find(&self, name: &str) -> impl Future<Output = Result<Option<Self::Database>, Error>> + Send;
+
+    /// The name of the database with this id, unless it was dropped.
+    fn name_of(&self, _id: DatabaseId) -> Option<String> {
+        None
+    }
+
+    /// Whether there is more than one database.
+    fn has_several(&self) -> bool {
+        false
+    }
+
+    /// An error until the node can know all databases and their keys.
+    fn check_joined(&self) -> Result<(), Error>;
+
+    /// Every database is known here whose creation was acknowledged.
+    fn is_current(&self) -> bool {
+        true
+    }
+
+    /// Waits until that holds of those that were acknowledged before the call.
+    fn catch_up(&self) -> impl Future<Output = Result<(), Error>> + Send {
+        std::future::ready(Ok(()))
+    }
+    /// Ends when a move has taken a step, so that a held request may succeed now.
+    fn placement_changed(&self) -> BoxFuture<'static, ()> {
+        Box::pin(std::future::pending())
+    }
+}
+
+impl Target for Arc<database::Database> {
+    type Stream = database::Stream;
+
+    fn id(&self) -> DatabaseId {
+        database::Database::id(self)
+    }
+
+    fn secret(&self) -> &Secret {
+        database::Database::secret(self)
+    }
+
+    fn token_keys(&self) -> Option<Arc<TokenKeys>> {
+        database::Database::token_keys(self)
+    }
+
+    fn read_policy(&self) -> ReadPolicy {
+        database::Database::read_policy(self)
+    }
+
+    fn leader_elsewhere(&self) -> Option<Elsewhere> {
+        database::Database::leader_elsewhere(self)
+    }
+
+    fn version(&self) -> Option<Version> {
+        Some(self.position().version)
+    }
+
+    fn is_in_group(&self, node: NodeId) -> bool {
+        database::Database::is_in_group(self, node)
+    }
+
+    fn pay_for(&self, bytes: u64) -> impl Future<Output = ()> + Send {
+        database::Database::pay_for(self, bytes)
+    }
+
+    fn run<W: Work>(&self, work: W, options: &RequestOptions) -> impl Future<Output = WorkResult<W>> + Send {
+        database::Database::run(self, work, options)
+    }
+
+    async fn open_stream(&self, access: Access) -> Result<database::Stream, Error> {
+        database::Database::open_stream(self, access)
+    }
+}
+
+impl StreamTarget for database::Stream {
+    fn run<W: Work>(&self, work: W, options: &RequestOptions) -> impl Future<Output = WorkResult<W>> + Send {
+        database::Stream::run(self, work, options)
+    }
+
+    fn is_autocommit(&self) -> bool {
+        database::Stream::is_autocommit(self)
+    }
+
+    fn holds_turn(&self) -> bool {
+        database::Stream::holds_turn(self)
+    }
+}
+
+impl Databases for Arc<database::Databases> {
+    type Database = Arc<database::Database>;
+
+    async fn find(&self, name: &str) -> Result<Option<Arc<database::Database>>, Error> {
+        match database::Databases::find(self, name) {
+            Ok(database) => Ok(Some(database)),
+            Err(error) if error.code == Code::DatabaseNotFound => Ok(None),
+            Err(error) => Err(error),
+        }
+    }
+
+    fn name_of(&self, id: DatabaseId) -> Option<String> {
+        database::Databases::name_of(self, id)
+    }
+
+    fn has_several(&self) -> bool {
+        database::Databases::has_several(self)
+    }
+
+    fn check_joined(&self) -> Result<(), Error> {
+        database::Databases::check_joined(self)
+    }
+
+    fn is_current(&self) -> bool {
+        database::Databases::is_current(self)
+    }
+
+    fn catch_up(&self) -> impl Future<Output = Result<(), Error>> + Send {
+        database::Databases::catch_up(self)
+    }
+
+    fn placement_changed(&self) -> BoxFuture<'static, ()> {
+        Box::pin(database::Databases::placement_changed(self))
+    }
+}

@@ -1,0 +1,117 @@
+//! The OpenAPI document, made from the handlers and types.
+
+use utoipa::openapi::security::{Http, HttpAuthScheme, SecurityScheme};
+use utoipa::{Modify, OpenApi};
+
+#[derive(OpenApi)]
+#[openapi(
+    info(
+        title = "Orion admin API",
+        description = "Databases, groups and nodes of Orion's data plane. Errors are `{\"error\", \"message\", \"code\"}`. Beside those that it lists, each operation answers 400 to a path or body of the wrong form, and where tokens are needed 401 or 403 to any but an admin's.",
+        license(name = "Apache-2.0", identifier = "Apache-2.0"),
+        contact()
+    ),
+    modifiers(&Token),
+    security((), ("token" = [])),
+    paths(
+        super::list_databases,
+        super::create_database,
+        super::get_database,
+        super::checksum,
+        super::copy_database,
+        super::change_database,
+        super::drop_database,
+        super::imports::start_import,
+        super::imports::put_import_part,
+        super::imports::get_import,
+        super::imports::cancel_import,
+        super::list_groups,
+        super::get_group,
+        super::end_group,
+        super::change_members,
+        super::remove_member,
+        super::change_leader,
+        super::change_format_level,
+        super::list_objects,
+        super::get_object,
+        super::apply_object,
+        super::delete_object,
+        super::list_nodes,
+        super::metrics,
+        super::placement::plan_move,
+        super::placement::start_move,
+        super::placement::list_operations,
+        super::placement::get_operation,
+        super::placement::cancel_operation,
+        super::placement::repair_operation,
+        super::placement::reconcile,
+        super::placement::check_arrival,
+        super::placement::expect_arrival,
+        super::placement::create_group,
+        super::placement::set_member,
+        super::placement::change_placement
+    ),
+    tags(
+        (name = "databases", description = "One SQLite database each"),
+        (name = "groups", description = "Nodes that agree by Raft"),
+        (name = "placement", description = "Moves of databases between groups"),
+        (name = "objects", description = "What manifests say, and what became of it"),
+        (name = "nodes", description = "Server processes")
+    )
+)]
+struct Document;
+
+/// `Authorization: Bearer`, where the server needs tokens.
+struct Token;
+
+impl Modify for Token {
+    fn modify(&self, document: &mut utoipa::openapi::OpenApi) {
+        let bearer = SecurityScheme::Http(Http::new(HttpAuthScheme::Bearer));
+        let components = document.components.get_or_insert_default();
+        components.add_security_scheme("token", bearer);
+    }
+}
+
+/// The document of this release.
+pub fn document() -> utoipa::openapi::OpenApi {
+    Document::openapi()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::Value;
+    use std::path::Path;
+
+    /// OpenAPI 3.1, 4.8.17 requires it, and utoipa does not.
+    #[test]
+    fn each_response_is_described() {
+        let document = serde_json::to_value(super::document()).expect("serializable");
+        let members = |value: &Value| value.as_object().cloned().expect("an object");
+        for (path, operations) in members(&document["paths"]) {
+            for (method, operation) in members(&operations) {
+                for (status, response) in members(&operation["responses"]) {
+                    let text = response["description"].as_str();
+                    assert!(
+                        text.is_some_and(|text| !text.is_empty()),
+                        "{method} {path} {status}"
+                    );
+                }
+            }
+        }
+    }
+
+    /// The file is part of the API's review. `ORION_UPDATE_GOLDEN=1 cargo test` writes it anew.
+    #[test]
+    fn the_checked_in_document_is_what_the_handlers_say() {
+        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../api/openapi.json");
+        let made = super::document().to_pretty_json().expect("serializable") + "\n";
+        if std::env::var_os("ORION_UPDATE_GOLDEN").is_some() {
+            std::fs::write(&path, &made).expect("writable");
+        }
+        let kept = std::fs::read_to_string(&path).expect("dataplane/api/openapi.json");
+        assert!(
+            made == kept,
+            "{path:?} is old: run with ORION_UPDATE_GOLDEN=1 and read the difference"
+        );
+    }
+}

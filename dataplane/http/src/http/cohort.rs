@@ -1,0 +1,122 @@
+//! Requests that are ready together on an event loop go through each stage together: all are parsed, then all run their SQL, then all are
+//! answered (Larus and Parkes, "Using Cohort Scheduling to Enhance Server Performance", 2002).
+//!
+//! A short request passes through the kernel, hyper, serde and SQLite, which is far more code than a core's first caches hold. Run from end to
+//! end, each would push out what the next one needs (DESIGN.md has the figures).
+//!
+//! INVARIANT: a request waits only for tasks that are ready, never for a timer or for a request to come or to end. Tested by
+//! `who_waits_for_something_else_holds_up_nobody`.
+
+use orion_core::alone;
+use std::cell::Cell;
+use std::future::poll_fn;
+use std::pin::Pin;
+use std::task::Poll;
+
+tokio::task_local! {
+    static BETWEEN_STAGES: Cell<bool>;
+}
+
+/// Runs a connection whose requests join the cohorts of its loop.
+pub(super) fn serve<T>(connection: impl Future<Output = T>) -> impl Future<Output = T> {
+    BETWEEN_STAGES.scope(Cell::new(false), connection)
+}
+
+/// Does `work` as a stage of its own: the loop runs what else is ready before it, and after it.
+///
+/// It is pinned by the caller, because a future that is moved here would take its room in the request twice.
+pub(super) async fn stage<T>(mut work: Pin<&mut impl Future<Output = T>>) -> T {
+    let_others_catch_up().await;
+    let mut has_waited = false;
+    let done = poll_fn(|context| {
+        let done = work.as_mut().poll(context);
+        has_waited |= done.is_pending();
+        done
+    })
+    .await;
+    // A write is woken with the others of its entry.
+    if !has_waited {
+        let_others_catch_up().await;
+    }
+    done
+}
+
+/// Goes to the end of the line of ready tasks. `yield_now` would also wait for the loop's next look at the sockets, a system call.
+async fn let_others_catch_up() {
+    // What a peer has passed on has no connection here. It runs on threads that take tasks from each other, and this would wake one.
+    if alone::is_alone() || BETWEEN_STAGES.try_with(|between| between.set(true)).is_err() {
+        return;
+    }
+    let mut has_yielded = false;
+    poll_fn(|context| {
+        if std::mem::replace(&mut has_yielded, true) {
+            return Poll::Ready(());
+        }
+        context.waker().wake_by_ref();
+        Poll::Pending
+    })
+    .await;
+    take_between_stages();
+}
+
+/// Whether the present connection's request waits for its cohort. True at most once for each such wait.
+pub(super) fn take_between_stages() -> bool {
+    BETWEEN_STAGES.try_with(Cell::take).unwrap_or(false)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use futures::FutureExt;
+    use orion_core::cores;
+    use parking_lot::Mutex;
+    use std::pin::pin;
+    use std::sync::Arc;
+    use tokio::sync::watch;
+
+    /// What requests that are ready together do, in its order: `p`arse, `r`un, `a`nswer. The first `waiting` ones can run only after an answer.
+    fn order(requests: usize, waiting: usize) -> String {
+        let (steps, answered) = (Arc::new(Mutex::new(String::new())), watch::Sender::new(false));
+        let request = |number| {
+            let (steps, answered) = (Arc::clone(&steps), answered.clone());
+            serve(async move {
+                steps.lock().push('p');
+                let run = async {
+                    let may_run = |is_answered: &bool| *is_answered || number >= waiting;
+                    answered.subscribe().wait_for(may_run).await.expect("it is open");
+                    steps.lock().push('r');
+                };
+                stage(pin!(run)).await;
+                steps.lock().push('a');
+                answered.send_replace(true);
+            })
+        };
+        let requests: Vec<_> = (0..requests).map(request).collect();
+        // Of the kind that a loop has: tokio does not promise this order.
+        let runtime = cores::runtime("loop", 1).build().expect("a thread");
+        let all = async { futures::future::try_join_all(requests.into_iter().map(tokio::spawn)).await };
+        runtime
+            .block_on(runtime.spawn(all))
+            .flatten()
+            .expect("none panics");
+        steps.lock().clone()
+    }
+
+    #[test]
+    fn requests_that_are_ready_together_pass_each_stage_together() {
+        assert_eq!(order(4, 0), "pppprrrraaaa");
+    }
+
+    #[test]
+    fn who_waits_for_something_else_holds_up_nobody() {
+        assert_eq!(order(3, 2), "ppprarara");
+    }
+
+    #[test]
+    fn who_is_alone_or_was_passed_on_runs_from_end_to_end() {
+        let request = || async { stage(pin!(async {})).await };
+        assert_eq!(serve(request()).now_or_never(), None);
+        assert_eq!(alone::during(true, || serve(request()).now_or_never()), Some(()));
+        assert_eq!(request().now_or_never(), Some(()));
+    }
+}

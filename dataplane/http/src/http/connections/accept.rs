@@ -1,0 +1,150 @@
+//! Lets connections in, and looks after them until the server stops.
+
+use super::farewell::Farewells;
+use super::linger::Linger;
+use super::loops::Loops;
+use super::served::{self, Routes};
+use super::table::{Connections, count};
+use orion_core::listener::{PAUSE, is_of_the_connection};
+use std::future::Future;
+use std::io;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::time::{MissedTickBehavior, interval, sleep_until};
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+
+/// How long idle connections stay open at a stop. A request that crosses the close is lost, and its client cannot know that it was not
+/// run (RFC 9112, 9.5): who is busy sends one more within this, and its reply asks to close. Tested by
+/// `a_request_that_crosses_a_stop_is_answered`.
+const GRACE: Duration = Duration::from_millis(500);
+
+/// Where connections come from.
+pub trait Accept: Send + 'static {
+    /// A connection that no event loop knows yet.
+    type New: Send + 'static;
+    /// A connection.
+    type Io: AsyncRead + AsyncWrite + Send + Unpin + 'static;
+
+    /// The next one. Dropping the future loses none.
+    fn accept(&mut self) -> impl Future<Output = io::Result<Self::New>> + Send;
+
+    /// Makes it known to the event loop that this is called on.
+    fn settle(new: Self::New) -> io::Result<Self::Io>;
+}
+
+impl Accept for TcpListener {
+    type New = std::net::TcpStream;
+    type Io = TcpStream;
+
+    async fn accept(&mut self) -> io::Result<std::net::TcpStream> {
+        let (stream, _) = TcpListener::accept(self).await?;
+        // Small replies must not wait for more to send.
+        if let Err(error) = stream.set_nodelay(true) {
+            tracing::debug!(%error, "TCP_NODELAY");
+        }
+        stream.into_std()
+    }
+
+    fn settle(new: std::net::TcpStream) -> io::Result<TcpStream> {
+        TcpStream::from_std(new)
+    }
+}
+
+/// Serves `routes` on `loops` until `stop`; then lets the requests in flight end, and ends with the last connection.
+pub async fn serve<A: Accept, R: Routes>(
+    mut listener: A,
+    routes: R,
+    connections: Arc<Connections>,
+    loops: Arc<Loops>,
+    stop: CancellationToken,
+) {
+    let door = Door {
+        routes,
+        tasks: TaskTracker::new(),
+        farewells: Farewells::new(connections.limits),
+        connections,
+        loops,
+    };
+    let mut looks = interval(door.connections.pause());
+    looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut closed_until: Option<Instant> = None;
+    loop {
+        let opens = sleep_until(closed_until.unwrap_or_else(Instant::now).into());
+        tokio::select! {
+            () = stop.cancelled() => break,
+            _ = looks.tick() => door.connections.look(Instant::now()),
+            () = opens, if closed_until.is_some() => closed_until = None,
+            accepted = listener.accept(), if closed_until.is_none() => match accepted {
+                Ok(new) => door.open::<A>(new),
+                Err(error) if is_of_the_connection(&error) => {}
+                Err(error) => {
+                    door.failed(&error);
+                    closed_until = Some(Instant::now() + PAUSE);
+                }
+            },
+        }
+    }
+    door.connections.drain();
+    drop(listener);
+    door.tasks.close();
+    // Those that are left then are ended.
+    let _ = tokio::time::timeout(GRACE, door.tasks.wait()).await;
+    door.close(looks).await;
+}
+
+struct Door<R> {
+    routes: R,
+    connections: Arc<Connections>,
+    tasks: TaskTracker,
+    farewells: Farewells,
+    loops: Arc<Loops>,
+}
+
+impl<R: Routes> Door<R> {
+    fn open<A: Accept>(&self, new: A::New) {
+        let counters = self.connections.counters();
+        let Some(place) = self.connections.enter(Instant::now()) else {
+            count(&counters.refused);
+            return match A::settle(new) {
+                Ok(io) => self.farewells.say(io, &self.tasks),
+                Err(error) => tracing::debug!(%error, "a connection was lost before it was refused"),
+            };
+        };
+        count(&counters.accepted);
+        let (routes, limits) = (self.routes.clone(), self.connections.limits);
+        let linger = Linger::new(Arc::clone(&self.connections.answered));
+        self.loops.spawn(&self.tasks, async move {
+            let io = match A::settle(new) {
+                Ok(io) => io,
+                Err(error) => return tracing::debug!(%error, "a connection was lost before it was served"),
+            };
+            let end = served::serve(io, routes, Arc::clone(&place.slot), linger, limits).await;
+            place.leave(end);
+        });
+    }
+
+    fn failed(&self, error: &io::Error) {
+        let failed = &self.connections.counters().failed;
+        count(failed);
+        // Once, and again each minute that it lasts.
+        if failed.load(std::sync::atomic::Ordering::Relaxed) % 600 == 1 {
+            tracing::error!(%error, "no connection can be accepted; idle ones are closed to make room");
+        }
+        self.connections.make_room(Instant::now());
+    }
+
+    /// Waits for the last connection, and goes on looking: one that is slow must not hold up the end.
+    async fn close(self, mut looks: tokio::time::Interval) {
+        self.connections.stop();
+        let mut all = std::pin::pin!(self.tasks.wait());
+        loop {
+            tokio::select! {
+                () = &mut all => return,
+                _ = looks.tick() => self.connections.look(Instant::now()),
+            }
+        }
+    }
+}

@@ -1,0 +1,237 @@
+//! One connection: hyper between the socket and the routes, until it ends or is to end.
+
+use super::limits::Limits;
+use super::linger::Linger;
+use super::slot::{Phase, Slot};
+use super::stream::Stream;
+use crate::http::cohort;
+use axum::Router;
+use axum::body::{Body, HttpBody};
+use bytes::Bytes;
+use http::{HeaderValue, Request, Response, header};
+use hyper::body::{Frame, Incoming, SizeHint};
+use hyper::server::conn::http1::Builder;
+use hyper::service::{Service, service_fn};
+use hyper_util::rt::TokioIo;
+use orion_core::alone;
+use std::convert::Infallible;
+use std::future::poll_fn;
+use std::pin::{Pin, pin};
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
+use tokio::io::{AsyncRead, AsyncWrite};
+use tower::ServiceExt;
+
+/// How a connection ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum End {
+    /// By itself, the client or the network.
+    Closed,
+    /// It was idle, and told to go.
+    Idle,
+    /// Its client was too slow.
+    Slow,
+}
+
+/// Answers requests.
+pub trait Routes: Clone + Send + Sync + 'static {
+    /// Answers one.
+    fn answer(&self, request: Request<Body>) -> impl Future<Output = Response<Body>> + Send;
+}
+
+impl Routes for Router {
+    async fn answer(&self, request: Request<Body>) -> Response<Body> {
+        let Ok::<_, Infallible>(response) = self.clone().oneshot(request).await;
+        response
+    }
+}
+
+/// Serves a connection to its end.
+pub(super) async fn serve<Io>(
+    io: Io,
+    routes: impl Routes,
+    slot: Arc<Slot>,
+    mut linger: Linger,
+    limits: Limits,
+) -> End
+where
+    Io: AsyncRead + AsyncWrite + Unpin + Send + 'static,
+{
+    let stream = TokioIo::new(Stream::new(io, Arc::clone(&slot)));
+    let service = service(routes, Arc::clone(&slot));
+    let connection = builder(&limits).serve_connection(stream, service);
+    let mut connection = pin!(connection);
+    let (mut is_last, mut is_idle) = (false, false);
+    let serving = poll_fn(|context| {
+        slot.listen(context.waker());
+        linger.wakes(slot.stay());
+        // What has come is read first: it may be a request, and then the connection is not idle.
+        let ended = alone::during(linger.is_alone(), || connection.as_mut().poll(context));
+        if ended.is_pending() {
+            match slot.ended() {
+                Some(Phase::Head | Phase::Reply) => return Poll::Ready(End::Slow),
+                Some(Phase::Idle) => is_idle = true,
+                Some(Phase::Request) | None if is_last || !slot.is_last() => {
+                    linger.sleeps(slot.stay(), context);
+                    return Poll::Pending;
+                }
+                Some(Phase::Request) | None => {}
+            }
+            is_last = true;
+            connection.as_mut().graceful_shutdown();
+            ready!(connection.as_mut().poll(context)).unwrap_or_else(|error| gone(&error));
+        } else if let Poll::Ready(Err(error)) = ended {
+            gone(&error);
+        }
+        Poll::Ready(if is_idle { End::Idle } else { End::Closed })
+    });
+    cohort::serve(serving).await
+}
+
+fn gone(error: &hyper::Error) {
+    tracing::debug!(%error, "a connection ended");
+}
+
+/// HTTP/1.1 as it is spoken here.
+pub(super) fn builder(limits: &Limits) -> Builder {
+    let mut builder = Builder::new();
+    // Times are the table's: hyper's own would set a timer for each request.
+    builder
+        .header_read_timeout(None)
+        .max_header_size(limits.head_bytes)
+        .max_buf_size(limits.read_ahead_bytes);
+    builder
+}
+
+fn service(
+    routes: impl Routes,
+    slot: Arc<Slot>,
+) -> impl Service<Request<Incoming>, Response = Response<Reply>, Error = Infallible, Future: Send> {
+    service_fn(move |request: Request<Incoming>| {
+        let (routes, slot) = (routes.clone(), Arc::clone(&slot));
+        async move {
+            slot.begin_request(!request.body().is_end_stream());
+            let request = request.map(|body| {
+                Body::new(Asking {
+                    body,
+                    slot: Arc::clone(&slot),
+                })
+            });
+            let mut response = routes.answer(request).await;
+            // INVARIANT: no request follows a body that was left unread. By itself hyper either closes without saying so, and a pool sends its
+            // next request there, or goes on before the reply is out, and keeps replies without a limit. Tested by
+            // `a_client_that_asks_on_and_does_not_read_is_let_go`.
+            if slot.is_draining() || slot.has_body_left() {
+                response
+                    .headers_mut()
+                    .insert(header::CONNECTION, HeaderValue::from_static("close"));
+            }
+            slot.enter(Phase::Reply);
+            Ok(response.map(|body| Reply { body, slot }))
+        }
+    })
+}
+
+/// A request's body, whose end is noticed.
+struct Asking {
+    body: Incoming,
+    slot: Arc<Slot>,
+}
+
+impl HttpBody for Asking {
+    type Data = Bytes;
+    type Error = hyper::Error;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, hyper::Error>>> {
+        let frame = ready!(Pin::new(&mut self.body).poll_frame(context));
+        if frame.is_none() || self.body.is_end_stream() {
+            self.slot.end_body();
+        }
+        Poll::Ready(frame)
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.body.is_end_stream()
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        self.body.size_hint()
+    }
+}
+
+/// A reply's body; when it is dropped, hyper has all of it.
+struct Reply {
+    body: Body,
+    slot: Arc<Slot>,
+}
+
+impl Drop for Reply {
+    fn drop(&mut self) {
+        self.slot.end_reply();
+    }
+}
+
+impl HttpBody for Reply {
+    type Data = Bytes;
+    type Error = axum::Error;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, axum::Error>>> {
+        Pin::new(&mut self.body).poll_frame(context)
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.body.is_end_stream()
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        self.body.size_hint()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use axum::routing::get;
+    use std::future::pending;
+    use tokio::io::{AsyncReadExt, AsyncWriteExt, duplex};
+
+    #[tokio::test]
+    async fn who_hangs_up_between_two_stages_is_answered_unless_the_request_waits() {
+        let routes = Router::new()
+            .route("/brief", get(async || cohort::stage(pin!(async {})).await))
+            .route("/waits", get(async || cohort::stage(pin!(pending::<()>())).await));
+        let answered = Some("HTTP/1.1 200 OK");
+        for (path, stages, expected) in [
+            ("/brief", 1, answered),
+            ("/brief", 2, answered),
+            ("/waits", 1, None),
+        ] {
+            let (mut client, io) = duplex(4096);
+            let request = format!("GET {path} HTTP/1.1\r\nhost: x\r\n\r\n");
+            client.write_all(request.as_bytes()).await.expect("sent");
+            let (slot, linger) = (Arc::new(Slot::new()), Linger::new(Arc::default()));
+            let mut serving = Box::pin(serve(
+                io,
+                routes.clone(),
+                Arc::clone(&slot),
+                linger,
+                Limits::default(),
+            ));
+            for _ in 0..stages {
+                assert!(futures::poll!(&mut serving).is_pending());
+                assert_eq!(slot.stay().phase(), Phase::Request);
+            }
+            client.shutdown().await.expect("it is open");
+            assert_eq!(tokio::spawn(serving).await.ok(), Some(End::Closed));
+            let mut reply = String::new();
+            client.read_to_string(&mut reply).await.expect("text");
+            assert_eq!(reply.lines().next(), expected, "{path}, {stages}");
+        }
+    }
+}

@@ -1,0 +1,183 @@
+//! `POST /v2/pipeline` and `/v3/pipeline`.
+
+use super::body::Arrival;
+use super::cohort;
+use super::headers::Asked;
+use super::path::InPath;
+use super::state::{Http, json, malformed, parse};
+use super::status::HttpError;
+use crate::hrana::{Databases, Outcomes, idempotency_key};
+use axum::body::Body;
+use axum::extract::{Request, State};
+use axum::response::Response;
+use bytes::Bytes;
+use http::request::Parts;
+use http::{HeaderValue, Method, header};
+use orion_api::hrana::{PipelineRequest, Request as HranaRequest, write_outcomes};
+use orion_core::alone;
+use orion_core::room::Share;
+use serde_json::value::RawValue;
+use std::pin::pin;
+use std::sync::Arc;
+
+/// What a reply has at least: a small select fits without growing.
+const REPLY_BYTES: usize = 1024;
+
+/// The name in the path of a pipeline's request, or none in a path without. What is escaped or written otherwise is left to
+/// the router, and comes to [`run`].
+pub(super) fn path_of<'a>(method: &Method, path: &'a str) -> Option<Option<&'a str>> {
+    let before = ["/v2/pipeline", "/v3/pipeline"]
+        .iter()
+        .find_map(|end| path.strip_suffix(end))
+        .filter(|_| method == Method::POST)?;
+    if before.is_empty() {
+        return Some(None);
+    }
+    let name = before.strip_prefix('/')?;
+    let is_plain = !name.is_empty() && !name.bytes().any(|byte| matches!(byte, b'/' | b'%'));
+    is_plain.then_some(Some(name))
+}
+
+pub(super) async fn run<D: Databases>(
+    State(http): State<Arc<Http<D>>>,
+    InPath(path): InPath,
+    request: Request,
+) -> Result<Response, HttpError> {
+    let (parts, body) = request.into_parts();
+    answer(&http, path.as_deref(), &parts, &mut Arrival::of(&parts, body)).await
+}
+
+pub(super) async fn answer<D: Databases>(
+    http: &Http<D>,
+    path: Option<&str>,
+    parts: &Parts,
+    body: &mut Arrival,
+) -> Result<Response, HttpError> {
+    let (admitted, request) = http.receive(path, parts, body, understand, parts_of).await?;
+    let (database, options) = (&admitted.database, &admitted.asked.options);
+    let _seat = http.seat(database, request.baton.as_deref())?;
+    let answer = cohort::stage(pin!(http.service.pipeline(database, request, options))).await;
+    let answer = match answer {
+        Ok(answer) => answer,
+        Err(error) => {
+            body.share = Some(admitted.body_share);
+            return Err(error.into());
+        }
+    };
+    http.warn_of_default(&admitted, &answer);
+    let (base_url, envelope) = (
+        http.base_url(&answer, &admitted.name),
+        http.envelope(&answer, &admitted),
+    );
+    // A `PipelineReply`, without copies.
+    write_reply(answer.share, "application/json", |buffer| {
+        buffer.extend_from_slice(br#"{"baton":"#);
+        json(buffer, &answer.baton)?;
+        buffer.extend_from_slice(br#","base_url":"#);
+        json(buffer, &base_url)?;
+        buffer.extend_from_slice(br#","results":"#);
+        match &answer.outcomes {
+            Outcomes::Fresh(outcomes) => write_outcomes(buffer, outcomes),
+            Outcomes::Stored(reply) => {
+                let stored = serde_json::from_slice::<&RawValue>(reply);
+                json(
+                    buffer,
+                    &stored.map_err(|error| malformed("a stored reply", &error))?,
+                )?;
+            }
+        }
+        buffer.extend_from_slice(br#","orion":"#);
+        json(buffer, &envelope)?;
+        buffer.push(b'}');
+        Ok(())
+    })
+}
+
+fn understand(asked: &mut Asked, body: &[u8]) -> Result<PipelineRequest, HttpError> {
+    let request = parse(body, "a pipeline")?;
+    if let Some(key) = asked.idempotency_key.take() {
+        asked.options.idempotency = Some(idempotency_key(key, &request)?);
+    }
+    Ok(request)
+}
+
+/// Requests, and steps of batches.
+fn parts_of(pipeline: &PipelineRequest) -> usize {
+    let of = |request: &HranaRequest| match request {
+        HranaRequest::Batch(batch) => batch.steps.len().max(1),
+        _ => 1,
+    };
+    pipeline.requests.iter().map(of).sum()
+}
+
+/// A body that has a share of the room for replies, until hyper has written all of it.
+struct Held {
+    bytes: Vec<u8>,
+    _share: Share,
+}
+
+impl AsRef<[u8]> for Held {
+    fn as_ref(&self) -> &[u8] {
+        &self.bytes
+    }
+}
+
+/// A 200 with what `write` makes of results that have this share of the room.
+pub(super) fn write_reply(
+    share: Share,
+    content_type: &'static str,
+    write: impl FnOnce(&mut Vec<u8>) -> Result<(), HttpError>,
+) -> Result<Response, HttpError> {
+    let mut buffer = Vec::with_capacity(REPLY_BYTES);
+    // What has a share of the room is large.
+    alone::aside_if(!share.is_free(), || write(&mut buffer))?;
+    Ok(reply_of(buffer, share, content_type))
+}
+
+/// A 200 with this body.
+///
+/// LIMIT: the text is counted once it is there; it is up to twice as long as what was taken for its values.
+pub(super) fn reply_of(buffer: Vec<u8>, mut share: Share, content_type: &'static str) -> Response {
+    share.cover(buffer.len() as u64);
+    let body = match share.is_free() {
+        true => Body::from(buffer),
+        false => Body::from(Bytes::from_owner(Held {
+            bytes: buffer,
+            _share: share,
+        })),
+    };
+    let mut response = Response::new(body);
+    let content_type = HeaderValue::from_static(content_type);
+    response.headers_mut().insert(header::CONTENT_TYPE, content_type);
+    response
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_is_no_plain_path_of_a_pipeline_is_the_routers() {
+        let post = Method::POST;
+        for end in ["/v2/pipeline", "/v3/pipeline"] {
+            assert_eq!(path_of(&post, end), Some(None));
+            let path = format!("/app{end}");
+            assert_eq!(path_of(&post, &path), Some(Some("app")));
+            assert_eq!(path_of(&Method::GET, &path), None);
+            for other in ["/app/", "//", "/a/b", "/a%2Fb", "/%61pp"] {
+                let path = format!("{other}{end}");
+                assert_eq!(path_of(&post, &path), None, "{path}");
+            }
+        }
+        for path in [
+            "",
+            "/",
+            "/v4/pipeline",
+            "/v2/pipeline/",
+            "/app/v2",
+            "app/v2/pipeline",
+        ] {
+            assert_eq!(path_of(&post, path), None, "{path}");
+        }
+    }
+}

@@ -1,0 +1,160 @@
+//! Replies that nobody reads: together they have room for two of the largest, here.
+
+use super::client::{Client, PATIENCE, post, until};
+use super::fixture::{Server, baton, closed, open, plain, serve_impatiently};
+use crate::http::HttpSettings;
+use orion_core::room::Share;
+use std::time::Duration;
+
+/// Twenty million bytes, and a third more as base64.
+const LARGE: &str = "SELECT zeroblob(20000000)";
+
+/// Clients whose replies are made and wait to be read.
+async fn unread(server: &Server, many: u64) -> Vec<Client> {
+    let mut clients = Vec::new();
+    for number in 1..=many {
+        clients.push(Client::with(server, &post(&closed(&[LARGE]))).await);
+        let replies = server.http.service.replies();
+        until("the reply is there", || replies.used() > number * 26_000_000).await;
+    }
+    clients
+}
+
+#[tokio::test]
+async fn a_large_read_waits_for_those_before_it_and_a_small_one_does_not() {
+    let server = plain().await;
+    let mut first = unread(&server, 2).await;
+    let replies = server.http.service.replies();
+    let mut third = Client::with(&server, &post(&closed(&[LARGE]))).await;
+    until("it waits", || replies.line() == 1).await;
+    let mut small = Client::with(&server, &post(&closed(&["SELECT 1"]))).await;
+    assert_eq!(small.status().await, "http/1.1 200 ok");
+    assert_eq!(replies.line(), 1);
+    let (status, _, body) = first.remove(0).reply().await;
+    assert_eq!(
+        (status.as_str(), body.len() > 26_000_000),
+        ("http/1.1 200 ok", true)
+    );
+    let (status, _, body) = tokio::time::timeout(PATIENCE, third.reply())
+        .await
+        .expect("its turn comes");
+    assert_eq!(
+        (status.as_str(), body.len() > 26_000_000),
+        ("http/1.1 200 ok", true)
+    );
+    // A client that leaves gives it back too.
+    drop(first);
+    until("all of it comes back", || replies.used() == 0).await;
+}
+
+#[tokio::test]
+async fn who_finds_no_room_in_time_hears_what_to_do() {
+    let server = serve_impatiently(HttpSettings::default(), Duration::from_millis(20)).await;
+    let _clients = unread(&server, 2).await;
+    for (method, path, body) in [
+        ("POST", "/app/v2/pipeline", closed(&[LARGE]).to_string()),
+        (
+            "POST",
+            "/app/v3/cursor",
+            serde_json::json!({"batch": {"steps": [{"stmt": {"sql": LARGE}}]}}).to_string(),
+        ),
+        (
+            "POST",
+            "/app",
+            serde_json::json!({"statements": [LARGE]}).to_string(),
+        ),
+    ] {
+        let reply = server.send(method, path, &[], body).await;
+        assert_eq!(
+            (reply.status, reply.code().as_str()),
+            (503, "ORION_OVERLOADED"),
+            "{path}"
+        );
+        assert!(reply.body.contains("limits.reply_bytes_total"), "{}", reply.body);
+    }
+}
+
+#[tokio::test]
+async fn what_writes_or_is_on_a_stream_is_undone_and_not_run_twice() {
+    let server = serve_impatiently(HttpSettings::default(), Duration::from_millis(20)).await;
+    server.pipeline(&closed(&["CREATE TABLE t(a)"])).await;
+    let _clients = unread(&server, 2).await;
+    let write = "INSERT INTO t VALUES (1) RETURNING zeroblob(20000000)";
+    let reply = server.pipeline(&closed(&[write, "SELECT count(*) FROM t"])).await;
+    assert_eq!(reply.status, 200, "{}", reply.body);
+    let results = reply.json()["results"].clone();
+    assert_eq!(results[0]["error"]["code"], "ORION_OVERLOADED");
+    let count = &results[1]["response"]["result"]["rows"][0][0]["value"];
+    assert_eq!(count, "0", "the statement was undone");
+    let on_stream = server.pipeline(&open(None, &["BEGIN", LARGE, "SELECT 7"])).await;
+    let results = on_stream.json()["results"].clone();
+    assert_eq!(results[1]["error"]["code"], "ORION_OVERLOADED");
+    assert_eq!(results[2]["response"]["result"]["rows"][0][0]["value"], "7");
+}
+
+#[tokio::test]
+async fn a_reply_that_is_replayed_waits_for_no_room() {
+    let server = plain().await;
+    server.pipeline(&closed(&["CREATE TABLE t (a)"])).await;
+    let keyed = closed(&["INSERT INTO t VALUES (1) RETURNING zeroblob(100000)"]).to_string();
+    let send = || {
+        server.send(
+            "POST",
+            "/app/v2/pipeline",
+            &[("x-orion-idempotency-key", "k")],
+            keyed.clone(),
+        )
+    };
+    assert_eq!(send().await.status, 200);
+    let replies = server.http.service.replies();
+    let mut others = Share::of(replies);
+    others.cover(replies.limit());
+    let refused = send().await;
+    assert_eq!(
+        (refused.status, refused.code().as_str()),
+        (503, "ORION_OVERLOADED")
+    );
+    assert!(refused.body.contains("was done before"), "{}", refused.body);
+    assert_eq!(replies.counts().0, 0, "nobody has waited");
+    drop(others);
+    assert_eq!(send().await.status, 200);
+}
+
+#[tokio::test]
+async fn a_dump_needs_no_more_room_than_its_text() {
+    let server = plain().await;
+    let fill = "CREATE TABLE t AS WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 100) \
+        SELECT printf('%.*c', 60000, 'x') FROM n";
+    server.pipeline(&closed(&[fill])).await;
+    let replies = server.http.service.replies();
+    let mut others = Share::of(replies);
+    others.cover(replies.limit() - 7_000_000);
+    let reply = server.send("GET", "/app/dump", &[], "").await;
+    assert_eq!((reply.status, reply.body.len() > 6_000_000), (200, true));
+}
+
+#[tokio::test]
+async fn a_dump_takes_of_the_same_room() {
+    let server = serve_impatiently(HttpSettings::default(), Duration::from_millis(20)).await;
+    let fill = "CREATE TABLE t AS SELECT zeroblob(8000000) AS a";
+    server.pipeline(&closed(&[fill])).await;
+    let reply = server.send("GET", "/app/dump", &[], "").await;
+    assert_eq!(reply.status, 200);
+    let _clients = unread(&server, 2).await;
+    let reply = server.send("GET", "/app/dump", &[], "").await;
+    assert_eq!((reply.status, reply.code().as_str()), (503, "ORION_OVERLOADED"));
+}
+
+#[tokio::test]
+async fn what_has_too_many_requests_for_the_room_is_refused_as_a_whole() {
+    let server = serve_impatiently(HttpSettings::default(), Duration::from_millis(20)).await;
+    let _clients = unread(&server, 2).await;
+    let many = vec![serde_json::json!({"type": "get_autocommit"}); 5000];
+    let begun = baton(&server.pipeline(&open(None, &["BEGIN"])).await);
+    for baton in [None, Some(begun)] {
+        let body = serde_json::json!({"baton": baton, "requests": many});
+        let reply = server.pipeline(&body).await;
+        assert_eq!((reply.status, reply.code().as_str()), (503, "ORION_OVERLOADED"));
+        assert_eq!(reply.json().to_string().contains("rolled back"), baton.is_some());
+    }
+}

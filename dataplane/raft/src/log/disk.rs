@@ -1,0 +1,318 @@
+//! The node's log: opening it, its groups, its threads.
+
+use super::flusher::{Desk, Flusher, Job};
+use super::group_log::{GroupLog, Shared};
+use super::hang::{self, Hang};
+use super::recovery::{self, Found};
+use super::segment::{self, Segment};
+use super::spare::Spare;
+use super::{Error, recovery::Recovered};
+use parking_lot::Mutex;
+use std::collections::{BTreeMap, HashMap};
+use std::fs::File;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, mpsc};
+use std::thread::JoinHandle;
+
+/// How the log is kept.
+#[derive(Clone, Debug)]
+pub struct Options {
+    /// Bytes of a segment. The first one is smaller, so that a new node starts at once.
+    pub segment_bytes: u64,
+    /// Bytes of entries kept in memory per group after they are on disk.
+    pub tail_bytes_max: usize,
+    /// Refuses to make a log where there is none.
+    pub must_exist: bool,
+}
+
+impl Default for Options {
+    fn default() -> Options {
+        // 32 MiB: a minute of heavy writing, a second or two to fill with zeros in the background, less under a large load.
+        Options {
+            segment_bytes: 32 << 20,
+            tail_bytes_max: 8 << 20,
+            must_exist: false,
+        }
+    }
+}
+
+/// The first segment, and the smallest where the disk has no room for a whole one.
+pub(super) const SMALL_SEGMENT_BYTES: u64 = 4 << 20;
+
+/// What a segment may have at most: positions in it have 32 bits, and an entry may make it larger.
+const SEGMENT_BYTES: std::ops::RangeInclusive<u64> = 4 << 10..=1 << 30;
+
+/// What the log counts, for metrics.
+#[derive(Debug, Default)]
+pub struct Counters {
+    /// Frames written, each with one fdatasync.
+    pub flushes: AtomicU64,
+    /// Bytes of frames.
+    pub bytes: AtomicU64,
+    /// Entries in them.
+    pub entries: AtomicU64,
+    /// Nanoseconds in write and fdatasync.
+    pub flush_nanos: AtomicU64,
+}
+
+/// What all groups of the node share.
+#[derive(Debug)]
+pub(super) struct Core {
+    pub(super) files: Mutex<HashMap<u64, Arc<File>>>,
+    pub(super) groups: Mutex<BTreeMap<u32, Arc<Shared>>>,
+    pub(super) spare: Arc<Spare>,
+    pub(super) poisoned: AtomicBool,
+    /// False when the last flush left less than the reserve in its segment.
+    pub(super) has_room: AtomicBool,
+    /// The flusher waits for room, with a frame of which nothing is on the disk.
+    pub(super) waits_for_room: AtomicBool,
+    pub(super) hang: Hang,
+    /// What has no room now will not be waited for.
+    pub(super) closing: AtomicBool,
+    pub(super) counters: Counters,
+    pub(super) options: Options,
+}
+
+impl Core {
+    /// Where the log is of several groups: the bytes of the segments between one and the newest, by its sequence. Else nothing.
+    pub(super) fn bytes_since(&self) -> impl Fn(u64) -> u64 + use<> {
+        let is_shared = self.groups.lock().len() > 1;
+        let mut files = Vec::from_iter(is_shared.then(|| self.files.lock().clone()).into_iter().flatten());
+        files.sort_unstable_by_key(|(sequence, _)| std::cmp::Reverse(*sequence));
+        let (mut since, mut bytes) = (BTreeMap::new(), 0);
+        for (sequence, file) in files.iter().skip(1) {
+            since.insert(*sequence, bytes);
+            bytes += file.metadata().map_or(0, |file| file.len());
+        }
+        move |segment| since.get(&segment).copied().unwrap_or(0)
+    }
+
+    /// What the last flush left is enough for what is in flight, or there is a spare, or will be. Asked anew each
+    /// time: while the answer is no, nothing is proposed, so no flush would find out that there is room again.
+    pub(super) fn is_writable(&self) -> bool {
+        !self.waits_for_room.load(Ordering::Relaxed)
+            && (self.has_room.load(Ordering::Relaxed) || self.spare.is_expected())
+    }
+}
+
+/// The log of a node: one directory, owned by one process.
+#[derive(Debug)]
+pub struct Disk {
+    core: Arc<Core>,
+    desk: Arc<Desk>,
+    found: Mutex<BTreeMap<u32, Found>>,
+    threads: Mutex<Vec<JoinHandle<()>>>,
+    lock: File,
+}
+
+impl Disk {
+    /// Opens the directory, or makes it.
+    pub fn open(dir: &Path, options: Options) -> Result<Disk, Error> {
+        if !SEGMENT_BYTES.contains(&options.segment_bytes) {
+            return Err(Error::SegmentBytes(options.segment_bytes));
+        }
+        orion_core::durable::make_folder(dir).map_err(Error::io("create", dir))?;
+        let lock = lock(dir)?;
+        let recovered = recovery::recover(dir)?;
+        if options.must_exist && recovered.segments.is_empty() {
+            return Err(Error::Missing(dir.to_owned()));
+        }
+        let (spare, spare_thread) = Spare::start(dir, options.segment_bytes)?;
+        let files = recovered
+            .segments
+            .iter()
+            .map(|segment| (segment.sequence, Arc::clone(&segment.file)));
+        let core = Arc::new(Core {
+            files: Mutex::new(files.collect()),
+            groups: Mutex::default(),
+            spare,
+            poisoned: AtomicBool::new(false),
+            has_room: AtomicBool::new(true),
+            waits_for_room: AtomicBool::new(false),
+            hang: Hang::default(),
+            closing: AtomicBool::new(false),
+            counters: Counters::default(),
+            options,
+        });
+        let (jobs, queue) = mpsc::channel();
+        let Recovered {
+            mut segments,
+            groups,
+            end,
+            next_frame,
+            lacks_seal,
+        } = recovered;
+        // INVARIANT: what was found is durable before a group reads it. It may be in the page cache alone, of a process that was killed
+        // before its fdatasync, and later writes past that cache sync only themselves.
+        if let Some(last) = segments.back() {
+            let synced = last.file.sync_all();
+            synced.map_err(Error::io("sync", &last.path))?;
+            segment::sync_parent(&last.path)?;
+        }
+        let is_new = segments.is_empty();
+        if is_new {
+            segments.push_back(first_segment(dir, &core)?);
+        }
+        let metas = groups
+            .iter()
+            .map(|(number, found)| (*number, found.meta.clone()))
+            .collect();
+        let flusher = Flusher::new(Arc::clone(&core), segments, end, next_frame, !lacks_seal, metas);
+        let desk = Arc::new(Desk::new(jobs, flusher));
+        let runs = Arc::clone(&desk);
+        let thread = std::thread::Builder::new()
+            .name("orion-log".to_owned())
+            .spawn(move || runs.run(&queue))
+            .map_err(Error::io("start a thread for", dir))?;
+        Ok(Disk {
+            core,
+            desk,
+            found: Mutex::new(groups),
+            threads: Mutex::new(vec![thread, spare_thread]),
+            lock,
+        })
+    }
+
+    /// Whether a directory certainly has nothing that anybody may miss, and no process uses it.
+    pub fn is_unused(dir: &Path) -> bool {
+        let is_empty = |_lock| recovery::recover(dir).is_ok_and(|found| !found.is_begun());
+        !dir.exists() || lock(dir).is_ok_and(is_empty)
+    }
+
+    /// The groups whose logs were found, and not asked for yet.
+    pub fn unclaimed(&self) -> Vec<String> {
+        let found = self.found.lock();
+        found.values().map(|found| found.meta.name.clone()).collect()
+    }
+
+    /// The log of a group, made if it is new. To be asked for once per group.
+    pub fn group(&self, name: &str) -> GroupLog {
+        let mut found = self.found.lock();
+        let known = found
+            .iter()
+            .find(|(_, found)| found.meta.name == name)
+            .map(|(number, _)| *number);
+        let mut groups = self.core.groups.lock();
+        let next = found
+            .keys()
+            .chain(groups.keys())
+            .max()
+            .map_or(1, |number| number + 1);
+        let number = known.unwrap_or(next);
+        let mut recovered = found.remove(&number).unwrap_or_default();
+        recovered.meta.name = name.to_owned();
+        let shared = Arc::new(Shared::new(number, recovered));
+        groups.insert(number, Arc::clone(&shared));
+        if known.is_none() {
+            // CRASH: entries without a name would belong to nobody and never be purged, so the name goes first.
+            // If the write fails, so does the group's own that follows.
+            let (done, _) = tokio::sync::oneshot::channel();
+            let meta = super::recovery::Meta {
+                name: name.to_owned(),
+                ..Default::default()
+            };
+            let _ = self.desk.send(Job::SaveMeta {
+                group: number,
+                meta,
+                done,
+            });
+        }
+        GroupLog::new(Arc::clone(&self.core), shared, Arc::clone(&self.desk))
+    }
+
+    /// False when the disk has no room for another segment: nothing new may be proposed, what is in flight
+    /// still fits.
+    pub fn is_writable(&self) -> bool {
+        self.core.is_writable()
+    }
+
+    /// True while something that was accepted cannot be written for lack of room.
+    pub fn waits_for_room(&self) -> bool {
+        self.core.waits_for_room.load(Ordering::Acquire)
+    }
+
+    /// True while a write neither ends nor fails, if somebody [watches](Disk::watch).
+    pub fn hangs(&self) -> bool {
+        self.core.hang.is_on()
+    }
+
+    /// Never ends.
+    pub fn watch(&self) -> impl Future<Output = ()> + use<> {
+        hang::watch(Arc::clone(&self.core), Arc::clone(&self.desk))
+    }
+
+    /// True after a write failed: the process must be started again.
+    pub fn is_poisoned(&self) -> bool {
+        self.core.poisoned.load(Ordering::Relaxed)
+    }
+
+    #[cfg(test)]
+    pub(super) fn core(&self) -> &Core {
+        &self.core
+    }
+
+    /// Numbers for metrics.
+    pub fn counters(&self) -> &Counters {
+        &self.core.counters
+    }
+
+    /// Bytes of all segments.
+    pub fn disk_bytes(&self) -> u64 {
+        let files = self.core.files.lock();
+        files
+            .values()
+            .filter_map(|file| file.metadata().ok())
+            .map(|metadata| metadata.len())
+            .sum()
+    }
+
+    /// What has no room on the disk is not waited for any more: groups can end.
+    pub fn stop_waiting(&self) {
+        self.core.closing.store(true, Ordering::Relaxed);
+        self.core.spare.wake();
+    }
+
+    /// Flushes what is queued, if the disk has room, and ends the threads. All groups must have been shut down.
+    pub fn close(&self) {
+        self.stop_waiting();
+        self.desk.send(Job::Stop);
+        // The flusher is the first of the threads. The spare is stopped after it: what is queued may need one.
+        for thread in self.threads.lock().drain(..) {
+            if thread.join().is_err() {
+                tracing::error!("a thread of the log panicked");
+            }
+            self.core.spare.stop();
+        }
+    }
+}
+
+impl Drop for Disk {
+    fn drop(&mut self) {
+        self.close();
+        // Closing it is not enough while a child that is being started has a copy. If this fails, closing is all there is.
+        let _ = self.lock.unlock();
+    }
+}
+
+/// INVARIANT: one process per directory. The lock is the kernel's and ends with the process.
+fn lock(dir: &Path) -> Result<File, Error> {
+    let path = dir.join("lock");
+    let file = File::create(&path).map_err(Error::io("create", &path))?;
+    match file.try_lock() {
+        Ok(()) => Ok(file),
+        Err(std::fs::TryLockError::WouldBlock) => Err(Error::Locked(dir.to_owned())),
+        Err(std::fs::TryLockError::Error(error)) => Err(Error::io("lock", &path)(error)),
+    }
+}
+
+fn first_segment(dir: &Path, core: &Core) -> Result<Segment, Error> {
+    let blank: PathBuf = dir.join("first.blank");
+    let len = SMALL_SEGMENT_BYTES.min(core.options.segment_bytes);
+    segment::make_blank(&blank, len, &|_| false)?;
+    let segment = Segment::name(&blank, 1, rand::random())?;
+    core.files
+        .lock()
+        .insert(segment.sequence, Arc::clone(&segment.file));
+    Ok(segment)
+}

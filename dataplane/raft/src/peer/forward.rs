@@ -1,0 +1,215 @@
+//! A client's request that another node can answer: passed on over the bulk connection, and answered there by the
+//! same routes. One hop: whoever gets a request that was forwarded never forwards it again.
+
+use super::Link;
+use super::wire::{Chunk, Header, Part, ReplyHead, RequestHead, part};
+use axum::Router;
+use axum::body::{Body, BodyDataStream, Bytes};
+use futures::stream::BoxStream;
+use futures::{Stream, StreamExt, TryStreamExt, future, stream};
+use http::{HeaderMap, HeaderName, HeaderValue, Request, Response, StatusCode, header};
+use orion_api::client::cause;
+use orion_api::{GroupName, NodeId};
+use std::convert::Infallible;
+use std::sync::Arc;
+use tonic::{Code, Status, Streaming};
+use tower::ServiceExt;
+
+/// In the extensions of a request that came over another node: which one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Forwarded(pub NodeId);
+
+/// In the extensions of a reply: nothing was done here, and this node may do it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Elsewhere {
+    /// Whoever leads this group.
+    Leader(GroupName),
+    /// Whoever leads a group and knows the database: this node does not.
+    AnyLeader,
+    /// The one that has the request's stream.
+    Node(NodeId),
+    /// The next owner of the database, once its move has ended.
+    Moving,
+    /// The group of other servers that the database has moved to.
+    Moved(Arc<Redirect>),
+}
+
+/// Where requests for a database go after it has moved to other servers.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Redirect {
+    /// The name of the database.
+    pub name: String,
+    /// The group that it has moved to.
+    pub group: GroupName,
+    /// The client URL of that group.
+    pub url: String,
+    /// Additional CA certificates to trust (PEM).
+    pub ca: Option<String>,
+}
+
+/// In the extensions of a reply that came back: nothing was done there either.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct NotDone;
+
+/// Why a request that was passed on has no reply.
+#[derive(Debug, thiserror::Error)]
+pub enum PassError {
+    /// It did not get there: certainly not done.
+    #[error("{0} cannot be reached: {1}")]
+    NotSent(String, String),
+    /// It may have been done.
+    #[error("{0} did not answer: {1}")]
+    Broken(String, String),
+}
+
+/// Headers that belong to a connection.
+///
+/// INVARIANT: a reply keeps its length. Proxies that speak HTTP/1.0 would take one that breaks off for whole. Tested by
+/// `a_reply_that_is_passed_on_says_its_length`.
+pub const OF_CONNECTION: &[HeaderName] = &[
+    header::CONNECTION,
+    header::TRANSFER_ENCODING,
+    header::UPGRADE,
+    header::TE,
+    header::EXPECT,
+];
+
+fn headers(map: &HeaderMap) -> Vec<Header> {
+    let kept = map.iter().filter(|(name, _)| !OF_CONNECTION.contains(name));
+    kept.map(|(name, value)| Header {
+        name: name.as_str().to_owned(),
+        value: Bytes::copy_from_slice(value.as_bytes()),
+    })
+    .collect()
+}
+
+fn header_map(headers: Vec<Header>) -> Option<HeaderMap> {
+    let mut map = HeaderMap::new();
+    for Header { name, value } in headers {
+        let name = HeaderName::from_bytes(name.as_bytes()).ok()?;
+        map.append(name, HeaderValue::from_maybe_shared(value).ok()?);
+    }
+    Some(map)
+}
+
+fn chunk(bytes: Bytes) -> Part {
+    Part {
+        kind: Some(part::Kind::Chunk(Chunk { bytes })),
+    }
+}
+
+/// LIMIT: of a body in one message, which the other node holds as a whole.
+const CHUNK_BYTES: usize = 64 << 10;
+
+/// INVARIANT: a reply that its client does not read stays here, where it is counted. Tested by `a_reply_that_is_passed_on_stays_with_the_leader_until_it_is_read`.
+fn slices(mut bytes: Bytes) -> impl Iterator<Item = Bytes> {
+    std::iter::from_fn(move || {
+        let slice = bytes.split_to(bytes.len().min(CHUNK_BYTES));
+        (!slice.is_empty()).then_some(slice)
+    })
+}
+
+fn malformed() -> Status {
+    Status::invalid_argument("a forwarded request or its reply makes no sense")
+}
+
+/// Passes a request on, and answers what came back.
+pub async fn pass_on(link: &Link, request: Request<Body>) -> Result<Response<Body>, PassError> {
+    let broken = |detail: &str| PassError::Broken(link.address.clone(), detail.to_owned());
+    let failed = |status: Status| match never_sent(&status) {
+        true => PassError::NotSent(link.address.clone(), status.message().to_owned()),
+        false => broken(status.message()),
+    };
+    let (mut parts, body) = request.into_parts();
+    parts.headers.remove(header::CONTENT_LENGTH);
+    let head = RequestHead {
+        method: parts.method.to_string(),
+        // With its authority, if it has one: that may name the database.
+        uri: parts.uri.to_string(),
+        headers: headers(&parts.headers),
+    };
+    let head = Part {
+        kind: Some(part::Kind::Request(head)),
+    };
+    // INVARIANT: no route that only reads takes a body. Sent to one with a large reply that nobody reads, both ways would wait for their windows,
+    // and keep their room, for ever. Tested by `the_body_of_a_request_that_only_reads_is_not_passed_on`.
+    let body = if parts.method.is_safe() {
+        Body::empty()
+    } else {
+        body
+    };
+    // A body that breaks off ends the stream; over there it is a body that is too short, which no reader takes.
+    let body = body
+        .into_data_stream()
+        .scan((), |(), bytes| future::ready(bytes.ok()))
+        .flat_map(|bytes| stream::iter(slices(bytes).map(chunk)));
+    let outgoing = stream::iter([head]).chain(body);
+    let mut bulk = link.bulk.clone();
+    let answer = bulk.forward(link.request(None, outgoing)).await;
+    let mut reply = answer.map_err(failed)?.into_inner();
+    let first = reply.message().await.map_err(|status| broken(status.message()))?;
+    let Some(part::Kind::Reply(head)) = first.and_then(|part| part.kind) else {
+        return Err(broken("the reply has no head"));
+    };
+    let status = u16::try_from(head.status)
+        .ok()
+        .and_then(|status| StatusCode::from_u16(status).ok());
+    let (Some(status), Some(map)) = (status, header_map(head.headers)) else {
+        return Err(broken("the reply's head makes no sense"));
+    };
+    let mut response = Response::new(Body::from_stream(chunks(reply)));
+    *response.status_mut() = status;
+    *response.headers_mut() = map;
+    if head.not_done {
+        response.extensions_mut().insert(NotDone);
+    }
+    Ok(response)
+}
+
+/// The peer refused the call before it took any of it, or there was no connection to send it over.
+fn never_sent(status: &Status) -> bool {
+    cause::<tonic::ConnectError>(status).is_some()
+        || matches!(status.code(), Code::FailedPrecondition | Code::NotFound)
+}
+
+/// The body's pieces.
+fn chunks(parts: Streaming<Part>) -> impl Stream<Item = Result<Bytes, Status>> + Send {
+    parts.map(|part| match part?.kind {
+        Some(part::Kind::Chunk(chunk)) => Ok(chunk.bytes),
+        _ => Err(malformed()),
+    })
+}
+
+/// Answers a request that `from` passed on.
+pub(super) async fn answer(
+    router: Router,
+    from: NodeId,
+    mut parts: Streaming<Part>,
+) -> Result<BoxStream<'static, Result<Part, Status>>, Status> {
+    let Some(part::Kind::Request(head)) = parts.message().await?.and_then(|part| part.kind) else {
+        return Err(malformed());
+    };
+    let request = Request::builder()
+        .method(head.method.as_str())
+        .uri(head.uri.as_str());
+    let mut request = request
+        .body(Body::from_stream(chunks(parts)))
+        .map_err(|_| malformed())?;
+    *request.headers_mut() = header_map(head.headers).ok_or_else(malformed)?;
+    request.extensions_mut().insert(Forwarded(from));
+    let Ok::<_, Infallible>(response) = router.oneshot(request).await;
+    let (head, body) = response.into_parts();
+    let head = Part {
+        kind: Some(part::Kind::Reply(ReplyHead {
+            status: head.status.as_u16().into(),
+            headers: headers(&head.headers),
+            not_done: head.extensions.get::<Elsewhere>().is_some(),
+        })),
+    };
+    let body: BodyDataStream = body.into_data_stream();
+    let body = body
+        .map_ok(|bytes| stream::iter(slices(bytes)).map(|slice| Ok(chunk(slice))))
+        .try_flatten()
+        .map_err(|error: axum::Error| Status::aborted(error.to_string()));
+    Ok(stream::iter([Ok(head)]).chain(body).boxed())
+}

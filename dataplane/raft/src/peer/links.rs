@@ -1,0 +1,249 @@
+//! Connections to peers, and where the peers are.
+//!
+//! An address is known from the group's membership, and from the node itself, which greets its peers when it starts. What the
+//! node says counts until the membership says something new: after all nodes were started again with other
+//! addresses, the membership is out of date, and a leader who could change it cannot be elected over it.
+//!
+//! A connection is made when it is needed, and again when it broke; the name in its address is resolved anew each time.
+
+use super::Error;
+use super::connect::CONNECT;
+use super::generated::peer_client::PeerClient;
+use super::way::{Dial, Traffic, Way};
+use super::wire::{FROM, GROUP, Hello, INCARNATION, Known, KnownGroup, PROTOCOLS, TO};
+use orion_api::client::cause;
+use orion_api::{GroupName, NodeId};
+use orion_core::incarnation::Incarnation;
+use parking_lot::Mutex;
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use tonic::metadata::AsciiMetadataValue;
+
+/// The largest message. An entry is at most a bit more than 1 MiB, unless a keyed request makes a larger one.
+pub(super) const MESSAGE_BYTES_MAX: usize = 320 << 20;
+
+/// Connections of this node to the others.
+pub struct Links {
+    own: Hello,
+    dial: Box<dyn Dial>,
+    known: Mutex<HashMap<u64, Place>>,
+}
+
+/// Where a peer is.
+#[derive(Debug, Default)]
+struct Place {
+    /// By the group's membership, when it last said something new.
+    in_membership: String,
+    link: Option<Arc<Link>>,
+}
+
+/// Connections to one peer at one address.
+#[derive(Debug)]
+pub struct Link {
+    /// Where it is.
+    pub address: String,
+    /// Its log cannot grow, by its last answer to a heartbeat.
+    pub(super) is_full: AtomicBool,
+    /// Shared by each snapshot that it is being sent, or installs.
+    pub(super) snapshots: Arc<()>,
+    from: AsciiMetadataValue,
+    to: AsciiMetadataValue,
+    protocols: AsciiMetadataValue,
+    /// For what is urgent and small.
+    pub control: PeerClient<Way>,
+    /// For entries.
+    pub log: PeerClient<Way>,
+    /// For what is large.
+    pub(crate) bulk: PeerClient<Way>,
+}
+
+impl Links {
+    pub(super) fn new(own: Hello, dial: Box<dyn Dial>) -> Links {
+        Links {
+            own,
+            dial,
+            known: Mutex::default(),
+        }
+    }
+
+    /// The connections to a peer, if it is known where that is.
+    pub fn to(&self, node: NodeId) -> Option<Arc<Link>> {
+        self.known.lock().get(&node.0)?.link.clone()
+    }
+
+    /// Whether a peer is being sent a snapshot, or installs it.
+    pub fn takes_snapshot(&self, node: NodeId) -> bool {
+        self.to(node)
+            .is_some_and(|link| Arc::strong_count(&link.snapshots) > 1)
+    }
+
+    /// Whether a peer has told this leader that its disk is full, or hangs.
+    pub fn is_full(&self, node: NodeId) -> bool {
+        self.to(node)
+            .is_some_and(|link| link.is_full.load(Ordering::Relaxed))
+    }
+
+    /// The group's membership says where a node is.
+    pub fn learn_from_membership(&self, node: NodeId, address: &str) {
+        let known = &mut *self.known.lock();
+        let place = known.entry(node.0).or_default();
+        if place.in_membership != address {
+            place.in_membership = address.to_owned();
+            self.place(place, node, address);
+        }
+    }
+
+    /// A node says where it is.
+    pub fn learn_from_itself(&self, node: NodeId, address: &str) {
+        let known = &mut *self.known.lock();
+        self.place(known.entry(node.0).or_default(), node, address);
+    }
+
+    fn place(&self, place: &mut Place, node: NodeId, address: &str) {
+        if node.0 == self.own.node || address.is_empty() {
+            return;
+        }
+        if place.link.as_ref().is_some_and(|link| link.address == address) {
+            return;
+        }
+        match self.link(Some(node), address) {
+            Ok(link) => {
+                tracing::info!(peer = %node, address, "a peer is here");
+                place.link = Some(Arc::new(link));
+            }
+            Err(error) => {
+                tracing::warn!(peer = %node, address, %error, "the address of a peer is not usable")
+            }
+        }
+    }
+
+    /// Greets whoever is at `address`, and remembers it.
+    pub async fn greet(&self, address: &str) -> Result<Known, Error> {
+        self.hello(address, self.own.clone()).await
+    }
+
+    /// The same without saying where this node is.
+    pub async fn ask(&self, address: &str) -> Result<Known, Error> {
+        self.hello(address, self.nowhere()).await
+    }
+
+    /// What a peer that is known says of a group, over the connection that there is to it. None if it does not answer, another one does, or
+    /// it has not begun the group.
+    pub async fn ask_of(&self, node: NodeId, group: &GroupName) -> Option<KnownGroup> {
+        let link = self.to(node)?;
+        let greeting = link.request(None, self.nowhere());
+        let answer = tokio::time::timeout(CONNECT, link.control.clone().hello(greeting)).await;
+        let known = answer.ok()?.ok()?.into_inner();
+        known.own.filter(|own| own.node == node.0)?;
+        known
+            .groups
+            .into_iter()
+            .find(|known| known.name == group.as_str())
+    }
+
+    fn nowhere(&self) -> Hello {
+        Hello {
+            address: String::new(),
+            ..self.own.clone()
+        }
+    }
+
+    async fn hello(&self, address: &str, own: Hello) -> Result<Known, Error> {
+        let link = self.link(None, address)?;
+        let call = |detail: String| Error::Call {
+            address: address.to_owned(),
+            detail,
+        };
+        let greeting = link.request(None, own);
+        // One that is away or silent fails long before, by its connection.
+        let answer = tokio::time::timeout(CONNECT, link.control.clone().hello(greeting))
+            .await
+            .map_err(|_| call("no answer in time".into()))?;
+        let known = match answer {
+            Ok(answer) => answer.into_inner(),
+            Err(status) => return Err(self.not_greeted(address, &status).await),
+        };
+        let own = known
+            .own
+            .as_ref()
+            .ok_or_else(|| call("it does not say who it is".into()))?;
+        let speaks = self.own.check_speaks(own.protocols());
+        speaks.map_err(|why| call(format!("it is of release {}; {why}", own.release)))?;
+        self.learn_from_itself(NodeId(own.node), &own.address);
+        Ok(known)
+    }
+
+    /// Tells certificates that do not fit from a peer that is away.
+    async fn not_greeted(&self, address: &str, status: &tonic::Status) -> Error {
+        let why = match cause::<rustls::Error>(status) {
+            Some(why) => Some(why.to_string()),
+            None if !is_silence(status) && self.dial.lacks_tls(address).await => {
+                Some("this node has no certificate".to_owned())
+            }
+            None => None,
+        };
+        let (address, detail) = (address.to_owned(), status.message().to_owned());
+        match why {
+            Some(why) => Error::Handshake { address, why },
+            None => Error::Call { address, detail },
+        }
+    }
+
+    fn link(&self, node: Option<NodeId>, address: &str) -> Result<Link, Error> {
+        let client = |traffic| {
+            let way = self.dial.dial(address, traffic)?;
+            Ok::<_, Error>(
+                PeerClient::new(way)
+                    .max_decoding_message_size(MESSAGE_BYTES_MAX)
+                    .max_encoding_message_size(MESSAGE_BYTES_MAX),
+            )
+        };
+        Ok(Link {
+            address: address.to_owned(),
+            is_full: AtomicBool::new(false),
+            snapshots: Arc::default(),
+            from: id_text(self.own.node),
+            to: id_text(node.map_or(0, |node| node.0)),
+            protocols: AsciiMetadataValue::try_from(format!(
+                "{}-{}",
+                self.own.oldest_protocol, self.own.protocol
+            ))
+            .expect("digits are ASCII"),
+            control: client(Traffic::Raft)?,
+            log: client(Traffic::Raft)?,
+            bulk: client(Traffic::Requests)?,
+        })
+    }
+}
+
+impl Link {
+    /// A call about `group` for this very peer.
+    pub fn request<T>(&self, group: Option<(&GroupName, Incarnation)>, message: T) -> tonic::Request<T> {
+        let mut request = tonic::Request::new(message);
+        let metadata = request.metadata_mut();
+        metadata.insert(FROM, self.from.clone());
+        metadata.insert(TO, self.to.clone());
+        metadata.insert(PROTOCOLS, self.protocols.clone());
+        if let Some((group, incarnation)) = group
+            && let Ok(group) = AsciiMetadataValue::try_from(group.as_str())
+        {
+            metadata.insert(GROUP, group);
+            metadata.insert(INCARNATION, AsciiMetadataValue::from(incarnation.0));
+        }
+        request
+    }
+}
+
+/// Nobody was there, or nothing came back: asking again would take as long.
+fn is_silence(status: &tonic::Status) -> bool {
+    cause::<tonic::ConnectError>(status).is_some()
+        || cause::<hyper::Error>(status).is_some_and(hyper::Error::is_timeout)
+}
+
+/// A node id as it stands in metadata.
+fn id_text(node: u64) -> AsciiMetadataValue {
+    let text = NodeId(node).to_string();
+    // Sixteen digits are ASCII.
+    AsciiMetadataValue::try_from(text).unwrap_or_else(|_| AsciiMetadataValue::from(node))
+}

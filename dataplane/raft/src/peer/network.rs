@@ -1,0 +1,397 @@
+//! openraft's calls to the other members, over the connections that this node has to them.
+
+use super::wire::{Append, Appended, Ballot, Malformed, SnapshotTaken, Transfer};
+use super::{Link, Peers, counters, lent, notices, snapshot};
+use crate::raft::{ELECTION_WAIT_MAX, Election, Lease, Place, SnapshotFile, Types, Vote};
+use futures::future::BoxFuture;
+use futures::stream::BoxStream;
+use futures::{Stream, StreamExt, future, stream};
+use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
+use openraft::network::v2::RaftNetworkV2;
+use openraft::network::{Backoff, RPCOption, RaftNetworkFactory, stream_append_sequential};
+use openraft::raft::{
+    AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
+    VoteRequest, VoteResponse,
+};
+use openraft::type_config::alias::SnapshotOf;
+use openraft::{AnyError, OptionalSend};
+use orion_api::{GroupName, NodeId};
+use orion_core::clock::Boottime;
+use orion_core::incarnation::Incarnation;
+use parking_lot::Mutex;
+use prost::Message;
+use std::collections::VecDeque;
+use std::error::Error as StdError;
+use std::future::Future;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+/// Pause before a peer that could not be reached is called again.
+const PAUSE: Duration = Duration::from_millis(100);
+
+/// The rate at which a member that refuses snapshots, as on a full disk, is sent them.
+const REFUSED_BYTES_A_MS: u64 = 32 << 10;
+
+/// How long a single call may take at least.
+///
+/// INVARIANT: more than openraft grants, which is its interval of heartbeats and its shortest election. A late answer counts all the same, and where
+/// all are late nobody would lead. Tested by `members_that_are_far_apart_write_and_read` and `voters_with_slow_disks_elect_a_leader`.
+const CALL: Duration = Duration::from_secs(1);
+
+/// The same for a vote, which is answered when it is on the voter's disk.
+const VOTE: Duration = ELECTION_WAIT_MAX;
+
+/// Why a group serves no more, once that is so.
+pub type Retired = Arc<OnceLock<String>>;
+
+/// Makes connections of one group to its members. The lease of its leader is kept here, where requests are sent.
+#[derive(Clone, Debug)]
+pub struct Network {
+    pub peers: Arc<Peers>,
+    pub group: GroupName,
+    pub incarnation: Incarnation,
+    pub lease: Arc<Lease>,
+    pub election: Arc<Election>,
+    /// The log up to here must go, whoever lacks it.
+    pub log_goes: watch::Receiver<u64>,
+    pub retired: Retired,
+}
+
+impl RaftNetworkFactory<Types> for Network {
+    type Network = Connection;
+
+    async fn new_client(&mut self, target: u64, node: &Place) -> Connection {
+        self.peers
+            .links
+            .learn_from_membership(NodeId(target), &node.address);
+        Connection {
+            network: self.clone(),
+            target: NodeId(target),
+            broken: Arc::default(),
+            may_shrink: true,
+        }
+    }
+}
+
+/// Calls of one group to one member.
+#[derive(Debug)]
+pub struct Connection {
+    network: Network,
+    target: NodeId,
+    /// When a stream to it last broke. openraft begins the next one at once.
+    broken: Arc<Mutex<Option<Instant>>>,
+    /// openraft has a connection for each snapshot, with all of its attempts. It is made smaller once, and again after the member was away.
+    may_shrink: bool,
+}
+
+type CallError = RPCError<Types>;
+
+fn unreachable(error: &(impl StdError + 'static)) -> Unreachable<Types> {
+    Unreachable::new(error)
+}
+
+/// A peer that refused or broke a call: openraft pauses before the next one.
+fn refused(status: tonic::Status) -> CallError {
+    RPCError::Unreachable(unreachable(&status))
+}
+
+/// The answer to a single call.
+///
+/// INVARIANT: none waits beyond its time. openraft takes no call back, and sends no heartbeat beside one that is under way: a message that
+/// got lost would end them. Tested by `a_heartbeat_that_nobody_answers_ends`.
+async fn in_time<T>(
+    time: Duration,
+    call: impl Future<Output = Result<tonic::Response<T>, tonic::Status>>,
+) -> Result<T, CallError> {
+    match tokio::time::timeout(time, call).await {
+        Ok(answer) => answer.map(tonic::Response::into_inner).map_err(refused),
+        Err(late) => Err(RPCError::Network(NetworkError::new(&late))),
+    }
+}
+
+/// Waits until a member that has the log up to `matched` would need what is to go.
+///
+/// INVARIANT: no member keeps the leader's log: openraft lets none of it go that a stream may still send, and a member that is
+/// connected and takes nothing, because its disk is full, would fill the leader's too. Without its stream it gets a snapshot. Tested by
+/// `a_member_that_takes_nothing_costs_no_other_its_disk`.
+async fn is_left_behind(matched: Arc<AtomicU64>, mut log_goes: watch::Receiver<u64>) {
+    while log_goes.changed().await.is_ok() {
+        if matched.load(Ordering::Relaxed) < *log_goes.borrow_and_update() {
+            return;
+        }
+    }
+    // The group is gone, and its streams with it.
+    std::future::pending().await
+}
+
+/// INVARIANT: no member learns from this one that an entry is committed before the lease knows that it will.
+fn tells(lease: &Lease, request: &AppendEntriesRequest<Types>) {
+    if let Some(committed) = &request.leader_commit {
+        lease.tells(committed.index);
+    }
+}
+
+fn malformed(error: Malformed) -> CallError {
+    RPCError::Network(NetworkError::new(&error))
+}
+
+impl Connection {
+    /// Asked for at each call, because the address may have changed.
+    fn link(&self) -> Result<Arc<Link>, Unreachable<Types>> {
+        let link = self.network.peers.links.to(self.target);
+        link.ok_or_else(|| {
+            let target = self.target;
+            Unreachable::new(&AnyError::error(format!(
+                "it is not known where node {target} is"
+            )))
+        })
+    }
+
+    /// Waits where a stream broke a moment ago.
+    async fn pause(&self) {
+        let broken = *self.broken.lock();
+        if let Some(at) = broken {
+            tokio::time::sleep_until(at + PAUSE).await;
+        }
+    }
+
+    fn request<T>(&self, link: &Link, message: T) -> tonic::Request<T> {
+        link.request(Some((&self.network.group, self.network.incarnation)), message)
+    }
+
+    async fn ballot(&self, ballot: Ballot, time: Duration) -> Result<VoteResponse<Types>, CallError> {
+        let link = self.link()?;
+        let ballot = self.request(&link, ballot);
+        let voted = in_time(time, link.control.clone().vote(ballot)).await?;
+        voted.try_into().map_err(malformed)
+    }
+
+    async fn send_snapshot(
+        &self,
+        vote: &Vote,
+        file: &SnapshotFile,
+    ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
+        let link = self.link()?;
+        let _under_way = Arc::clone(&link.snapshots);
+        let parts = snapshot::parts(file, vote)
+            .await
+            .map_err(|error| unreachable(&error))?;
+        let peers = Arc::clone(&self.network.peers);
+        let parts = parts.inspect(move |part| counters::add(&peers.counters.snapshots, part.encoded_len()));
+        let message = self.request(&link, parts);
+        let taken = link.bulk.clone().snapshot(message).await;
+        let SnapshotTaken { vote } = taken.map_err(|status| unreachable(&status))?.into_inner();
+        let vote = vote.ok_or_else(|| NetworkError::new(&Malformed("answer to a snapshot")))?;
+        Ok(SnapshotResponse::new(vote.into()))
+    }
+
+    /// Waits until the member is there. True if it was not.
+    ///
+    /// INVARIANT: no attempts at a snapshot for a member that is away. For each the whole file is checked: one that was down cost its
+    /// leader 800 MB/s of reading. And the one that meets its return has not been made small. Tested by
+    /// `a_snapshot_is_tried_again_only_when_its_member_is_back`.
+    async fn comes_back(&mut self) -> bool {
+        let mut was_away = false;
+        while !self.is_there().await {
+            was_away = true;
+            tokio::time::sleep(PAUSE).await;
+        }
+        self.may_shrink |= was_away;
+        was_away
+    }
+
+    /// Whether this node has replaced its snapshot by a smaller one.
+    async fn shrinks_snapshot(&mut self) -> bool {
+        let own = self.network.peers.member(self.network.group.as_str());
+        match own.filter(|_| std::mem::take(&mut self.may_shrink)) {
+            Some(own) => own.shrink_snapshot().await,
+            None => false,
+        }
+    }
+
+    /// Whether the member itself answers, and has begun the group.
+    async fn is_there(&self) -> bool {
+        let Network { peers, group, .. } = &self.network;
+        peers.links.ask_of(self.target, group).await.is_some()
+    }
+}
+
+impl RaftNetworkV2<Types> for Connection {
+    type SnapshotData = SnapshotFile;
+
+    async fn append_entries(
+        &mut self,
+        request: AppendEntriesRequest<Types>,
+        option: RPCOption,
+    ) -> Result<AppendResult<Types>, CallError> {
+        let link = self.link()?;
+        let (term, after) = (request.vote.leader_id.term, request.prev_log_id);
+        tells(&self.network.lease, &request);
+        let mut heartbeat = Append::from(request);
+        heartbeat.retired = self.network.retired.get().cloned();
+        heartbeat.lacks_quorum = self.network.lease.is_unconfirmed_for(CALL);
+        let message = self.request(&link, heartbeat);
+        let sent = self.network.lease.now();
+        let appended: Appended = in_time(
+            option.hard_ttl().max(CALL),
+            link.control.clone().heartbeat(message),
+        )
+        .await?;
+        link.is_full.store(appended.is_full, Ordering::Relaxed);
+        if appended.accepts_leader() {
+            self.network.lease.accepted(term, self.target.0, sent);
+        }
+        appended.result(after).map_err(malformed)
+    }
+
+    fn stream_append<'s, S>(
+        &'s mut self,
+        requests: S,
+        option: RPCOption,
+    ) -> BoxFuture<'s, Result<BoxStream<'s, Result<AppendResult<Types>, CallError>>, CallError>>
+    where
+        S: Stream<Item = AppendEntriesRequest<Types>> + OptionalSend + Unpin + 'static,
+    {
+        // INVARIANT: a heartbeat, which openraft sends as a stream of one, never waits behind entries. Tested by
+        // `a_heartbeat_goes_before_entries`.
+        if requests.size_hint() == (1, Some(1)) {
+            return stream_append_sequential(self, requests, option);
+        }
+        Box::pin(async move {
+            self.pause().await;
+            let broken = Arc::clone(&self.broken);
+            let note = move |error: CallError| {
+                *broken.lock() = Some(Instant::now());
+                error
+            };
+            let link = self.link()?;
+            // Answers come in the order of the requests.
+            let under_way: Arc<Mutex<VecDeque<(u64, Boottime)>>> = Arc::default();
+            let (sent, peers) = (Arc::clone(&under_way), Arc::clone(&self.network.peers));
+            let lease = Arc::clone(&self.network.lease);
+            // Not known before the first request.
+            let matched = Arc::new(AtomicU64::new(u64::MAX));
+            let first = Arc::clone(&matched);
+            let is_patient = Arc::new(AtomicBool::new(false));
+            let (requests, loan) = lent::lend(requests);
+            let messages = notices::merged(requests, Arc::clone(&is_patient)).map(move |request| {
+                let before = request.prev_log_id.map_or(0, |id| id.index);
+                let _ = first.compare_exchange(u64::MAX, before, Ordering::Relaxed, Ordering::Relaxed);
+                let term = request.vote.leader_id.term;
+                tells(&lease, &request);
+                sent.lock().push_back((term, lease.now()));
+                let append = Append::from(request);
+                counters::add(&peers.counters.entries, append.encoded_len());
+                append
+            });
+            let message = self.request(&link, messages);
+            let answers = link.log.clone().append(message).await;
+            let answers = answers.map_err(|status| note(refused(status)))?;
+            let (lease, target) = (Arc::clone(&self.network.lease), self.target.0);
+            let left_behind = is_left_behind(Arc::clone(&matched), self.network.log_goes.clone());
+            let ended = note.clone();
+            let answers = answers.into_inner().map(move |answer| {
+                // Requests are sent for as long as somebody listens.
+                let _kept = &loan;
+                let appended: Appended = answer.map_err(|status| note(refused(status)))?;
+                is_patient.store(appended.is_patient, Ordering::Relaxed);
+                let asked = under_way.lock().pop_front();
+                if let Some((term, sent)) = asked.filter(|_| appended.accepts_leader()) {
+                    lease.accepted(term, target, sent);
+                }
+                let result = appended.result(None).map_err(malformed)?;
+                if let Ok(Some(id)) = &result {
+                    matched.store(id.index, Ordering::Relaxed);
+                }
+                Ok(result)
+            });
+            // A stream that ends otherwise has been answered whole.
+            let is_cut = Arc::new(AtomicBool::new(false));
+            let was_cut = Arc::clone(&is_cut);
+            let cut = async move {
+                left_behind.await;
+                is_cut.store(true, Ordering::Relaxed);
+            };
+            let end = async move {
+                let why = "the log that the member lacks is to go";
+                let is_cut = was_cut.load(Ordering::Relaxed);
+                is_cut.then(|| Err(ended(refused(tonic::Status::out_of_range(why)))))
+            };
+            let end = stream::once(end).filter_map(future::ready);
+            Ok(answers.take_until(Box::pin(cut)).chain(end).boxed())
+        })
+    }
+
+    async fn vote(
+        &mut self,
+        request: VoteRequest<Types>,
+        option: RPCOption,
+    ) -> Result<VoteResponse<Types>, CallError> {
+        self.ballot(Ballot::new(&request, false), option.hard_ttl().max(VOTE))
+            .await
+    }
+
+    async fn pre_vote(
+        &mut self,
+        request: VoteRequest<Types>,
+        option: RPCOption,
+    ) -> Result<VoteResponse<Types>, CallError> {
+        self.network.peers.stalls.admit_pre_vote().map_err(refused)?;
+        if self.network.election.is_under_way() {
+            return Err(refused(tonic::Status::unavailable("an election is under way")));
+        }
+        self.ballot(Ballot::new(&request, true), option.hard_ttl().max(CALL))
+            .await
+    }
+
+    async fn full_snapshot(
+        &mut self,
+        vote: Vote,
+        snapshot: SnapshotOf<Types, SnapshotFile>,
+        cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
+        _option: RPCOption,
+    ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
+        let attempt = async {
+            if self.comes_back().await || self.shrinks_snapshot().await {
+                // After this kind of error openraft reads the newest one, at once.
+                return Err(NetworkError::new(&AnyError::error("there may be a newer snapshot now")).into());
+            }
+            let sent = self.send_snapshot(&vote, &snapshot.snapshot).await;
+            if sent.is_err() && self.is_there().await {
+                let bytes = std::fs::metadata(&snapshot.snapshot.path).map_or(0, |file| file.len());
+                tokio::time::sleep(Duration::from_millis(bytes / REFUSED_BYTES_A_MS)).await;
+            }
+            sent
+        };
+        tokio::select! {
+            biased;
+            sent = attempt => sent,
+            closed = cancel => Err(closed.into()),
+        }
+    }
+
+    async fn transfer_leader(
+        &mut self,
+        request: TransferLeaderRequest<Types>,
+        option: RPCOption,
+    ) -> Result<TransferLeaderResponse<Types>, CallError> {
+        // INVARIANT: no follower is freed of its promise in a term whose lease is trusted. Who asked for this may have done so in an earlier
+        // one. Tested by `a_hand_over_ends_the_lease_of_the_term_that_it_is_sent_in`.
+        self.network.lease.give_away(request.from_leader().leader_id.term);
+        let link = self.link()?;
+        let message = self.request(&link, Transfer::from(&request));
+        let transferred = in_time(
+            option.hard_ttl().max(CALL),
+            link.control.clone().transfer(message),
+        )
+        .await?;
+        Ok(transferred.to(&request))
+    }
+
+    fn backoff(&self) -> Option<Backoff> {
+        Some(Backoff::new(std::iter::repeat(PAUSE)))
+    }
+}

@@ -1,0 +1,457 @@
+//! openraft's tasks of one group, which a thread that waits for them may run too.
+//!
+//! An entry goes through three tasks, one after the other: Raft's core, which has it made durable, the state machine, and
+//! the core again. tokio wakes another core of the machine whenever two of them are ready at once, and on an idle machine each
+//! such hand-over takes as long as everything that a short insert does besides its fdatasync. So whoever proposes an entry that is alone
+//! runs them where it is ([`Tasks::help`]), and has its outcome without anybody being woken. It is the idea of flat combining
+//! (Hendler, Incze, Shavit, Tzafrir: "Flat combining and the synchronization-parallelism tradeoff", 2010), for tasks.
+//!
+//! Each task stays a task of tokio's, which runs it when nobody helps, and which openraft joins. Its future is in a
+//! [`Shared`] that both can poll:
+//!
+//! - a wake-up notes that the task is ready, and goes on to tokio unless somebody helps;
+//! - who helps runs what is ready until nothing is, [`HELP_MOST`] times at most, and hands the rest to tokio.
+//!
+//! INVARIANT: no wake-up is lost: readiness is written before it is asked whether somebody helps, and the end of the help before
+//! it is asked what is ready. Tested by `every_task_ends_whoever_runs_it`.
+
+use arc_swap::ArcSwap;
+use futures::task::AtomicWaker;
+use parking_lot::{Mutex, MutexGuard};
+use std::cell::RefCell;
+use std::future::poll_fn;
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::pin::{Pin, pin};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
+use std::task::{Context, Poll, Wake, Waker};
+use tokio::runtime::Handle;
+use tokio::task::JoinHandle;
+
+/// How often who helps looks for what is ready. An entry needs three or four looks; there may be ever more to do, for others. No
+/// time, so that a simulation does the same each time.
+const HELP_MOST: usize = 16;
+
+thread_local! {
+    /// Whose task runs on this thread.
+    static CURRENT: RefCell<Option<Tasks>> = const { RefCell::new(None) };
+    /// Whom this thread helps.
+    static HELPED: RefCell<Option<Tasks>> = const { RefCell::new(None) };
+}
+
+/// The tasks of one group.
+#[derive(Clone)]
+pub struct Tasks(Arc<Group>);
+
+struct Group {
+    /// Somebody runs what is ready.
+    is_helped: AtomicBool,
+    tasks: ArcSwap<Vec<Arc<dyn Task>>>,
+    /// Where they live.
+    runtime: Handle,
+}
+
+/// A task, whatever it answers.
+trait Task: Send + Sync {
+    fn is_ready(&self) -> bool;
+    /// Runs it once if it is ready.
+    fn run(self: Arc<Self>) -> bool;
+    /// Lets tokio run it.
+    fn hand_back(&self);
+}
+
+/// A future that tokio's task and who helps can poll.
+struct Shared<F: Future> {
+    group: Tasks,
+    is_ready: AtomicBool,
+    stage: Mutex<Stage<F>>,
+    /// tokio's.
+    waker: AtomicWaker,
+}
+
+enum Stage<F: Future> {
+    Running(Pin<Box<F>>),
+    Ended(std::thread::Result<F::Output>),
+    /// What it answered was taken.
+    Over,
+}
+
+impl std::fmt::Debug for Tasks {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Tasks").finish_non_exhaustive()
+    }
+}
+
+impl Tasks {
+    /// None yet. They will live on the runtime that this is called on.
+    pub fn new() -> Tasks {
+        Tasks(Arc::new(Group {
+            is_helped: AtomicBool::new(false),
+            tasks: ArcSwap::default(),
+            runtime: Handle::current(),
+        }))
+    }
+
+    /// Runs `future`; what it spawns by [`spawn`] belongs to these tasks, and so does what those spawn.
+    pub async fn scope<F: Future>(&self, future: F) -> F::Output {
+        let mut future = pin!(future);
+        poll_fn(|context| self.enter(|| future.as_mut().poll(context))).await
+    }
+
+    fn enter<T>(&self, work: impl FnOnce() -> T) -> T {
+        let _left = Left(CURRENT.replace(Some(self.clone())));
+        work()
+    }
+
+    /// Does `begin`, and then runs here what it made ready, and what that made ready.
+    pub fn help<T>(&self, begin: impl FnOnce() -> T) -> T {
+        // Raft's own callbacks propose too; they need no help, and two helpers would only be in each other's way.
+        let is_inside = CURRENT.with_borrow(Option::is_some);
+        if is_inside || self.0.is_helped.swap(true, SeqCst) {
+            return begin();
+        }
+        let _runtime = self.0.runtime.enter();
+        HELPED.set(Some(self.clone()));
+        let _help = Help;
+        let begun = begin();
+        let _ = (0..HELP_MOST).all(|_| HELPED.with_borrow(Option::is_some) && self.run_ready());
+        begun
+    }
+
+    /// False if nothing was ready.
+    fn run_ready(&self) -> bool {
+        let tasks = self.0.tasks.load();
+        // All of them: the next may be ready by what the one before did.
+        let ran = tasks.iter().filter(|task| Arc::clone(task).run());
+        ran.count() > 0
+    }
+
+    fn add(&self, task: Arc<dyn Task>) {
+        self.0.tasks.rcu(|tasks| {
+            let mut tasks = Vec::clone(tasks);
+            tasks.push(Arc::clone(&task));
+            tasks
+        });
+    }
+
+    fn remove(&self, task: &Arc<dyn Task>) {
+        self.0.tasks.rcu(|tasks| {
+            let mut tasks = Vec::clone(tasks);
+            tasks.retain(|other| !Arc::ptr_eq(other, task));
+            tasks
+        });
+    }
+}
+
+/// The end of a stay in [`Tasks::enter`].
+struct Left(Option<Tasks>);
+
+impl Drop for Left {
+    fn drop(&mut self) {
+        CURRENT.set(self.0.take());
+    }
+}
+
+/// Ends the help of this thread, if it helps: what is ready goes on as tokio's tasks. For a task that will take long: nobody
+/// waits for it then but who helps.
+pub fn end_help() -> bool {
+    let Some(helped) = HELPED.take() else {
+        return false;
+    };
+    helped.0.is_helped.store(false, SeqCst);
+    let tasks = helped.0.tasks.load();
+    let ready = tasks.iter().filter(|task| task.is_ready());
+    ready.for_each(|task| task.hand_back());
+    true
+}
+
+struct Help;
+
+impl Drop for Help {
+    fn drop(&mut self) {
+        end_help();
+    }
+}
+
+/// Spawns a task, for openraft: of the group whose task spawns it, if there is one.
+pub(super) fn spawn<F>(future: F) -> JoinHandle<F::Output>
+where
+    F: Future + Send + 'static,
+    F::Output: Send + 'static,
+{
+    let Some(group) = CURRENT.with_borrow(Clone::clone) else {
+        return tokio::spawn(future);
+    };
+    let task = Arc::new(Shared {
+        group: group.clone(),
+        is_ready: AtomicBool::new(true),
+        stage: Mutex::new(Stage::Running(Box::pin(future))),
+        waker: AtomicWaker::new(),
+    });
+    group.add(Arc::clone(&task) as _);
+    let own = Own(task);
+    tokio::spawn(own)
+}
+
+impl<F> Shared<F>
+where
+    F: Future + Send + 'static,
+    F::Output: Send + 'static,
+{
+    /// Polls the future if it is ready; false if it was not, or if somebody else is at it.
+    fn poll(self: &Arc<Self>, poll: impl FnOnce(Pin<&mut F>, &mut Context<'_>) -> Poll<F::Output>) -> bool {
+        let Some(mut stage) = self.stage.try_lock() else {
+            return false;
+        };
+        let Stage::Running(future) = &mut *stage else {
+            return false;
+        };
+        if !self.is_ready.swap(false, SeqCst) {
+            self.let_go(stage);
+            return false;
+        }
+        let waker = Waker::from(Arc::clone(self));
+        let future = future.as_mut();
+        let polled = self.group.enter(|| {
+            catch_unwind(AssertUnwindSafe(|| {
+                poll(future, &mut Context::from_waker(&waker))
+            }))
+        });
+        let ended = match polled {
+            Ok(Poll::Pending) => {
+                self.let_go(stage);
+                return true;
+            }
+            Ok(Poll::Ready(output)) => Ok(output),
+            Err(panic) => Err(panic),
+        };
+        let future = std::mem::replace(&mut *stage, Stage::Ended(ended));
+        drop(stage);
+        // It may own what spawns or wakes.
+        self.group.enter(|| drop(future));
+        self.waker.wake();
+        true
+    }
+
+    /// Who came meanwhile went away again, because this one was at it; and a help may have ended in the middle.
+    fn let_go(&self, stage: MutexGuard<'_, Stage<F>>) {
+        drop(stage);
+        if self.is_ready() && !self.group.0.is_helped.load(SeqCst) {
+            self.waker.wake();
+        }
+    }
+}
+
+impl<F> Task for Shared<F>
+where
+    F: Future + Send + 'static,
+    F::Output: Send + 'static,
+{
+    fn is_ready(&self) -> bool {
+        self.is_ready.load(SeqCst)
+    }
+
+    fn run(self: Arc<Self>) -> bool {
+        // Out of the budget of tokio's task that helps: with none left its channels would seem empty.
+        self.is_ready() && self.poll(|future, context| pin!(tokio::task::unconstrained(future)).poll(context))
+    }
+
+    fn hand_back(&self) {
+        self.waker.wake();
+    }
+}
+
+impl<F> Wake for Shared<F>
+where
+    F: Future + Send + 'static,
+    F::Output: Send + 'static,
+{
+    fn wake(self: Arc<Self>) {
+        self.wake_by_ref();
+    }
+
+    fn wake_by_ref(self: &Arc<Self>) {
+        self.is_ready.store(true, SeqCst);
+        if !self.group.0.is_helped.load(SeqCst) {
+            self.waker.wake();
+        }
+    }
+}
+
+/// tokio's task.
+struct Own<F>(Arc<Shared<F>>)
+where
+    F: Future + Send + 'static,
+    F::Output: Send + 'static;
+
+impl<F> Future for Own<F>
+where
+    F: Future + Send + 'static,
+    F::Output: Send + 'static,
+{
+    type Output = F::Output;
+
+    fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<F::Output> {
+        let task = &self.0;
+        task.waker.register(context.waker());
+        task.poll(|future, context| future.poll(context));
+        // Where somebody else is at it, they look once more when they are done, and wake this one.
+        let stage = task.stage.try_lock();
+        let ended = stage.filter(|stage| matches!(**stage, Stage::Ended(_)));
+        match ended.map(|mut stage| std::mem::replace(&mut *stage, Stage::Over)) {
+            Some(Stage::Ended(Ok(output))) => Poll::Ready(output),
+            Some(Stage::Ended(Err(panic))) => resume_unwind(panic),
+            _ => Poll::Pending,
+        }
+    }
+}
+
+/// Also when the runtime ends before it: the future may own what keeps the group alive.
+impl<F> Drop for Own<F>
+where
+    F: Future + Send + 'static,
+    F::Output: Send + 'static,
+{
+    fn drop(&mut self) {
+        let task: Arc<dyn Task> = Arc::clone(&self.0) as _;
+        self.0.group.remove(&task);
+        let stage = std::mem::replace(&mut *self.0.stage.lock(), Stage::Over);
+        drop(stage);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::time::Duration;
+    use tokio::sync::mpsc;
+
+    /// Far longer than anything here takes.
+    const PATIENCE: Duration = Duration::from_secs(30);
+
+    type Asked = (u64, mpsc::UnboundedSender<u64>);
+
+    /// Tasks that pass on what they are asked, the last one answers.
+    async fn chain(tasks: &Tasks, length: usize) -> mpsc::UnboundedSender<Asked> {
+        tasks
+            .scope(async {
+                let (mut first, mut receiver) = mpsc::unbounded_channel::<Asked>();
+                spawn(async move {
+                    while let Some((number, reply)) = receiver.recv().await {
+                        let _ = reply.send(number + 1);
+                    }
+                });
+                for _ in 1..length {
+                    let (sender, mut receiver) = mpsc::unbounded_channel::<Asked>();
+                    let next = std::mem::replace(&mut first, sender);
+                    spawn(async move {
+                        while let Some((number, reply)) = receiver.recv().await {
+                            let _ = next.send((number + 1, reply));
+                        }
+                    });
+                }
+                first
+            })
+            .await
+    }
+
+    /// On one thread: whoever else is at a task takes its answer along.
+    #[tokio::test]
+    async fn who_helps_has_the_answer_when_it_returns() {
+        let tasks = Tasks::new();
+        let first = chain(&tasks, 5).await;
+        let (reply, mut answers) = mpsc::unbounded_channel();
+        // Until each has run once.
+        first.send((0, reply.clone())).expect("the chain is there");
+        assert_eq!(answers.recv().await, Some(5));
+        for number in 0..1000 {
+            tasks.help(|| first.send((number, reply.clone()))).expect("sent");
+            assert_eq!(answers.try_recv(), Ok(number + 5));
+        }
+    }
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+    async fn every_task_ends_whoever_runs_it() {
+        let tasks = Tasks::new();
+        let first = chain(&tasks, 7).await;
+        let askers = (0..8).map(|asker| {
+            let (tasks, first) = (tasks.clone(), first.clone());
+            tokio::spawn(async move {
+                let (reply, mut answers) = mpsc::unbounded_channel();
+                for number in 0..5000 {
+                    let asked = (number, reply.clone());
+                    let sent = match (asker + number) % 3 {
+                        0 => first.send(asked),
+                        _ => tasks.help(|| first.send(asked)),
+                    };
+                    sent.expect("the chain is there");
+                    let answer = tokio::time::timeout(PATIENCE, answers.recv()).await;
+                    assert_eq!(answer.expect("no wake-up is lost"), Some(number + 7));
+                }
+            })
+        });
+        for asked in futures::future::join_all(askers).await {
+            asked.expect("no panic");
+        }
+        drop(first);
+        let all_over = async {
+            while !tasks.0.tasks.load().is_empty() {
+                tokio::task::yield_now().await;
+            }
+        };
+        let in_time = tokio::time::timeout(PATIENCE, all_over).await;
+        in_time.expect("tasks that ended are forgotten");
+    }
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    async fn a_task_that_is_woken_while_it_takes_long_runs_again() {
+        let tasks = Tasks::new();
+        let (sender, mut receiver) = mpsc::unbounded_channel::<std::sync::mpsc::Receiver<()>>();
+        let (reply, mut answers) = mpsc::unbounded_channel();
+        let spawning = async {
+            spawn(async move {
+                while let Some(until) = receiver.recv().await {
+                    end_help();
+                    // As a large commit does, on the thread that helps.
+                    let _ = reply.send("begun");
+                    let _ = until.recv();
+                    let _ = reply.send("over");
+                    // Waits for what came meanwhile, whose wake-up was for the poll that goes on.
+                    tokio::task::yield_now().await;
+                }
+            });
+        };
+        tasks.scope(spawning).await;
+        tokio::task::yield_now().await;
+        let (first, until_first) = std::sync::mpsc::channel();
+        let (second, until_second) = std::sync::mpsc::channel();
+        let (helper, asks) = (tasks.clone(), sender.clone());
+        let helping = std::thread::spawn(move || helper.help(|| asks.send(until_first)));
+        assert_eq!(answers.recv().await, Some("begun"));
+        sender.send(until_second).expect("the task is there");
+        drop((first, second));
+        for expected in ["over", "begun", "over"] {
+            let answer = tokio::time::timeout(PATIENCE, answers.recv()).await;
+            assert_eq!(answer.expect("no wake-up is lost"), Some(expected));
+        }
+        assert!(helping.join().expect("no panic").is_ok());
+    }
+
+    #[tokio::test]
+    async fn a_panic_is_its_tasks_whoever_ran_it() {
+        let tasks = Tasks::new();
+        let (sender, mut receiver) = mpsc::unbounded_channel::<()>();
+        let mut task = None;
+        let spawning = async {
+            task = Some(spawn(async move {
+                receiver.recv().await;
+                panic!("as it should be");
+            }));
+        };
+        tasks.scope(spawning).await;
+        tokio::task::yield_now().await;
+        tasks.help(|| sender.send(())).expect("the task is there");
+        let ended = task.expect("it was spawned").await;
+        assert!(ended.expect_err("it panicked").is_panic());
+    }
+}

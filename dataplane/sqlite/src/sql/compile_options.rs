@@ -1,0 +1,62 @@
+//! The compile options that SQLite must have, checked once at start. Without them commits would not arrive as
+//! batches. `.cargo/config.toml` and `build.rs` set them.
+
+use crate::vfs;
+
+/// Options that must be there.
+const REQUIRED: [&str; 2] = ["ENABLE_BATCH_ATOMIC_WRITE", "TEMP_STORE=1"];
+
+/// SQLite is not the one that this product needs.
+#[derive(Debug, thiserror::Error)]
+pub enum CompileOptionsError {
+    /// Compiled without it.
+    #[error("SQLite was compiled without {0}: build with the bundled SQLite, not that of the system")]
+    Missing(&'static str),
+    /// Something used SQLite before this check.
+    #[error("SQLite was already in use, so that its heap cannot be limited")]
+    StartedTooEarly,
+    /// SQLite does not even run.
+    #[error("SQLite does not start")]
+    Broken(#[source] rusqlite::Error),
+}
+
+/// Starts SQLite, and fails unless it was compiled as it must be. The first use of SQLite in the process.
+pub fn check() -> Result<(), CompileOptionsError> {
+    if !vfs::start().map_err(CompileOptionsError::Broken)? {
+        return Err(CompileOptionsError::StartedTooEarly);
+    }
+    match missing(&present().map_err(CompileOptionsError::Broken)?) {
+        Some(option) => Err(CompileOptionsError::Missing(option)),
+        None => Ok(()),
+    }
+}
+
+fn present() -> rusqlite::Result<Vec<String>> {
+    let connection = rusqlite::Connection::open_in_memory()?;
+    let mut statement = connection.prepare("PRAGMA compile_options")?;
+    statement.query_map([], |row| row.get(0))?.collect()
+}
+
+fn missing(present: &[String]) -> Option<&'static str> {
+    REQUIRED
+        .into_iter()
+        .find(|option| !present.iter().any(|one| one == option))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{check, missing};
+
+    #[test]
+    fn this_build_is_compiled_as_it_must_be() {
+        check().expect("LIBSQLITE3_FLAGS of .cargo/config.toml");
+    }
+
+    #[test]
+    fn a_missing_option_is_named() {
+        assert_eq!(
+            missing(&["TEMP_STORE=1".to_owned()]),
+            Some("ENABLE_BATCH_ATOMIC_WRITE")
+        );
+    }
+}

@@ -1,0 +1,156 @@
+//! Checks the structure of an SQLite file before its pages become a database.
+//!
+//! Constraints are not checked: SQLite itself reads a file whose rows break a CHECK, NOT NULL, UNIQUE or
+//! foreign key. The check is `PRAGMA quick_check`, which takes time in proportion to the file's size.
+//!
+//! LIMIT: it compares the number of an index's entries with its table, but not their contents.
+
+use orion_core::page::{Extent, PageSize};
+use rusqlite::config::DbConfig;
+use rusqlite::{Connection, ErrorCode, OpenFlags};
+use std::path::Path;
+use std::time::Duration;
+
+/// How SQLite begins its findings about b-trees and the free list, and about the size of an index. They come
+/// before all findings about rows, and nothing but their text tells them apart. Tested by
+/// `damage_is_refused_and_broken_constraints_are_not`.
+const STRUCTURAL: [&str; 2] = ["*** in database", "wrong # of entries in index"];
+
+/// Why a file cannot become a database.
+#[derive(Debug, thiserror::Error)]
+pub enum FileError {
+    #[error("the file is damaged: {0}; if only an index is, `orion db import --as-sql` can copy the rows")]
+    Damaged(String),
+    #[error("the file's encoding is {0}, and pages can only be imported from a UTF-8 file")]
+    Encoding(String),
+    #[error("the file cannot be checked: {0}")]
+    Unreadable(String),
+}
+
+impl From<rusqlite::Error> for FileError {
+    fn from(error: rusqlite::Error) -> FileError {
+        match error.sqlite_error_code() {
+            Some(ErrorCode::DatabaseCorrupt | ErrorCode::NotADatabase) => {
+                FileError::Damaged(error.to_string())
+            }
+            _ => FileError::Unreadable(error.to_string()),
+        }
+    }
+}
+
+/// Checks a file that nothing else uses, and returns its extent. The check ends early once `is_cancelled`.
+pub fn check_file(
+    path: &Path,
+    is_cancelled: impl FnMut() -> bool + Send + 'static,
+) -> Result<Extent, FileError> {
+    let flags = OpenFlags::SQLITE_OPEN_READ_ONLY | OpenFlags::SQLITE_OPEN_NO_MUTEX;
+    let mut file = Connection::open_with_flags(path, flags)?;
+    file.busy_timeout(Duration::ZERO)?;
+    file.set_db_config(DbConfig::SQLITE_DBCONFIG_DEFENSIVE, true)?;
+    file.progress_handler(10_000, Some(is_cancelled))?;
+    // Applications register collations of their own, and the check cannot open an index without one.
+    file.collation_needed(|file, name| file.create_collation(name, |a: &str, b: &str| a.cmp(b)))?;
+    file.execute_batch("PRAGMA cell_size_check=ON; PRAGMA ignore_check_constraints=ON")?;
+    let first = file.prepare("PRAGMA quick_check(1)")?.query_row([], |row| {
+        Ok(row.get_ref(0)?.as_bytes().unwrap_or_default().to_vec())
+    });
+    let first = match first {
+        // The structure was sound, and then the expression of a generated column failed for a row.
+        Err(error) if error.sqlite_error_code() == Some(ErrorCode::Unknown) => Vec::new(),
+        first => first?,
+    };
+    let first = String::from_utf8_lossy(&first);
+    if STRUCTURAL.iter().any(|beginning| first.starts_with(beginning)) {
+        return Err(FileError::Damaged(
+            first.lines().last().unwrap_or_default().to_owned(),
+        ));
+    }
+    let encoding: String = file.pragma_query_value(None, "encoding", |row| row.get(0))?;
+    if encoding != "UTF-8" {
+        return Err(FileError::Encoding(encoding));
+    }
+    let number = |name| file.pragma_query_value(None, name, |row| row.get::<_, u32>(0));
+    let extent = Extent {
+        page_count: number("page_count")?,
+        page_size: PageSize::new(number("page_size")?),
+    };
+    let bytes = path
+        .metadata()
+        .map_err(|error| FileError::Unreadable(error.to_string()))?;
+    match bytes.len() < extent.bytes() {
+        true => Err(FileError::Damaged(
+            "it ends within a page, so it was cut short".to_owned(),
+        )),
+        false => Ok(extent),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Checks a file that was made by `sql` and then changed by `damage`.
+    fn check(sql: &str, damage: fn(&mut Vec<u8>)) -> Result<Extent, FileError> {
+        crate::vfs::start().expect("SQLite starts");
+        let dir = tempfile::tempdir().expect("a folder");
+        let path = dir.path().join("file.db");
+        let file = Connection::open(&path).expect("a file");
+        file.create_collation("LOCALIZED", |a: &str, b: &str| b.cmp(a))
+            .expect("a collation");
+        file.execute_batch(sql).expect(sql);
+        drop(file);
+        let mut bytes = std::fs::read(&path).expect("read");
+        damage(&mut bytes);
+        std::fs::write(&path, bytes).expect("written");
+        check_file(&path, || false)
+    }
+
+    #[test]
+    fn damage_is_refused_and_broken_constraints_are_not() {
+        let redefine = |name: &str, sql: &str| {
+            format!("PRAGMA writable_schema=ON; UPDATE sqlite_schema SET sql = '{sql}' WHERE name = '{name}'")
+        };
+        let rows = "CREATE TABLE t (a); INSERT INTO t VALUES (NULL), (1), (1), ('x');";
+        for sound in [
+            format!("{rows} {}", redefine("t", "CREATE TABLE t (a NOT NULL)")),
+            format!(
+                "{rows} {}",
+                redefine("t", "CREATE TABLE t (a CHECK (own_function(a) > 5))")
+            ),
+            format!("{rows} {}", redefine("t", "CREATE TABLE t (a INT) STRICT")),
+            format!(
+                "{rows} CREATE INDEX i ON t (a); {}",
+                redefine("i", "CREATE UNIQUE INDEX i ON t (a)")
+            ),
+            format!("{rows} CREATE INDEX i ON t (a COLLATE LOCALIZED)"),
+            format!("{rows} ALTER TABLE t ADD COLUMN b TEXT AS (a ->> 'b')"),
+        ] {
+            assert_eq!(
+                check(&sound, |_| {}).expect(&sound).page_size,
+                Some(PageSize::DEFAULT)
+            );
+        }
+        let partial = format!("{rows} CREATE INDEX i ON t (a) WHERE a = 1;");
+        let damaged = [
+            check(
+                &format!("{partial} {}", redefine("i", "CREATE INDEX i ON t (a)")),
+                |_| {},
+            ),
+            check(&format!("{rows} {}", redefine("t", "CREATE TABLE t (")), |_| {}),
+            check(rows, |bytes| bytes[4096] = 0xff),
+            check(rows, |bytes| bytes[4096 + 8..4096 + 12].fill(0xff)),
+            check(rows, |bytes| bytes[39] = 1),
+            check(rows, |bytes| bytes.truncate(4096)),
+            check(rows, |bytes| bytes.truncate(8190)),
+            check(rows, |bytes| bytes[0] = b'X'),
+        ];
+        for (number, checked) in damaged.into_iter().enumerate() {
+            assert!(
+                matches!(checked, Err(FileError::Damaged(_))),
+                "{number}: {checked:?}"
+            );
+        }
+        let wide = check(&format!("PRAGMA encoding='UTF-16'; {rows}"), |_| {});
+        assert!(matches!(wide, Err(FileError::Encoding(_))), "{wide:?}");
+    }
+}

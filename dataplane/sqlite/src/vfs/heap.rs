@@ -1,0 +1,414 @@
+//! A limit on the heap that SQLite takes for one connection.
+//!
+//! SQLite's own limits are for the process (`sqlite3_hard_heap_limit64`) or for one value
+//! (`SQLITE_LIMIT_LENGTH`): a statement with a thousand large values, or a transaction with millions of changed
+//! pages, passes them. So SQLite gets an allocator of ours once, before it starts: while a connection runs on
+//! a thread ([`Metered`]), what is allocated there counts for it, and past its limit SQLite gets no memory,
+//! which it answers with `SQLITE_NOMEM` and a rollback.
+//!
+//! Many connections at their limits would still fill the node. So past [`FREE`] a connection's heap counts for the database and
+//! for the node too, whose shares are looked at in steps of [`STEP`], not at each allocation.
+//!
+//! The allocator is also the only place that SQLite comes by while it prepares a statement. Its limits on depth hold for each expression and
+//! each compound, and multiply through nested ones; so here it is stopped where it has gone too deep into the stack, or goes on long after its time.
+//!
+//! What a connection frees while another one runs on the thread would count wrongly; SQLite shares no memory
+//! between connections here (no shared cache, one page cache each), so that does not happen.
+
+#![allow(unsafe_code, reason = "an allocator for SQLite is made of C functions")]
+
+use super::allocator;
+use super::quota::Quota;
+use orion_core::clock::coarse_seconds;
+use rusqlite::ffi::{self, sqlite3_mem_methods};
+use std::cell::Cell;
+use std::ffi::{c_int, c_void};
+use std::marker::PhantomData;
+use std::ptr;
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU32, AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
+
+/// Pages that a connection's cache gets at its opening. SQLite's 20 are 88 KiB, of which a small database uses
+/// little, and thousands of them are open on a node.
+const PAGES_AT_ONCE: c_int = 0;
+
+/// Bytes of a slot of the memory that each connection has for small things of its own, as SQLite's default.
+const LOOKASIDE_SLOT: c_int = 1200;
+
+/// Slots of it; SQLite's default of 40 is 48 KiB.
+const LOOKASIDE_SLOTS: c_int = 4;
+
+/// What each connection may have whatever the others take, so that small statements always run.
+const FREE: i64 = 4 << 20;
+
+/// Beyond that it takes so much at a time of what it shares with others.
+const STEP: i64 = 4 << 20;
+
+/// Stack of a thread on which a connection runs that is not brief. Some of SQLite's recursions allocate nothing, and are stopped only by
+/// the next one that does: so it may use a small part. Pages that it does not touch take no memory.
+pub const STACK_BYTES: usize = 64 << 20;
+
+/// Below so much stack SQLite gets no memory.
+const DEPTH_MAX: usize = STACK_BYTES / 32;
+
+/// The same where it is to be brief, on threads with Rust's 2 MiB.
+const BRIEF_DEPTH_MAX: usize = 128 << 10;
+
+/// Allocations between two looks at the clock: more than most statements need.
+const BETWEEN_LOOKS: u32 = 256;
+
+/// Looks that a statement gets after its time. One that runs is mostly interrupted before, which unlike a lack of memory leaves a reader
+/// its transaction.
+const LATE_LOOKS_MAX: u32 = 16;
+
+/// The first allocation of each second is a look too, and of those it gets so many: between two allocations may be a call that takes seconds.
+const LATE_SECONDS_MAX: u32 = 2;
+
+thread_local! {
+    /// Who pays for what SQLite allocates on this thread; null for nobody.
+    static PAYER: Cell<*const Meter> = const { Cell::new(ptr::null()) };
+}
+
+/// Heap of one connection.
+pub(super) struct Meter {
+    limit: i64,
+    /// What it takes beyond [`FREE`] is of this.
+    shared: Option<Arc<Quota>>,
+    /// Bytes that it may use without asking for more. Written as `used` is.
+    granted: AtomicI64,
+    /// Written only by the thread on which the connection runs.
+    used: AtomicI64,
+    refused: AtomicBool,
+    /// Where the stack was when the connection began to run.
+    stack_top: AtomicUsize,
+    depth_max: AtomicUsize,
+    /// Whether the time of what runs is over.
+    is_late: OnceLock<Box<dyn Fn() -> bool + Send + Sync>>,
+    /// Since the connection began to run, or the last look that found it in time.
+    allocations: AtomicU32,
+    /// Seconds in which it allocated since then.
+    late_seconds: AtomicU32,
+    /// That of the last look.
+    second: AtomicI64,
+}
+
+/// An address in the caller's frame, or next to it.
+fn stack_address() -> usize {
+    let local = 0u8;
+    ptr::from_ref(std::hint::black_box(&local)).addr()
+}
+
+/// Reads a flag and clears it. Each statement asks several that are hardly ever set, and a load is cheaper than an exchange.
+pub(super) fn take_flag(flag: &AtomicBool) -> bool {
+    flag.load(Ordering::Relaxed) && flag.swap(false, Ordering::Relaxed)
+}
+
+impl Meter {
+    pub(super) fn new(limit: u64, shared: Option<Arc<Quota>>) -> Meter {
+        Meter {
+            limit: i64::try_from(limit).unwrap_or(i64::MAX),
+            granted: AtomicI64::new(shared.as_ref().map_or(i64::MAX, |_| FREE)),
+            shared,
+            used: AtomicI64::new(0),
+            refused: AtomicBool::new(false),
+            stack_top: AtomicUsize::new(0),
+            depth_max: AtomicUsize::new(DEPTH_MAX),
+            is_late: OnceLock::new(),
+            allocations: AtomicU32::new(0),
+            late_seconds: AtomicU32::new(0),
+            second: AtomicI64::new(0),
+        }
+    }
+
+    /// `is_late` is asked now and then. The first one that is given stays.
+    pub(super) fn watch(&self, is_late: impl Fn() -> bool + Send + Sync + 'static) {
+        self.is_late.get_or_init(|| Box::new(is_late));
+    }
+
+    /// INVARIANT: preparing ends with the statement's time, also where SQLite does it anew inside of a step. Tested by
+    /// `what_takes_long_to_prepare_ends_with_its_time`.
+    /// INVARIANT: so do slow calls in a row that allocate. SQLite looks at no clock between them. Tested by `slow_calls_in_a_row_end_with_their_time`.
+    fn is_overdue(&self, second: i64) -> bool {
+        let allocations = self.allocations.load(Ordering::Relaxed).wrapping_add(1);
+        self.allocations.store(allocations, Ordering::Relaxed);
+        let is_new_second = second != self.second.load(Ordering::Relaxed);
+        if !is_new_second && !allocations.is_multiple_of(BETWEEN_LOOKS) {
+            return false;
+        }
+        self.second.store(second, Ordering::Relaxed);
+        if !self.is_late.get().is_some_and(|is_late| is_late()) {
+            self.note_in_time();
+            return false;
+        }
+        let late_seconds = self.late_seconds.load(Ordering::Relaxed) + u32::from(is_new_second);
+        self.late_seconds.store(late_seconds, Ordering::Relaxed);
+        allocations > LATE_LOOKS_MAX * BETWEEN_LOOKS || late_seconds > LATE_SECONDS_MAX
+    }
+
+    fn note_in_time(&self) {
+        self.allocations.store(0, Ordering::Relaxed);
+        self.late_seconds.store(0, Ordering::Relaxed);
+    }
+
+    /// Whether it runs on a thread that has not [`STACK_BYTES`].
+    pub(super) fn set_brief(&self, is_brief: bool) {
+        let most = if is_brief { BRIEF_DEPTH_MAX } else { DEPTH_MAX };
+        self.depth_max.store(most, Ordering::Relaxed);
+    }
+
+    /// INVARIANT: no statement overflows the stack, which would end the process. Tested by `what_nests_too_deeply_is_an_error`.
+    fn is_too_deep(&self) -> bool {
+        let depth = self
+            .stack_top
+            .load(Ordering::Relaxed)
+            .saturating_sub(stack_address());
+        depth > self.depth_max.load(Ordering::Relaxed)
+    }
+
+    /// Bytes in use.
+    pub(super) fn used(&self) -> u64 {
+        u64::try_from(self.used.load(Ordering::Relaxed)).unwrap_or(0)
+    }
+
+    /// True if memory was refused since the last call.
+    pub(super) fn take_refused(&self) -> bool {
+        take_flag(&self.refused)
+    }
+
+    fn allows(&self, bytes: c_int) -> bool {
+        let needed = self.used.load(Ordering::Relaxed).saturating_add(i64::from(bytes));
+        let fits = needed <= self.limit
+            && !self.is_too_deep()
+            && !self.is_overdue(coarse_seconds())
+            && (needed <= self.granted.load(Ordering::Relaxed) || self.take_steps(needed));
+        if !fits {
+            self.refused.store(true, Ordering::Relaxed);
+        }
+        fits
+    }
+
+    /// Takes as many steps as `needed` bytes need; false if the others left too little.
+    fn take_steps(&self, needed: i64) -> bool {
+        let granted = self.granted.load(Ordering::Relaxed);
+        let more = (needed - granted + STEP - 1) / STEP * STEP;
+        let is_there = self.shared.as_ref().is_none_or(|shared| shared.grow(more as u64));
+        if is_there {
+            self.granted.store(granted + more, Ordering::Relaxed);
+        }
+        is_there
+    }
+
+    fn add(&self, bytes: i64) {
+        let used = self.used.load(Ordering::Relaxed) + bytes;
+        self.used.store(used, Ordering::Relaxed);
+        if bytes < 0 {
+            self.give_steps_back(used);
+        }
+    }
+
+    /// All but one step more than `used` needs, so that who frees and allocates by turns does not ask each time.
+    fn give_steps_back(&self, used: i64) {
+        let granted = self.granted.load(Ordering::Relaxed);
+        let spare = (granted - used.max(0)).div_euclid(STEP) - 1;
+        let back = (spare * STEP).min(granted - FREE);
+        if let Some(shared) = self.shared.as_ref().filter(|_| back > 0) {
+            shared.shrink(back as u64);
+            self.granted.store(granted - back, Ordering::Relaxed);
+        }
+    }
+}
+
+impl Drop for Meter {
+    fn drop(&mut self) {
+        let taken = self.granted.load(Ordering::Relaxed) - FREE;
+        if let Some(shared) = &self.shared {
+            shared.shrink(taken as u64);
+        }
+    }
+}
+
+/// As long as it lives, SQLite's allocations on this thread count for a meter.
+pub(super) struct Metered<'a> {
+    before: *const Meter,
+    _meter: PhantomData<&'a Meter>,
+}
+
+impl<'a> Metered<'a> {
+    pub(super) fn begin(meter: &'a Meter) -> Metered<'a> {
+        let before = PAYER.replace(ptr::from_ref(meter));
+        if !ptr::eq(before, meter) {
+            meter.stack_top.store(stack_address(), Ordering::Relaxed);
+            meter.note_in_time();
+        }
+        Metered {
+            before,
+            _meter: PhantomData,
+        }
+    }
+}
+
+impl Drop for Metered<'_> {
+    fn drop(&mut self) {
+        PAYER.set(self.before);
+    }
+}
+
+/// Nobody pays for what `work` allocates: it stays when the connection that runs here is closed.
+pub fn for_nobody<R>(work: impl FnOnce() -> R) -> R {
+    let _metered = Metered {
+        before: PAYER.replace(ptr::null()),
+        _meter: PhantomData,
+    };
+    work()
+}
+
+/// Bytes that a function of ours holds outside of SQLite's heap: they count for the connection too, until this is
+/// dropped, on the same thread.
+#[derive(Debug, Default)]
+pub struct Held {
+    bytes: i64,
+}
+
+impl Held {
+    /// Counts more; false if they are too many, and then they must not be taken.
+    pub fn add(&mut self, bytes: usize) -> bool {
+        let Ok(bytes) = c_int::try_from(bytes) else {
+            return false;
+        };
+        if !with_payer(true, |meter| meter.allows(bytes)) {
+            return false;
+        }
+        with_payer((), |meter| meter.add(i64::from(bytes)));
+        self.bytes += i64::from(bytes);
+        true
+    }
+}
+
+impl Drop for Held {
+    fn drop(&mut self) {
+        with_payer((), |meter| meter.add(-self.bytes));
+    }
+}
+
+/// Gives SQLite its allocator. Must come before anything else that uses SQLite in this process, and once; answers
+/// false if SQLite had already started, and then nothing is limited.
+pub(super) fn install() -> bool {
+    let metered = sqlite3_mem_methods {
+        xMalloc: Some(metered_malloc),
+        xFree: Some(metered_free),
+        xRealloc: Some(metered_realloc),
+        xSize: Some(allocator::size),
+        xRoundup: Some(allocator::round_up),
+        xInit: Some(allocator::init),
+        xShutdown: Some(allocator::shutdown),
+        pAppData: ptr::null_mut(),
+    };
+    // SAFETY: SQLite copies the struct. It refuses (MISUSE) if it has started, when memory of another allocator
+    // may be in use. The other two take numbers only, and no memory.
+    unsafe {
+        ffi::sqlite3_config(ffi::SQLITE_CONFIG_MALLOC, &raw const metered) == ffi::SQLITE_OK
+            && ffi::sqlite3_config(
+                ffi::SQLITE_CONFIG_PAGECACHE,
+                ptr::null_mut::<c_void>(),
+                0,
+                PAGES_AT_ONCE,
+            ) == ffi::SQLITE_OK
+            && ffi::sqlite3_config(ffi::SQLITE_CONFIG_LOOKASIDE, LOOKASIDE_SLOT, LOOKASIDE_SLOTS)
+                == ffi::SQLITE_OK
+    }
+}
+
+/// The connection that pays on this thread.
+fn with_payer<R>(nobody: R, work: impl FnOnce(&Meter) -> R) -> R {
+    let payer = PAYER.get();
+    if payer.is_null() {
+        return nobody;
+    }
+    // SAFETY: `Metered` put it there, borrows the meter for as long as it lives, and takes it away when dropped.
+    work(unsafe { &*payer })
+}
+
+unsafe extern "C" fn metered_malloc(bytes: c_int) -> *mut c_void {
+    if !with_payer(true, |meter| meter.allows(bytes)) {
+        return ptr::null_mut();
+    }
+    let memory = allocator::allocate(bytes);
+    if !memory.is_null() {
+        // SAFETY: the allocator made it just now.
+        let taken = i64::from(unsafe { allocator::size(memory) });
+        with_payer((), |meter| meter.add(taken));
+    }
+    memory
+}
+
+unsafe extern "C" fn metered_free(memory: *mut c_void) {
+    // SAFETY: SQLite gives back only what it got from `metered_malloc` or `metered_realloc`, and never null
+    // (sqlite3.h, sqlite3_mem_methods).
+    unsafe {
+        let given = i64::from(allocator::size(memory));
+        with_payer((), |meter| meter.add(-given));
+        allocator::free(memory);
+    }
+}
+
+unsafe extern "C" fn metered_realloc(memory: *mut c_void, bytes: c_int) -> *mut c_void {
+    // SAFETY: as in `metered_free`; SQLite never passes null here.
+    unsafe {
+        let before = allocator::size(memory);
+        if !with_payer(true, |meter| meter.allows(bytes.saturating_sub(before))) {
+            return ptr::null_mut();
+        }
+        let moved = allocator::resize(memory, bytes);
+        if !moved.is_null() {
+            let change = i64::from(allocator::size(moved)) - i64::from(before);
+            with_payer((), |meter| meter.add(change));
+        }
+        moved
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn who_is_late_has_a_whole_second_to_be_interrupted() {
+        let (meter, is_late) = (Meter::new(1 << 40, None), Arc::new(AtomicBool::new(false)));
+        let watched = Arc::clone(&is_late);
+        meter.watch(move || watched.load(Ordering::Relaxed));
+        for began in [0, 100] {
+            is_late.store(false, Ordering::Relaxed);
+            assert!((1..10).all(|second| !meter.is_overdue(began + second)));
+            is_late.store(true, Ordering::Relaxed);
+            let refused = [50, 50, 51, 51, 52].map(|second| meter.is_overdue(began + second));
+            assert_eq!(refused, [false, false, false, false, true]);
+        }
+    }
+
+    #[test]
+    fn connections_share_what_is_not_free() {
+        let (mib, step) = (1 << 20, STEP as u64);
+        let shared = Quota::new(3 * step, None);
+        let meter = || Meter::new(1 << 40, Some(Arc::clone(&shared)));
+        let take = |meter: &Meter, bytes: i64| {
+            let allowed = meter.allows(bytes as c_int);
+            meter.add(i64::from(allowed) * bytes);
+            allowed
+        };
+        let (first, second) = (meter(), meter());
+        assert!(take(&first, FREE) && take(&second, mib));
+        assert_eq!(shared.used(), 0, "small ones ask nobody");
+        assert!(take(&first, 2 * STEP));
+        assert_eq!(shared.used(), 2 * step);
+        assert!(!take(&second, FREE + STEP), "the first has nearly all");
+        assert!(second.take_refused());
+        assert!(take(&second, FREE - mib), "what is free is always there");
+        first.add(-2 * STEP);
+        assert_eq!(shared.used(), step, "one is kept for the next statement");
+        assert!(take(&second, 2 * STEP));
+        drop(first);
+        assert_eq!(shared.used(), 2 * step);
+        drop(second);
+        assert_eq!(shared.used(), 0);
+    }
+}

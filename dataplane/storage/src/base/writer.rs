@@ -1,0 +1,495 @@
+//! The writer of one base: the hands of a materialization.
+//!
+//! Order of use: [`Bases::writer`] (fences), the caller's barrier, pages and deletions, records, the header,
+//! [`Writer::checkpoint`]. Writes go to memory and, once they fill a table, to the object store; nobody sees any of it until
+//! the checkpoint is made. A writer that failed or timed out is spent: what it wrote may or may not be there, and only a
+//! new one, after a new barrier, can tell.
+//!
+//! LIMIT: a flush of SlateDB waits for ever when there are too many new tables, and so do writes behind it. So before
+//! each batch and each flush the tables are counted, and merged first if there is not ample room.
+
+use super::bases::{Bases, bounded, bounded_upload};
+use super::blocks::Blocks;
+use super::checkpoint::{self, Checkpoint, Kept};
+use super::clock::Clock;
+use super::format::{self, Header};
+use super::no_wal::NoWal;
+use super::sealed::Sealed;
+use super::{Error, Tables, compaction};
+use bytes::Bytes;
+use futures::{StreamExt, TryStreamExt, stream};
+use orion_api::{DatabaseId, Epoch, Version};
+use orion_core::clock::now_ms;
+use orion_core::page::{Image, PageNo};
+use slatedb::config::{
+    CheckpointOptions, CheckpointScope, CloseOptions, CompressionCodec, ScanOptions, Settings, SstBlockSize,
+};
+use slatedb::{Db, WriteBatch};
+use std::ops::Bound;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// SlateDB's limit on new tables, at which it would stop without an error. Far above any count that this module lets
+/// come up.
+const TABLES_LIMIT: usize = 256;
+
+/// New tables at which a writer merges by itself before it goes on, whatever the caller does.
+pub(super) const TABLES_HIGH: usize = 64;
+
+/// How often a writer that waits for a merge looks whether there is room.
+const LOOK: Duration = Duration::from_secs(1);
+
+/// Bytes of values in one batch; a batch is copied as a whole on its way into the memtable.
+const BATCH_BYTES: usize = 1 << 20;
+
+/// Expired records that are deleted together.
+const EXPIRED_AT_ONCE: usize = 1000;
+
+/// Bytes of a table that hold so many, with keys of the usual length.
+const EXPIRED_READ_AHEAD: usize = 128 << 10;
+
+/// Records that are read at once: each may be a request.
+const READS_AT_ONCE: usize = 64;
+
+/// Blocks of this size hold a few pages: neighbours compress better together and come with one request.
+pub(super) const BLOCK_SIZE: SstBlockSize = SstBlockSize::Block16Kib;
+
+/// The one writer of a base, until another is opened.
+pub struct Writer {
+    slate: Db,
+    objects: Arc<Sealed>,
+    bases: Bases,
+    database: DatabaseId,
+    epoch: Epoch,
+    /// Checkpoints there are: found when opening, or made since. SlateDB's own view lags behind what was made.
+    checkpoints: Vec<Kept>,
+    /// Number of the manifest that the newest checkpoint holds: it must be in the object store as long as that.
+    anchor: Option<u64>,
+    spent: bool,
+}
+
+impl Writer {
+    pub(super) async fn open(bases: Bases, database: DatabaseId, epoch: Epoch) -> Result<Writer, Error> {
+        let inner = &bases.0;
+        let clock = Clock::new(inner.wall);
+        let objects = Sealed::new(inner.store.objects());
+        let open = Db::builder(Bases::path(database, epoch), objects.clone())
+            .with_settings(settings(&inner.options))
+            .with_sst_block_size(BLOCK_SIZE)
+            .with_block_transformer(Arc::new(Blocks))
+            .with_db_cache(inner.cache.clone(), Bases::cache_scope(database, epoch))
+            .with_system_clock(clock.clone())
+            .with_wal_writer(Box::new(NoWal))
+            .build();
+        let timeout = inner.options.write_timeout;
+        let slate = bounded((database, epoch), "opening a writer", timeout, open).await?;
+        let manifest = slate.manifest();
+        clock.follow_tables(&manifest);
+        let checkpoints = checkpoint::all_in(&manifest, database, epoch);
+        let newest = checkpoints.last().map(|newest| newest.checkpoint.id);
+        let anchor = manifest
+            .checkpoints()
+            .iter()
+            .find(|found| Some(found.id) == newest);
+        Ok(Writer {
+            anchor: anchor.map(|found| found.manifest_id),
+            slate,
+            objects,
+            checkpoints,
+            bases,
+            database,
+            epoch,
+            spent: false,
+        })
+    }
+
+    /// Whose base this is.
+    pub fn database(&self) -> DatabaseId {
+        self.database
+    }
+
+    /// The epoch whose base this is.
+    pub fn epoch(&self) -> Epoch {
+        self.epoch
+    }
+
+    /// Writes pages as of the versions that last changed them. The last image of a page wins.
+    pub async fn put_pages(
+        &mut self,
+        pages: impl IntoIterator<Item = (PageNo, Version, Image)>,
+    ) -> Result<(), Error> {
+        let mut batch = Batch::default();
+        for (no, version, image) in pages {
+            let value = format::encode_page(self.database, no, version, &image);
+            batch.bytes += value.len();
+            batch.writes.put_bytes(format::page_key(no.get()), value);
+            self.write_if_full(&mut batch).await?;
+        }
+        self.write(batch).await
+    }
+
+    /// Deletes these pages.
+    pub async fn delete_pages(&mut self, pages: impl IntoIterator<Item = PageNo>) -> Result<(), Error> {
+        let mut batch = Batch::default();
+        for no in pages {
+            batch.bytes += 64;
+            batch.writes.delete(format::page_key(no.get()));
+            self.write_if_full(&mut batch).await?;
+        }
+        self.write(batch).await
+    }
+
+    /// Deletes the pages above `page_count` that a database of `old_page_count` pages may have had. Besides, pages
+    /// that a shrink in between removed, and that exist again without having been written since, must be deleted with
+    /// [`Writer::delete_pages`].
+    pub async fn delete_pages_above(&mut self, page_count: u32, old_page_count: u32) -> Result<(), Error> {
+        let removed = page_count.saturating_add(1)..=old_page_count;
+        self.delete_pages(removed.filter_map(PageNo::new)).await
+    }
+
+    /// Writes a record, which expires at `expires_at_ms` (milliseconds since 1970, 0 for never). Its key is at
+    /// most 64 KiB less ten bytes.
+    pub async fn put_record(&mut self, key: &[u8], expires_at_ms: u64, content: &[u8]) -> Result<(), Error> {
+        let mut batch = Batch::default();
+        let value = format::encode_record(key, expires_at_ms, content);
+        batch.writes.put_bytes(format::record_key(key), value);
+        if expires_at_ms > 0 {
+            let expiry = format::expiry_key(expires_at_ms, key);
+            batch.writes.put(expiry, format::EXPIRY_VALUE);
+        }
+        self.write(batch).await
+    }
+
+    /// Deletes the records whose time was over at `now_ms`; that of none was before `earliest_ms`. Reads the object store.
+    ///
+    /// INVARIANT: what was deleted before is not read again. Its tombstones stay until all tables are merged, in a large database for ever: after some
+    /// days of keyed writes a scan of them outlasted its time, and nothing was materialized any more. Tested by
+    /// `expired_records_cost_no_more_after_many_days`.
+    pub async fn delete_expired_records(&mut self, earliest_ms: u64, now_ms: u64) -> Result<(), Error> {
+        let mut from = Bound::Included(format::expiry_key(earliest_ms, &[]));
+        loop {
+            let expired = self.expired_records(from, now_ms).await?;
+            let Some(last) = expired.last() else {
+                return Ok(());
+            };
+            from = Bound::Excluded(last.clone());
+            let mut batch = Batch::default();
+            for (expiry, is_over) in self.look_at_records(expired, now_ms).await? {
+                if is_over {
+                    let key = format::expired_key(&expiry).unwrap_or_default();
+                    batch.writes.delete(format::record_key(key));
+                }
+                batch.writes.delete(expiry);
+            }
+            self.write(batch).await?;
+        }
+    }
+
+    /// Some, as long as there are any.
+    #[cfg(test)]
+    pub(super) async fn expired(&mut self, now_ms: u64) -> usize {
+        let all = Bound::Included(format::expiry_key(0, &[]));
+        self.expired_records(all, now_ms).await.expect("read").len()
+    }
+
+    /// Keys of the first expiries that are over.
+    async fn expired_records(&mut self, from: Bound<Bytes>, now_ms: u64) -> Result<Vec<Bytes>, Error> {
+        let keys = (
+            from,
+            Bound::Excluded(format::expiry_key(now_ms.saturating_add(1), &[])),
+        );
+        let scan = async {
+            let options = ScanOptions::default().with_read_ahead_bytes(EXPIRED_READ_AHEAD);
+            let mut found = self.slate.scan_with_options(keys, &options).await?;
+            let mut expired = Vec::new();
+            while expired.len() < EXPIRED_AT_ONCE
+                && let Some(entry) = found.next().await?
+            {
+                expired.push(entry.key);
+            }
+            Ok(expired)
+        };
+        let scanned = bounded(
+            self.base(),
+            "looking for expired records",
+            self.write_timeout(),
+            scan,
+        )
+        .await;
+        self.spend_on_failure(scanned)
+    }
+
+    /// Whether the record that is there now is over: it may be a newer one than its expiry was written for. One that is
+    /// damaged is left to whoever reads it.
+    async fn look_at_records(
+        &mut self,
+        expired: Vec<Bytes>,
+        now_ms: u64,
+    ) -> Result<Vec<(Bytes, bool)>, Error> {
+        let slate = &self.slate;
+        let look = |expiry: Bytes| async move {
+            let key = format::expired_key(&expiry).unwrap_or_default();
+            let value = slate.get(format::record_key(key)).await?;
+            let record = value.and_then(|value| Some(format::decode_record(key, &value).ok()?.0));
+            let is_over = record.is_some_and(|expires_at_ms| expires_at_ms <= now_ms);
+            Ok((expiry, is_over))
+        };
+        // Neighbours one after the other: at once each of them would ask for the block that they share.
+        let rows = expired.chunks(expired.len().div_ceil(READS_AT_ONCE).max(1));
+        let rows = rows.map(|row| stream::iter(row.to_vec()).then(&look).boxed());
+        let looks = stream::select_all(rows).try_collect();
+        let looked = bounded(self.base(), "reading records", self.write_timeout(), looks).await;
+        self.spend_on_failure(looked)
+    }
+
+    /// Deletes a record.
+    pub async fn delete_record(&mut self, key: &[u8]) -> Result<(), Error> {
+        let mut batch = Batch::default();
+        batch.writes.delete(format::record_key(key));
+        self.write(batch).await
+    }
+
+    /// Writes the header: the last thing before [`Writer::checkpoint`].
+    pub async fn put_header(&mut self, header: &Header) -> Result<(), Error> {
+        let mut batch = Batch::default();
+        batch
+            .writes
+            .put(format::HEADER_KEY, format::encode_header(header));
+        self.write(batch).await
+    }
+
+    /// Makes everything written so far durable, and a checkpoint `e<epoch>-v<version>` of it that never expires.
+    ///
+    /// [`Error::Fenced`] if another writer was opened meanwhile: then nothing of this became visible to anybody.
+    /// [`Error::Corrupt`] if what the base had before is not in the object store any more.
+    ///
+    /// INVARIANT: a checkpoint is made only of a base that was seen just before. SlateDB knows it from memory,
+    /// and into an emptied bucket it would write a manifest that names tables which do not exist; the log would then give up
+    /// what it has. Tested by `a_base_that_is_wiped_under_its_writer_is_not_built_upon`. (A table that is missing alone
+    /// is found by who reads it.)
+    pub async fn checkpoint(&mut self, version: Version) -> Result<Checkpoint, Error> {
+        self.make_room(TABLES_HIGH).await?;
+        let seen = self.see().await;
+        self.spend_on_failure(seen)?;
+        let options = CheckpointOptions {
+            name: Some(checkpoint::name(self.epoch, version)),
+            ..CheckpointOptions::default()
+        };
+        let create = self.slate.create_checkpoint(CheckpointScope::All, &options);
+        let created = bounded_upload(&self.bases, self.base(), "a checkpoint", create).await;
+        let created = self.spend_on_failure(created)?;
+        self.anchor = Some(created.manifest_id);
+        let made = Checkpoint {
+            database: self.database,
+            epoch: self.epoch,
+            version,
+            id: created.id,
+        };
+        self.checkpoints.push(Kept {
+            checkpoint: made,
+            made_ms: now_ms(),
+            replaced_ms: 0,
+        });
+        Ok(made)
+    }
+
+    /// Looks for the newest checkpoint's manifest. One request.
+    async fn see(&mut self) -> Result<(), Error> {
+        let Some(number) = self.anchor else {
+            return Ok(());
+        };
+        match super::garbage::manifest_exists(&self.bases, self.base(), number).await {
+            Ok(true) => Ok(()),
+            Ok(false) => Err(Error::Corrupt {
+                database: self.database,
+                epoch: self.epoch,
+                what: format!("manifest {number} is gone: the base was deleted while it was in use"),
+                source: None,
+            }),
+            // Garbled on its way, or damaged: something is there. What it is matters to who reads it.
+            Err(Error::Corrupt { .. }) => Ok(()),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// The checkpoints of this base, oldest first, except what others gave up since this writer was opened. Asks nobody.
+    pub fn checkpoints(&self) -> Vec<Checkpoint> {
+        self.checkpoints.iter().map(|kept| kept.checkpoint).collect()
+    }
+
+    /// The log named another one in the place of this.
+    pub fn replaced(&mut self, at: &Checkpoint) {
+        for kept in self.checkpoints.iter_mut().filter(|kept| kept.checkpoint == *at) {
+            kept.replaced_ms = now_ms();
+        }
+    }
+
+    /// Those of them that there is a newer one than for [`Options::outdated_for`](super::Options), whoever made them.
+    pub fn outdated(&self) -> Vec<Checkpoint> {
+        let before = now_ms().saturating_sub(self.bases.0.options.outdated_for.as_millis() as u64);
+        let and_next = self.checkpoints.iter().zip(self.checkpoints.iter().skip(1));
+        let outdated = and_next.filter(|(kept, next)| next.made_ms.max(kept.replaced_ms) <= before);
+        outdated.map(|(kept, _)| kept.checkpoint).collect()
+    }
+
+    /// Gives up a checkpoint of this base; see [`Bases::delete_checkpoint`].
+    pub async fn delete_checkpoint(&mut self, at: &Checkpoint) -> Result<(), Error> {
+        self.bases.delete_checkpoint(at).await?;
+        self.checkpoints.retain(|known| known.checkpoint != *at);
+        Ok(())
+    }
+
+    /// Whether there are enough new tables for a merge to pay. Asks nobody.
+    pub fn needs_compaction(&self) -> bool {
+        self.tables() >= self.bases.0.options.tables_max
+    }
+
+    /// New tables that are not merged yet.
+    pub fn tables(&self) -> usize {
+        self.slate.manifest().l0().len()
+    }
+
+    /// Into which tables were merged.
+    #[cfg(test)]
+    pub(super) fn runs(&self) -> usize {
+        self.slate.manifest().compacted().len()
+    }
+
+    /// Of all tables, about.
+    pub fn bytes(&self) -> u64 {
+        let manifest = self.slate.manifest();
+        let new = manifest.l0().iter().map(|table| table.estimate_size());
+        new.chain(manifest.compacted().iter().map(|run| run.estimate_size()))
+            .sum()
+    }
+
+    /// Merges tables until nothing is left to merge, and learns of it.
+    pub async fn compact(&mut self) -> Result<(), Error> {
+        let bases = self.bases.clone();
+        let _turn = bases.0.merging.turn(self.database).await;
+        compaction::compact(&bases, self.base(), Tables::Due).await?;
+        self.refresh().await
+    }
+
+    /// Learns of what was merged.
+    async fn refresh(&mut self) -> Result<(), Error> {
+        let refresh = bounded(
+            self.base(),
+            "reading the manifest",
+            self.write_timeout(),
+            self.slate.refresh_manifest(),
+        );
+        let refreshed = refresh.await;
+        self.spend_on_failure(refreshed)
+    }
+
+    /// Deletes what nothing needs any more; see [`Bases::collect_garbage`].
+    pub async fn collect_garbage(&self) -> Result<(), Error> {
+        self.bases.collect_garbage(self.database, self.epoch).await
+    }
+
+    /// Ends the writer. What no checkpoint holds is dropped.
+    pub async fn close(self) -> Result<(), Error> {
+        self.objects.close();
+        let options = CloseOptions::default().with_flush_type(None);
+        let close = self.slate.close_with_options(options);
+        match bounded(self.base(), "closing a writer", self.write_timeout(), close).await {
+            // A fenced writer has nothing left to lose.
+            Err(Error::Fenced { .. }) => Ok(()),
+            outcome => outcome,
+        }
+    }
+
+    async fn write_if_full(&mut self, batch: &mut Batch) -> Result<(), Error> {
+        match batch.bytes >= BATCH_BYTES {
+            true => self.write(std::mem::take(batch)).await,
+            false => Ok(()),
+        }
+    }
+
+    async fn write(&mut self, batch: Batch) -> Result<(), Error> {
+        if batch.writes.is_empty() {
+            return Ok(());
+        }
+        self.make_room(TABLES_HIGH).await?;
+        let write = self.slate.write(batch.writes);
+        let written = bounded_upload(&self.bases, self.base(), "a write", write).await;
+        self.spend_on_failure(written.map(|_| ()))
+    }
+
+    /// See LIMIT at the head.
+    async fn make_room(&mut self, tables: usize) -> Result<(), Error> {
+        if self.spent {
+            return Err(Error::Spent);
+        }
+        while self.tables() >= tables {
+            let bases = self.bases.clone();
+            let turn = bases.0.merging.turn(self.database);
+            let turn = tokio::time::timeout(LOOK, turn).await;
+            // Somebody merges, or did: there may be room already.
+            self.refresh().await?;
+            if turn.is_ok() && self.tables() >= tables {
+                compaction::compact(&bases, self.base(), Tables::Due).await?;
+                return self.refresh().await;
+            }
+        }
+        Ok(())
+    }
+
+    fn spend_on_failure<T>(&mut self, outcome: Result<T, Error>) -> Result<T, Error> {
+        self.spent |= outcome.is_err();
+        outcome
+    }
+
+    fn base(&self) -> (DatabaseId, Epoch) {
+        (self.database, self.epoch)
+    }
+
+    fn write_timeout(&self) -> Duration {
+        self.bases.0.options.write_timeout
+    }
+}
+
+/// SlateDB's tasks and what it holds in memory outlive its handle unless it is closed, and a writer that failed, or whose
+/// materialization was cancelled, is just dropped. Spawned without a supervisor: it ends by itself within the time-out.
+impl Drop for Writer {
+    fn drop(&mut self) {
+        if self.objects.is_closed() {
+            return;
+        }
+        self.objects.close();
+        let (slate, timeout) = (self.slate.clone(), self.write_timeout());
+        if let Ok(runtime) = tokio::runtime::Handle::try_current() {
+            runtime.spawn(async move {
+                let options = CloseOptions::default().with_flush_type(None);
+                let closed = tokio::time::timeout(timeout, slate.close_with_options(options)).await;
+                tracing::debug!(ok = matches!(closed, Ok(Ok(()))), "closed a dropped writer");
+            });
+        }
+    }
+}
+
+#[derive(Default)]
+struct Batch {
+    writes: WriteBatch,
+    bytes: usize,
+}
+
+/// A SlateDB that does nothing by itself.
+fn settings(options: &super::Options) -> Settings {
+    Settings {
+        flush_interval: None,
+        wal_enabled: false,
+        manifest_poll_interval: Duration::from_secs(3600),
+        manifest_update_timeout: options.write_timeout,
+        compactor_options: None,
+        garbage_collector_options: None,
+        l0_sst_size_bytes: options.table_bytes,
+        l0_max_ssts: TABLES_LIMIT,
+        l0_max_ssts_per_key: TABLES_LIMIT,
+        max_unflushed_bytes: options.unflushed_bytes_max,
+        compression_codec: Some(CompressionCodec::Lz4),
+        object_store_max_retries: Some(options.retries),
+        ..Settings::default()
+    }
+}

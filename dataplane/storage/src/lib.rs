@@ -1,0 +1,9 @@
+//! Pages in memory and in object storage.
+//!
+//! `store` wraps the object store. `base` keeps the pages of each database there, in SlateDB. `overlay` holds the
+//! pages that are committed and not yet materialized, and the caches. `owner` records which group owns what.
+
+pub mod base;
+pub mod overlay;
+pub mod owner;
+pub mod store;

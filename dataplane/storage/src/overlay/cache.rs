@@ -1,0 +1,140 @@
+//! Page images of all databases of the node, up to a limit in bytes.
+
+use super::disk_cache::DiskCache;
+use orion_api::{DatabaseId, Epoch, Version};
+use orion_core::page::{Image, PageNo};
+use quick_cache::sync::Cache;
+use quick_cache::{DefaultHashBuilder, Lifecycle, OptionsBuilder, Weighter};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+/// The part of a full cache for pages that were used again. The rest holds what was read ahead until its reader comes to it: in the
+/// library's 3 % six scans at once pushed out each other's pages, and took six times the requests.
+const HOT: f64 = 0.8;
+
+/// One content for ever: the page as the version left it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(super) struct Key {
+    pub(super) database: DatabaseId,
+    epoch: Epoch,
+    pub(super) no: PageNo,
+    pub(super) version: Version,
+}
+
+impl Key {
+    pub(super) fn new((database, epoch): (DatabaseId, Epoch), no: PageNo, version: Version) -> Key {
+        Key {
+            database,
+            epoch,
+            version,
+            no,
+        }
+    }
+}
+
+#[derive(Clone, Debug)]
+struct Bytes;
+
+impl Weighter<Key, Image> for Bytes {
+    fn weight(&self, _key: &Key, image: &Image) -> u64 {
+        // What the entry itself takes, so that tiny pages do not outgrow the limit.
+        image.len() as u64 + 128
+    }
+}
+
+/// Where what is pushed out goes. Not what is removed: versions that nobody asks for any more would be most of it.
+#[derive(Clone, Debug)]
+struct Below(Option<Arc<DiskCache>>);
+
+impl Lifecycle<Key, Image> for Below {
+    type RequestState = ();
+
+    fn on_evict(&self, (): &mut (), key: Key, image: Image) {
+        if let Some(disk) = &self.0 {
+            disk.put(key, image);
+        }
+    }
+}
+
+/// The node's page cache.
+#[derive(Debug)]
+pub struct PageCache {
+    images: Cache<Key, Image, Bytes, DefaultHashBuilder, Below>,
+    disk: Option<Arc<DiskCache>>,
+    hits: AtomicU64,
+    misses: AtomicU64,
+}
+
+impl PageCache {
+    /// A cache of at most `bytes_max`.
+    pub fn new(bytes_max: u64) -> PageCache {
+        PageCache::over(bytes_max, None)
+    }
+
+    /// The same, which leaves to `disk` what it has no room for.
+    pub fn over(bytes_max: u64, disk: Option<Arc<DiskCache>>) -> PageCache {
+        let expected = (bytes_max / 4224).clamp(16, 1 << 20) as usize;
+        let options = OptionsBuilder::new()
+            .estimated_items_capacity(expected)
+            .weight_capacity(bytes_max)
+            .hot_allocation(HOT)
+            .build();
+        let options = options.expect("both capacities are given");
+        PageCache {
+            images: Cache::with_options(options, Bytes, Default::default(), Below(disk.clone())),
+            disk,
+            hits: AtomicU64::new(0),
+            misses: AtomicU64::new(0),
+        }
+    }
+
+    /// The image of a page as `version` left it.
+    pub fn get(&self, of: (DatabaseId, Epoch), no: PageNo, version: Version) -> Option<Image> {
+        let found = self.images.get(&Key::new(of, no, version));
+        let counter = if found.is_some() { &self.hits } else { &self.misses };
+        counter.fetch_add(1, Ordering::Relaxed);
+        found
+    }
+
+    /// Whether that is there. It counts as no use of it.
+    pub(super) fn has(&self, of: (DatabaseId, Epoch), no: PageNo, version: Version) -> bool {
+        self.images.contains_key(&Key::new(of, no, version))
+    }
+
+    /// The same in memory or on the disk.
+    pub(super) fn has_anywhere(&self, key: Key) -> bool {
+        self.images.contains_key(&key) || self.disk().is_some_and(|disk| disk.has(key))
+    }
+
+    pub fn disk(&self) -> Option<&Arc<DiskCache>> {
+        self.disk.as_ref()
+    }
+
+    /// Keeps an image whose checksum was verified.
+    pub fn put(&self, of: (DatabaseId, Epoch), no: PageNo, version: Version, image: Image) {
+        self.images.insert(Key::new(of, no, version), image);
+    }
+
+    /// Lets go of an image, if it is there.
+    pub fn remove(&self, of: (DatabaseId, Epoch), no: PageNo, version: Version) {
+        self.images.remove(&Key::new(of, no, version));
+    }
+
+    /// Bytes that it has room for.
+    pub(super) fn capacity(&self) -> u64 {
+        self.images.capacity()
+    }
+
+    /// Bytes in it.
+    pub fn bytes(&self) -> u64 {
+        self.images.weight()
+    }
+
+    /// Look-ups that found the image, and that did not.
+    pub fn counts(&self) -> (u64, u64) {
+        (
+            self.hits.load(Ordering::Relaxed),
+            self.misses.load(Ordering::Relaxed),
+        )
+    }
+}

@@ -1,0 +1,84 @@
+//! What the differences of an overlay are made against, where no cache has it: after a restart, or on a new leader.
+//!
+//! INVARIANT: many are asked for at once. One after the other, a thousand changed rows of a large database kept it from being materialized for
+//! two minutes, in which its overlay filled up. Tested by `what_cold_differences_need_is_read_at_once`.
+
+use super::{Pages, Snapshot};
+use crate::base::Checkpoint;
+use futures::{StreamExt, stream};
+use orion_core::page::{Image, PageNo};
+use std::collections::HashMap;
+
+/// LIMIT: such requests of a node at a time.
+pub(super) const AT_ONCE: usize = 64;
+
+/// A request counts once for each so many bytes. On a slow link 64 spans would run out of their time together, and clients' reads with them.
+const REQUEST_BYTES: u64 = 64 << 10;
+
+impl Pages {
+    /// The images of those of the `changed` pages, which are in order, that need the object store. It ends at the first failure: who reads the
+    /// others one by one learns what that was.
+    pub async fn cold(
+        &self,
+        snapshot: &Snapshot,
+        changed: impl Iterator<Item = PageNo>,
+    ) -> HashMap<PageNo, Image> {
+        let mut images = HashMap::new();
+        let (Some(checkpoint), Some(size)) = (&snapshot.checkpoint, snapshot.extent.page_size) else {
+            return images;
+        };
+        let is_near = |no| {
+            snapshot
+                .stored_key(no)
+                .is_some_and(|key| self.cache.has_anywhere(key))
+        };
+        let cold = Vec::from_iter(changed.filter(|no| self.is_cold(snapshot, *no) && !is_near(*no)));
+        let requests = self.read_ahead.together(&cold, size).into_iter();
+        let requests: Vec<_> = requests
+            .map(|wanted| self.read_cold(snapshot, checkpoint, wanted))
+            .collect();
+        let mut answers = stream::iter(requests).buffer_unordered(AT_ONCE);
+        while let Some(Some(some)) = answers.next().await {
+            images.extend(some);
+        }
+        images
+    }
+
+    /// Whether a changed page needs more than what is in memory.
+    pub(super) fn is_cold(&self, snapshot: &Snapshot, no: PageNo) -> bool {
+        let lacks = |version| !self.cache.has((snapshot.database, snapshot.epoch), no, version);
+        let slot = snapshot.slot(no);
+        slot.is_some_and(|slot| {
+            slot.stored_version().is_some_and(lacks) && slot.chain().all(|change| lacks(change.version))
+        })
+    }
+
+    /// By one request.
+    async fn read_cold(
+        &self,
+        snapshot: &Snapshot,
+        at: &Checkpoint,
+        wanted: &[PageNo],
+    ) -> Option<Vec<(PageNo, Image)>> {
+        let (first, last) = (*wanted.first()?, *wanted.last()?);
+        let bytes = u64::from(last.get() - first.get() + 1) * u64::from(snapshot.extent.page_size?.bytes());
+        let weight = bytes.div_ceil(REQUEST_BYTES).min(AT_ONCE as u64);
+        let _turn = self.cold_reads.acquire_many(weight as u32).await.ok()?;
+        let read = async {
+            match first == last {
+                true => Ok(Vec::from_iter(
+                    self.bases.page(at, first).await?.map(|page| (first, page)),
+                )),
+                false => self.bases.pages(at, first..=last).await,
+            }
+        };
+        let stored = self.waits.bounded_without_thread(read).await.ok()?.ok()?;
+        // Each at once: a cache that is full keeps little of what is new.
+        let resolved = stored.iter().filter(|(no, _)| wanted.binary_search(no).is_ok());
+        let resolved = resolved.filter_map(|page| {
+            self.keep_stored(snapshot, std::slice::from_ref(page));
+            Some((page.0, self.in_memory(snapshot, page.0)?))
+        });
+        Some(resolved.collect())
+    }
+}

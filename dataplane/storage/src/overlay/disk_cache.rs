@@ -1,0 +1,431 @@
+//! Pages that the page cache has pushed out, on the local disk: where the object store is far away, each would cost a request.
+//!
+//! One file without a name is a ring of *segments*, each written at once over the oldest; where a page lies is known in memory only. So it begins empty
+//! at each start, and nothing that a process has left can be taken for a page of another history. Keys are the page cache's, and exact for ever.
+//!
+//! INVARIANT: no page comes back without its checksum, which never left memory. A disk that fails costs requests and nothing else. Tested by
+//! `a_page_that_was_damaged_on_the_disk_is_not_served` and `what_the_disk_does_not_take_is_let_go`.
+//! INVARIANT: it leaves [`RESERVE`] of the file system to the log, and gives back what is missing of that within a second. Tested by `it_gives_its_room_to_the_log`.
+//! LIMIT: in memory are [`WAITING_SEGMENTS`], and about 45 bytes for each page. Tested by `pages_wait_for_the_disk_up_to_a_limit`.
+
+use super::cache::Key;
+use crate::store::InPieces;
+use orion_core::page::{Checksum, Image, checksum};
+use parking_lot::{Condvar, Mutex};
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::hash::{BuildHasher, RandomState};
+use std::io::{self, BufWriter, Seek, SeekFrom, Write};
+use std::os::unix::fs::FileExt;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+const SEGMENT_BYTES: u64 = 4 << 20;
+
+/// So many may wait to be written. What is pushed out beyond that is let go.
+const WAITING_SEGMENTS: u64 = 8;
+
+/// Of the file, for a smaller page too: that bounds their number.
+const BLOCK_BYTES: u64 = 4096;
+
+/// What log and local snapshots need with the default limits.
+const RESERVE: u64 = 3 << 30;
+
+/// How often it looks at the room of the file system.
+const LOOK: Duration = Duration::from_secs(1);
+
+/// The node's cache of pages on its disk.
+#[derive(Debug)]
+pub struct DiskCache {
+    file: File,
+    segment_bytes: u64,
+    segments_max: u64,
+    /// Of keys: whole ones would be most of the index. It is secret, so that no client can make two meet.
+    hasher: RandomState,
+    state: Mutex<State>,
+    segment_waits: Condvar,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    /// By the hash of the key. No hash table: all who read would wait while one of a million pages grows.
+    places: BTreeMap<u64, Place>,
+    /// In the order of a scan, which the system then reads ahead.
+    waiting: BTreeMap<Key, Image>,
+    waiting_bytes: u64,
+    counts: Counts,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Place {
+    offset: u64,
+    checksum: Checksum,
+}
+
+/// What a disk cache has, and has done.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Counts {
+    /// Of its file.
+    pub bytes: u64,
+    /// What that may grow to, by its limit and the room of the file system.
+    pub room_bytes: u64,
+    pub hits: u64,
+    pub misses: u64,
+    /// Pages that did not come back as they were, and segments that were not written.
+    pub errors: u64,
+}
+
+/// What a page of so many bytes takes of the file.
+pub(super) fn room_for(page_bytes: usize) -> u64 {
+    (page_bytes as u64).max(BLOCK_BYTES)
+}
+
+fn room_of(image: &Image) -> u64 {
+    room_for(image.len())
+}
+
+impl DiskCache {
+    /// Of at most `bytes_max`, in the file system of `directory`. Its thread ends when nobody else has it.
+    pub fn start(directory: &Path, bytes_max: u64) -> io::Result<Arc<DiskCache>> {
+        let mut ring = Ring::new(tempfile::tempfile_in(directory)?, bytes_max, SEGMENT_BYTES);
+        ring.look();
+        let cache = Arc::clone(&ring.cache);
+        let thread = std::thread::Builder::new().name("orion-cache".to_owned());
+        thread.spawn(move || ring.run())?;
+        Ok(cache)
+    }
+
+    /// Keeps an image whose checksum was verified, unless too many wait. Never waits for the disk.
+    pub(super) fn put(&self, key: Key, image: Image) {
+        let hash = self.hasher.hash_one(key);
+        let state = &mut *self.state.lock();
+        let is_full = state.waiting_bytes >= WAITING_SEGMENTS * self.segment_bytes;
+        if is_full || state.counts.room_bytes == 0 || state.places.contains_key(&hash) {
+            return;
+        }
+        let room = room_of(&image);
+        if state.waiting.insert(key, image).is_none() {
+            state.waiting_bytes += room;
+        }
+        if state.waiting_bytes >= self.segment_bytes {
+            self.segment_waits.notify_one();
+        }
+    }
+
+    /// The image of a page of `len` bytes. Waits for the disk.
+    pub(super) fn get(&self, key: Key, len: usize) -> Option<Image> {
+        let hash = self.hasher.hash_one(key);
+        let (waiting, place) = {
+            let state = self.state.lock();
+            (state.waiting.get(&key).cloned(), state.places.get(&hash).copied())
+        };
+        let found = waiting.or_else(|| self.read(key, len, place?));
+        let state = &mut *self.state.lock();
+        match found {
+            Some(_) => state.counts.hits += 1,
+            None => state.counts.misses += 1,
+        }
+        // Else its segment was used again meanwhile.
+        if found.is_none() && place.is_some() && state.places.get(&hash).copied() == place {
+            state.places.remove(&hash);
+            state.counts.errors += 1;
+        }
+        found
+    }
+
+    fn read(&self, key: Key, len: usize, place: Place) -> Option<Image> {
+        let mut image = vec![0; len];
+        self.file.read_exact_at(&mut image, place.offset).ok()?;
+        (checksum(key.database, key.no, &image) == place.checksum).then(|| image.into())
+    }
+
+    /// Whether that is there, as far as is known without reading it.
+    pub(super) fn has(&self, key: Key) -> bool {
+        let (hash, state) = (self.hasher.hash_one(key), self.state.lock());
+        state.places.contains_key(&hash) || state.waiting.contains_key(&key)
+    }
+
+    /// Bytes that it would take now without letting any go.
+    pub(super) fn takes_bytes(&self) -> u64 {
+        (WAITING_SEGMENTS * self.segment_bytes).saturating_sub(self.state.lock().waiting_bytes)
+    }
+
+    pub fn counts(&self) -> Counts {
+        self.state.lock().counts
+    }
+}
+
+/// Writes the file.
+pub struct Ring {
+    pub cache: Arc<DiskCache>,
+    /// Of each segment of the file, the hashes of what was written there.
+    segments: Vec<Vec<u64>>,
+    /// The segment that is written next.
+    next: usize,
+    /// As many as there may be, by the last look.
+    room: usize,
+    errors_told: u64,
+}
+
+impl Ring {
+    /// It takes nothing before [`Ring::fit`].
+    pub fn new(file: File, bytes_max: u64, segment_bytes: u64) -> Ring {
+        let cache = DiskCache {
+            file,
+            segment_bytes,
+            segments_max: bytes_max / segment_bytes,
+            hasher: RandomState::new(),
+            state: Mutex::default(),
+            segment_waits: Condvar::new(),
+        };
+        Ring {
+            cache: Arc::new(cache),
+            segments: Vec::new(),
+            next: 0,
+            room: 0,
+            errors_told: 0,
+        }
+    }
+
+    fn run(mut self) {
+        while Arc::strong_count(&self.cache) > 1 {
+            if !self.write_next() {
+                let cache = &self.cache;
+                let is_short = |state: &mut State| state.waiting_bytes < cache.segment_bytes;
+                cache
+                    .segment_waits
+                    .wait_while_for(&mut cache.state.lock(), is_short, LOOK);
+            }
+            self.look();
+            self.tell_of_errors();
+        }
+    }
+
+    fn look(&mut self) {
+        let system = rustix::fs::fstatvfs(&self.cache.file);
+        self.fit(system.map_or(0, |system| system.f_bavail.saturating_mul(system.f_frsize)));
+    }
+
+    /// Becomes smaller if the file system has too few `free_bytes`, and learns how large it may be.
+    pub fn fit(&mut self, free_bytes: u64) {
+        let segment_bytes = self.cache.segment_bytes;
+        let spare = free_bytes.saturating_add(self.bytes()).saturating_sub(RESERVE);
+        self.room = (spare / segment_bytes).min(self.cache.segments_max) as usize;
+        if self.segments.len() > self.room {
+            (self.room..self.segments.len()).for_each(|segment| self.clear(segment));
+            self.segments.truncate(self.room);
+            self.next = self.next.min(self.room);
+            let is_cut = self.cache.file.set_len(self.bytes()).is_ok();
+            self.cache.state.lock().counts.errors += u64::from(!is_cut);
+        }
+        let counts = &mut self.cache.state.lock().counts;
+        (counts.bytes, counts.room_bytes) = (self.bytes(), self.room as u64 * segment_bytes);
+    }
+
+    fn bytes(&self) -> u64 {
+        self.segments.len() as u64 * self.cache.segment_bytes
+    }
+
+    /// A segment's worth of what waits. False if there is not so much.
+    ///
+    /// The lock is taken for one page at a time: who pushes one out may be a thread that serves connections.
+    pub fn write_next(&mut self) -> bool {
+        let Some(pages) = self.next_pages() else {
+            return false;
+        };
+        if self.room > 0 && self.store(&pages).is_err() {
+            self.cache.state.lock().counts.errors += 1;
+        }
+        for (key, image) in &pages {
+            let state = &mut *self.cache.state.lock();
+            state.waiting.remove(key);
+            state.waiting_bytes -= room_of(image);
+        }
+        true
+    }
+
+    fn next_pages(&self) -> Option<Vec<(Key, Image)>> {
+        let (state, mut left) = (self.cache.state.lock(), Some(self.cache.segment_bytes));
+        let fitting = state.waiting.iter().take_while(|(_, image)| {
+            left = left.and_then(|left| left.checked_sub(room_of(image)));
+            left.is_some()
+        });
+        let is_enough = state.waiting_bytes >= self.cache.segment_bytes;
+        is_enough.then(|| fitting.map(|(key, image)| (*key, image.clone())).collect())
+    }
+
+    fn store(&mut self, pages: &[(Key, Image)]) -> io::Result<()> {
+        let segment = if self.next < self.room { self.next } else { 0 };
+        self.next = segment + 1;
+        match segment < self.segments.len() {
+            true => self.clear(segment),
+            false => self.segments.push(Vec::new()),
+        }
+        let mut offset = segment as u64 * self.cache.segment_bytes;
+        let mut out = BufWriter::with_capacity(128 << 10, InPieces::new(&self.cache.file));
+        out.seek(SeekFrom::Start(offset))?;
+        for (_, image) in pages {
+            out.write_all(image)?;
+            out.write_all(&orion_core::page::zeros(room_of(image) as usize - image.len()))?;
+        }
+        out.flush()?;
+        for (key, image) in pages {
+            let (hash, checksum) = (
+                self.cache.hasher.hash_one(key),
+                checksum(key.database, key.no, image),
+            );
+            self.cache
+                .state
+                .lock()
+                .places
+                .insert(hash, Place { offset, checksum });
+            self.segments[segment].push(hash);
+            offset += room_of(image);
+        }
+        Ok(())
+    }
+
+    /// Forgets what lies in a segment, but for pages that lie in another one by now.
+    fn clear(&mut self, segment: usize) {
+        let is_here = |place: &Place| place.offset / self.cache.segment_bytes == segment as u64;
+        for hash in std::mem::take(&mut self.segments[segment]) {
+            let places = &mut self.cache.state.lock().places;
+            if places.get(&hash).is_some_and(is_here) {
+                places.remove(&hash);
+            }
+        }
+    }
+
+    /// Each time that they have doubled.
+    fn tell_of_errors(&mut self) {
+        let errors = self.cache.counts().errors;
+        if errors > 2 * self.errors_told {
+            self.errors_told = errors;
+            tracing::warn!(
+                errors,
+                "the disk did not keep pages of the cache; they come from the object store, but the log is on that disk too"
+            );
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use orion_api::{DatabaseId, Epoch, Version};
+    use orion_core::page::PageNo;
+    use std::ops::RangeInclusive;
+
+    /// Of four pages.
+    const SEGMENT: u64 = 4 * BLOCK_BYTES;
+    const PAGE: usize = 1024;
+
+    fn ring_of(segments: u64, file: File) -> Ring {
+        let mut ring = Ring::new(file, segments * SEGMENT, SEGMENT);
+        ring.fit(u64::MAX);
+        ring
+    }
+
+    fn ring(segments: u64) -> Ring {
+        ring_of(segments, tempfile::tempfile().expect("a file"))
+    }
+
+    fn key(no: u8, version: u64) -> Key {
+        let of = (DatabaseId::from_bytes([1; 16]), Epoch(1));
+        Key::new(of, PageNo::new(no.into()).expect("a page"), Version(version))
+    }
+
+    fn keep(ring: &mut Ring, pages: RangeInclusive<u8>) {
+        for no in pages {
+            ring.cache.put(key(no, 1), vec![no; PAGE].into());
+            ring.write_next();
+        }
+    }
+
+    fn kept(ring: &Ring) -> Vec<u8> {
+        let found = (1..=u8::MAX).filter_map(|no| Some((no, ring.cache.get(key(no, 1), PAGE)?)));
+        found
+            .inspect(|(no, image)| assert_eq!(**image, [*no; PAGE]))
+            .map(|(no, _)| no)
+            .collect()
+    }
+
+    fn file_bytes(ring: &Ring) -> u64 {
+        ring.cache.file.metadata().expect("its size").len()
+    }
+
+    #[test]
+    fn the_oldest_pages_make_room() {
+        let mut ring = ring(3);
+        keep(&mut ring, 1..=14);
+        assert_eq!(kept(&ring), Vec::from_iter(1..=14), "two of them wait");
+        keep(&mut ring, 9..=12);
+        assert_eq!(kept(&ring), Vec::from_iter(1..=14), "none is written twice");
+        keep(&mut ring, 15..=20);
+        assert_eq!(kept(&ring), Vec::from_iter(9..=20));
+        assert_eq!(ring.cache.get(key(9, 2), PAGE), None);
+        assert_eq!(ring.cache.state.lock().places.len(), 12);
+        assert_eq!((file_bytes(&ring), ring.cache.counts().errors), (3 * SEGMENT, 0));
+    }
+
+    #[test]
+    fn a_page_that_was_damaged_on_the_disk_is_not_served() {
+        let mut ring = ring(2);
+        keep(&mut ring, 1..=4);
+        ring.cache
+            .file
+            .write_all_at(&[3], BLOCK_BYTES + 7)
+            .expect("a flipped bit in page 2");
+        ring.cache.file.set_len(3 * BLOCK_BYTES).expect("page 4 is gone");
+        assert_eq!((kept(&ring), ring.cache.counts().errors), (vec![1, 3], 2));
+        keep(&mut ring, 2..=2);
+        keep(&mut ring, 4..=10);
+        assert_eq!(
+            kept(&ring),
+            [2, 4, 5, 6, 7, 8, 9, 10],
+            "they outlast their first segment"
+        );
+    }
+
+    #[test]
+    fn what_the_disk_does_not_take_is_let_go() {
+        let named = tempfile::NamedTempFile::new().expect("a file");
+        let mut ring = ring_of(2, File::open(named.path()).expect("only to read"));
+        keep(&mut ring, 1..=13);
+        assert_eq!((kept(&ring), ring.cache.counts().errors), (vec![13], 3));
+    }
+
+    #[test]
+    fn it_gives_its_room_to_the_log() {
+        let mut ring = ring(100);
+        ring.fit(RESERVE + 3 * SEGMENT);
+        keep(&mut ring, 1..=16);
+        assert_eq!(file_bytes(&ring), 3 * SEGMENT);
+        ring.fit(RESERVE - 1);
+        assert_eq!(
+            (file_bytes(&ring), ring.cache.counts().bytes),
+            (2 * SEGMENT, 2 * SEGMENT)
+        );
+        assert_eq!(kept(&ring), [5, 6, 7, 8, 13, 14, 15, 16]);
+        ring.fit(0);
+        keep(&mut ring, 17..=30);
+        assert_eq!((file_bytes(&ring), kept(&ring)), (0, vec![]));
+        ring.fit(u64::MAX);
+        keep(&mut ring, 17..=40);
+        assert_eq!(
+            (kept(&ring), ring.cache.counts().errors),
+            (Vec::from_iter(17..=40), 0)
+        );
+    }
+
+    #[test]
+    fn pages_wait_for_the_disk_up_to_a_limit() {
+        let ring = ring(100);
+        (1..=200).for_each(|no| ring.cache.put(key(no, 1), vec![no; PAGE].into()));
+        assert_eq!(
+            (kept(&ring).len() as u64, ring.cache.takes_bytes()),
+            (4 * WAITING_SEGMENTS, 0)
+        );
+    }
+}

@@ -1,0 +1,250 @@
+//! When a page that no cache has brings its neighbours along. A request to the object store takes as long for a megabyte as for a few
+//! pages, so a scan that asks for one page at a time reads some hundred kilobytes a second.
+//!
+//! A database is cut into *spans* of equal size. One is read as a whole when several of the node's latest misses fell into it, or a span next
+//! to it was just read: that finds scans in both directions, also of tables whose pages lie between others'. Misses that are scattered over a
+//! database larger than the cache hardly ever meet, and cost a page each. Of one that fits into the cache all spans are read whole once half of the latest misses are its own.
+//!
+//! INVARIANT: the latest misses of the thread that asks can show a scan too: among those of many scans at once the node's show none. Tested by
+//! `many_scans_at_once_cost_what_each_does_alone`.
+//! LIMIT: a query that jumps about in a larger database takes a round trip for each page, until the disk cache has it (`warming.rs`).
+//!
+//! Only decides; `pages.rs` and `cold.rs` read.
+
+use crate::base;
+use orion_api::DatabaseId;
+use orion_core::page::{Extent, PageNo, PageSize};
+use parking_lot::Mutex;
+use std::cell::RefCell;
+use std::collections::VecDeque;
+use std::ops::RangeInclusive;
+
+/// Misses of the node that are remembered.
+const RECENT: usize = 64;
+
+/// Of a thread: enough for a join of a few scans.
+const RECENT_OWN: usize = 16;
+
+/// LIMIT: spans that threads read at a time, which are in no cache yet.
+pub(super) const SPANS_AT_ONCE: usize = 32;
+
+/// Misses in a span that are read one by one: a point query has about as many.
+pub(super) const SINGLE_MAX: usize = 4;
+
+/// Misses of a thread in one database that a point query does not have, also where nothing is cached.
+const WAKING_MISSES: usize = 6;
+
+/// The page cache has room for so many spans at least: twice as many as the latest misses can be in.
+const SPANS_MIN: u64 = 2 * RECENT as u64;
+
+/// Of the pages of one request, at most.
+pub(super) const REQUEST_BYTES: u32 = 1 << 20;
+
+/// Pages that are best asked of the base at once: as many as it gives, or fewer large ones.
+pub(super) fn request_pages(size: PageSize) -> u32 {
+    (REQUEST_BYTES / size.bytes()).min(base::READ_AHEAD_MAX)
+}
+
+/// The latest misses of a node.
+#[derive(Debug)]
+pub struct ReadAhead {
+    cache_bytes: u64,
+    recent: Mutex<Misses>,
+}
+
+thread_local! {
+    static OWN: RefCell<Misses> = RefCell::default();
+}
+
+/// The newest first.
+#[derive(Debug, Default)]
+struct Misses(VecDeque<Miss>);
+
+#[derive(Clone, Copy, Debug)]
+struct Miss {
+    database: DatabaseId,
+    span: u32,
+    was_read_whole: bool,
+}
+
+impl Misses {
+    fn of(&self, database: DatabaseId) -> impl Iterator<Item = &Miss> {
+        self.0.iter().filter(move |miss| miss.database == database)
+    }
+
+    /// Whether a span was read whole that is `distance` away from that of `miss`.
+    fn was_read(&self, miss: Miss, distance: u32) -> bool {
+        let mut all = self.of(miss.database);
+        all.any(|other| other.was_read_whole && other.span.abs_diff(miss.span) == distance)
+    }
+
+    /// Whether `miss` looks like a scan's after these.
+    fn show_scan(&self, miss: Miss) -> bool {
+        let in_span = self.of(miss.database).filter(|other| other.span == miss.span);
+        self.was_read(miss, 1) || in_span.count() >= SINGLE_MAX
+    }
+
+    /// Of the node's: each of many databases may have all misses of its thread.
+    fn are_mostly_of(&self, database: DatabaseId) -> bool {
+        self.of(database).count() >= RECENT / 2
+    }
+
+    fn note(&mut self, miss: Miss, most: usize) {
+        self.0.truncate(most - 1);
+        self.0.push_front(miss);
+    }
+}
+
+/// Into half of a cache.
+fn fits(extent: Extent, cache_bytes: u64) -> bool {
+    extent.bytes() <= cache_bytes / 2
+}
+
+impl ReadAhead {
+    /// For a page cache of this size.
+    pub fn new(cache_bytes: u64) -> ReadAhead {
+        ReadAhead {
+            cache_bytes,
+            recent: Mutex::default(),
+        }
+    }
+
+    fn span_pages(&self, size: PageSize) -> u32 {
+        let fitting = self.cache_bytes / SPANS_MIN / u64::from(size.bytes());
+        fitting.min(request_pages(size).into()) as u32
+    }
+
+    /// Pages that are known to be `wanted`, in order, as they are best asked for: those of a span together if they are many.
+    pub(super) fn together<'a>(&self, wanted: &'a [PageNo], size: PageSize) -> Vec<&'a [PageNo]> {
+        let span = |no: &PageNo| (no.get() - 1) / self.span_pages(size).max(1);
+        let spans = wanted.chunk_by(|a, b| span(a) == span(b));
+        let requests = |of_span: &'a [PageNo]| match of_span.len() {
+            ..=SINGLE_MAX => of_span.chunks(1),
+            many => of_span.chunks(many),
+        };
+        spans.flat_map(requests).collect()
+    }
+
+    /// Whether a miss that is not noted yet shows a database to be cold as a whole: it is of the page that every connection reads first, or follows many.
+    pub(super) fn is_waking(database: DatabaseId, no: PageNo) -> bool {
+        no == PageNo::FIRST || OWN.with_borrow(|own| own.of(database).count() >= WAKING_MISSES)
+    }
+
+    /// Whether a database has most of the node's misses, and is too large to come to the page cache by that.
+    pub(super) fn is_busy_and_large(&self, database: DatabaseId, extent: Extent) -> bool {
+        !fits(extent, self.cache_bytes) && self.recent.lock().are_mostly_of(database)
+    }
+
+    /// Notes a miss. Answers the pages to read for it, if those are more than the one.
+    pub(super) fn missed(
+        &self,
+        database: DatabaseId,
+        extent: Extent,
+        no: PageNo,
+    ) -> Option<RangeInclusive<PageNo>> {
+        let size = extent.page_size?;
+        let pages = self.span_pages(size).max(1);
+        let span = (no.get() - 1) / pages;
+        let mut miss = Miss {
+            database,
+            span,
+            was_read_whole: false,
+        };
+        OWN.with_borrow_mut(|own| {
+            let all = &mut *self.recent.lock();
+            // Not twice: another reader is at it, or it cannot be read as a whole.
+            let is_new = !all.was_read(miss, 0) && !own.was_read(miss, 0);
+            let is_busy = fits(extent, self.cache_bytes) && all.are_mostly_of(database);
+            miss.was_read_whole =
+                pages > 1 && is_new && (is_busy || all.show_scan(miss) || own.show_scan(miss));
+            all.note(miss, RECENT);
+            own.note(miss, RECENT_OWN);
+        });
+        let before = span * pages;
+        miss.was_read_whole
+            .then_some(PageNo::new(before + 1)?..=PageNo::new(before.saturating_add(pages))?)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use rand::rngs::StdRng;
+    use rand::{RngExt, SeedableRng};
+    use std::collections::HashSet;
+
+    /// Requests and pages that it takes to read these.
+    fn cost(numbers: impl Iterator<Item = u32>) -> (usize, usize) {
+        let numbers = Vec::from_iter(numbers);
+        let (ahead, database) = (ReadAhead::new(128 << 20), DatabaseId::random());
+        let extent = Extent {
+            page_size: PageSize::new(4096),
+            page_count: numbers.iter().copied().max().unwrap_or(0),
+        };
+        let (mut requests, mut read) = (0, HashSet::new());
+        for no in numbers.into_iter().filter_map(PageNo::new) {
+            if !read.contains(&no.get()) {
+                let range = ahead.missed(database, extent, no).unwrap_or(no..=no);
+                assert!(range.contains(&no));
+                read.extend(range.start().get()..=range.end().get());
+                requests += 1;
+            }
+        }
+        (requests, read.len())
+    }
+
+    #[test]
+    fn a_scan_costs_a_request_a_span() {
+        let expected = (100 + SINGLE_MAX, 25_600);
+        assert_eq!(cost(1..=25_600), expected);
+        assert_eq!(cost((1..=25_600).rev()), expected);
+        assert_eq!(cost((1..=25_600).step_by(7)), expected);
+    }
+
+    #[test]
+    fn many_scans_at_once_cost_what_each_does_alone() {
+        let (ahead, size) = (ReadAhead::new(128 << 20), PageSize::new(4096));
+        let extent = Extent {
+            page_size: size,
+            page_count: 25_600,
+        };
+        // Between any two misses of the scan, other threads have more than the node remembers.
+        let others =
+            || (0..RECENT).for_each(|_| _ = ahead.missed(DatabaseId::random(), extent, PageNo::FIRST));
+        let (database, mut next, mut requests) = (DatabaseId::random(), 1, 0);
+        while let Some(no) = PageNo::new(next).filter(|_| next <= 1024) {
+            next = ahead
+                .missed(database, extent, no)
+                .map_or(no, |span| *span.end())
+                .get()
+                + 1;
+            requests += 1;
+            std::thread::scope(|scope| drop(scope.spawn(others)));
+        }
+        assert_eq!(requests, 4 + SINGLE_MAX);
+    }
+
+    #[test]
+    fn many_pages_of_a_span_are_asked_for_together() {
+        let wanted = [1, 9, 256, 257, 258, 300, 400, 512, 513].map(|no| PageNo::new(no).expect("a page"));
+        let requests = ReadAhead::new(128 << 20).together(&wanted, PageSize::new(4096).expect("a size"));
+        assert_eq!(
+            Vec::from_iter(requests.iter().map(|some| some.len())),
+            [1, 1, 1, 5, 1]
+        );
+    }
+
+    #[test]
+    fn a_database_that_fits_into_the_cache_is_soon_read_by_spans() {
+        let (mut random, spans) = (StdRng::seed_from_u64(1), 60);
+        let (requests, _) = cost((0..5000).map(|_| random.random_range(1..=spans * 256)));
+        assert!(requests <= RECENT / 2 + spans as usize, "{requests}");
+    }
+
+    #[test]
+    fn scattered_misses_cost_a_page_each() {
+        let mut random = StdRng::seed_from_u64(1);
+        let (requests, pages) = cost((0..5000).map(|_| random.random_range(1..1_000_000)));
+        assert_eq!(requests, pages);
+    }
+}

@@ -1,0 +1,172 @@
+//! All pages of a database at one version, in their order: for who compares members, and for who takes a copy.
+//!
+//! Every page is read as a reader would get it, from the overlay or the base, and so every checksum on the way is looked at
+//! too. The base is read in ranges, beside the page cache: going through a whole database must not empty it for everybody.
+
+use super::pages::zeros;
+use super::read_ahead::request_pages;
+use super::{Pages, Snapshot};
+use crate::base::{self, Checkpoint};
+use orion_core::backend::ReadError;
+use orion_core::page::{Image, PageNo, PageSize};
+use parking_lot::Mutex;
+use std::collections::{HashMap, VecDeque};
+use std::ops::RangeInclusive;
+use std::sync::{Arc, Weak};
+use tokio_util::task::AbortOnDropHandle;
+
+/// Ranges are asked for together up to this. One after the other a store 60 ms away gives 8 MB a second; with more, a slow link lets all of them run out of their time.
+const AHEAD_BYTES: usize = 4 << 20;
+
+type Images = HashMap<PageNo, Image>;
+
+/// Why not all pages were read.
+#[derive(Debug, thiserror::Error)]
+pub enum WalkError {
+    /// The base.
+    #[error("the base cannot be read")]
+    Base(#[from] base::Error),
+    /// A page that is not in the base.
+    #[error("a page cannot be read")]
+    Read(#[from] ReadError),
+    /// The thread that resolved pages is gone.
+    #[error("the node is stopping")]
+    Stopped,
+}
+
+impl WalkError {
+    /// True if a page is not what was written; else it may be tried again.
+    pub fn is_damage(&self) -> bool {
+        match self {
+            WalkError::Base(error) => error.kind() == base::Kind::Corrupt,
+            WalkError::Read(error) => matches!(error, ReadError::Corrupt { .. }),
+            WalkError::Stopped => false,
+        }
+    }
+}
+
+/// Checkpoints that walks on this node read: a large database and a slow client take longer than an outdated one is kept.
+#[derive(Default)]
+pub struct Walked(Mutex<Vec<Weak<Checkpoint>>>);
+
+impl Walked {
+    /// For as long as the answer lives.
+    fn hold(&self, checkpoint: Checkpoint) -> Arc<Checkpoint> {
+        let held = Arc::new(checkpoint);
+        let mut all = self.0.lock();
+        all.retain(|other| other.strong_count() > 0);
+        all.push(Arc::downgrade(&held));
+        held
+    }
+
+    pub fn has(&self, checkpoint: &Checkpoint) -> bool {
+        let all = self.0.lock();
+        all.iter()
+            .filter_map(Weak::upgrade)
+            .any(|held| *held == *checkpoint)
+    }
+}
+
+/// Goes through the pages of a snapshot.
+pub struct Walk {
+    pages: Arc<Pages>,
+    snapshot: Arc<Snapshot>,
+    /// The first page that was not given; none behind the last.
+    next: Option<u32>,
+    /// What the base has of the ranges from there on.
+    ahead: VecDeque<AbortOnDropHandle<Result<Images, base::Error>>>,
+    _held: Option<Arc<Checkpoint>>,
+}
+
+impl Walk {
+    pub fn new(pages: &Arc<Pages>, snapshot: &Arc<Snapshot>) -> Walk {
+        Walk {
+            pages: Arc::clone(pages),
+            snapshot: Arc::clone(snapshot),
+            next: Some(1),
+            ahead: VecDeque::new(),
+            _held: snapshot.checkpoint.as_deref().map(|at| pages.walked.hold(*at)),
+        }
+    }
+
+    /// What `of` makes of each of the next pages; nothing behind the last.
+    pub async fn next<T: Send + 'static>(
+        &mut self,
+        of: impl Fn(PageNo, Image) -> T + Send + 'static,
+    ) -> Result<Vec<T>, WalkError> {
+        let count = self.snapshot.extent.page_count;
+        let Some(first) = self.next.filter(|first| *first <= count) else {
+            return Ok(Vec::new());
+        };
+        let page_size = self.snapshot.extent.page_size.unwrap_or(PageSize::DEFAULT);
+        let at_once = request_pages(page_size);
+        let last_of = |first: u32| count.min(first.saturating_add(at_once - 1));
+        let last = last_of(first);
+        // Who fails or leaves half-way asks for all of them again.
+        let mut ahead = std::mem::take(&mut self.ahead);
+        let ranges = AHEAD_BYTES / (at_once as usize * page_size.len());
+        for first in (first..=count)
+            .step_by(at_once as usize)
+            .take(ranges)
+            .skip(ahead.len())
+        {
+            let read = stored(
+                Arc::clone(&self.pages),
+                Arc::clone(&self.snapshot),
+                first..=last_of(first),
+            );
+            ahead.push_back(AbortOnDropHandle::new(tokio::spawn(read)));
+        }
+        let stored = ahead.pop_front().ok_or(WalkError::Stopped)?.await;
+        let stored = stored.map_err(|_| WalkError::Stopped)??;
+        let (pages, snapshot) = (Arc::clone(&self.pages), Arc::clone(&self.snapshot));
+        // Resolving differences may read the base: on a thread where waiting is allowed.
+        let given = tokio::task::spawn_blocking(move || {
+            let numbers = (first..=last).filter_map(PageNo::new);
+            let one = |no| Ok(of(no, image(&pages, &snapshot, &stored, no)?));
+            numbers.map(one).collect::<Result<Vec<_>, ReadError>>()
+        });
+        let given = given.await.map_err(|_| WalkError::Stopped)??;
+        (self.next, self.ahead) = (last.checked_add(1), ahead);
+        Ok(given)
+    }
+}
+
+/// What the checkpoint has of these pages.
+async fn stored(
+    pages: Arc<Pages>,
+    snapshot: Arc<Snapshot>,
+    numbers: RangeInclusive<u32>,
+) -> Result<Images, base::Error> {
+    let mut found = HashMap::new();
+    let (Some(checkpoint), Some(mut first), Some(last)) = (
+        &snapshot.checkpoint,
+        PageNo::new(*numbers.start()),
+        PageNo::new(*numbers.end()),
+    ) else {
+        return Ok(found);
+    };
+    // The base may give less at once than it is asked for.
+    loop {
+        let some = pages.bases.pages(checkpoint, first..=last).await?;
+        let Some((newest, _)) = some.last() else {
+            return Ok(found);
+        };
+        let next = PageNo::new(newest.get().saturating_add(1)).filter(|next| *next <= last);
+        found.extend(some.into_iter().map(|(no, page)| (no, page.image)));
+        match next {
+            Some(next) => first = next,
+            None => return Ok(found),
+        }
+    }
+}
+
+fn image(pages: &Pages, snapshot: &Snapshot, stored: &Images, no: PageNo) -> Result<Image, ReadError> {
+    let is_in_base = snapshot.slot(no).is_none() && snapshot.stored_version(no).is_some();
+    match stored.get(&no) {
+        Some(image) if is_in_base => Ok(image.clone()),
+        // Never stored: zeros, which `page` finds without asking anybody where nothing is in the base.
+        None if is_in_base && snapshot.checkpoint.is_some() => Ok(zeros(snapshot)),
+        _ => pages.page(snapshot, no),
+    }
+}

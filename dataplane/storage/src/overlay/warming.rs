@@ -1,0 +1,144 @@
+//! A database that is too large for the page cache comes to the [disk cache](super::disk_cache) in *stretches* of 8 MiB, beside the reads that miss in them.
+//!
+//! A query that jumps about takes a round trip for each page, and would take hours to bring a GiB there. Nobody waits for a stretch.
+//!
+//! LIMIT: [`AT_ONCE`] of them, and in an [`HOUR`] as much as the disk cache holds: databases that push each other out would else fill the link for ever. Tested by
+//! `stretches_are_few_at_once_and_end_where_the_disk_cache_is_too_small`.
+
+use super::cache::Key;
+use super::disk_cache::{DiskCache, room_for};
+use super::read_ahead::{REQUEST_BYTES, SINGLE_MAX, request_pages};
+use super::{Pages, Snapshot};
+use crate::base::{Bases, Checkpoint};
+use futures::future::join_all;
+use orion_api::DatabaseId;
+use orion_core::page::PageNo;
+use parking_lot::Mutex;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+/// Of a stretch, which are sent together.
+const REQUESTS: u32 = 8;
+
+/// They fill a link of 1 Gbit/s to a store that is 60 ms away.
+const AT_ONCE: usize = 2;
+
+/// What the disk cache must be able to take when one begins.
+const UNDER_WAY_BYTES: u64 = AT_ONCE as u64 * (REQUESTS * REQUEST_BYTES) as u64;
+
+const HOUR: Duration = Duration::from_secs(3600);
+
+/// A database's stretch by its number.
+type Stretch = (DatabaseId, u32);
+
+/// The stretches of a node.
+#[derive(Debug, Default)]
+pub struct Warming(Mutex<State>);
+
+#[derive(Debug, Default)]
+struct State {
+    under_way: Vec<Stretch>,
+    hour_began: Option<Instant>,
+    /// Asked for since then, by what it takes of the disk cache.
+    bytes: u64,
+}
+
+/// Under way until it is dropped.
+struct Turn(Arc<Warming>, Stretch);
+
+impl Drop for Turn {
+    fn drop(&mut self) {
+        self.0.0.lock().under_way.retain(|stretch| *stretch != self.1);
+    }
+}
+
+impl Warming {
+    fn begin(self: &Arc<Self>, stretch: Stretch, room_bytes: u64, now: Instant) -> Option<Turn> {
+        let state = &mut *self.0.lock();
+        if state.hour_began.is_none_or(|began| now >= began + HOUR) {
+            (state.hour_began, state.bytes) = (Some(now), 0);
+        }
+        if state.bytes >= room_bytes || state.under_way.len() >= AT_ONCE || state.under_way.contains(&stretch)
+        {
+            return None;
+        }
+        state.under_way.push(stretch);
+        Some(Turn(Arc::clone(self), stretch))
+    }
+}
+
+impl Turn {
+    /// One request. Who reads such a page hears of failures.
+    async fn read(
+        &self,
+        bases: &Bases,
+        at: &Checkpoint,
+        wanted: &[Key],
+        disk: &DiskCache,
+        page_bytes: usize,
+    ) {
+        let [first, .., last] = wanted else {
+            return;
+        };
+        self.0.0.lock().bytes += u64::from(last.no.get() - first.no.get() + 1) * room_for(page_bytes);
+        for (no, page) in bases.pages(at, first.no..=last.no).await.unwrap_or_default() {
+            let found = wanted.binary_search_by_key(&no, |key| key.no);
+            if let Some(index) = found.ok().filter(|_| page.image.len() == page_bytes) {
+                disk.put(wanted[index], page.image);
+            }
+        }
+    }
+}
+
+impl Pages {
+    /// Reads what no cache has of the stretch of a page that was missed, where that pays.
+    pub fn warming(&self, snapshot: &Snapshot, no: PageNo) -> Option<impl Future<Output = ()> + use<>> {
+        let warming = self.warming.as_ref()?;
+        let (disk, at) = (Arc::clone(self.cache.disk()?), **snapshot.checkpoint.as_ref()?);
+        let (size, room_bytes) = (snapshot.extent.page_size?, disk.counts().room_bytes);
+        let fits = u64::from(snapshot.extent.page_count) * room_for(size.len()) <= room_bytes / 2;
+        let pays = fits
+            && self
+                .read_ahead
+                .is_busy_and_large(snapshot.database, snapshot.extent);
+        if !pays || disk.takes_bytes() < UNDER_WAY_BYTES {
+            return None;
+        }
+        let pages = request_pages(size);
+        let stretch = (no.get() - 1) / (pages * REQUESTS);
+        let turn = warming.begin((snapshot.database, stretch), room_bytes, Instant::now())?;
+        let lacking = |request: u32| {
+            let numbers =
+                (1..=pages).filter_map(|within| PageNo::new((request * pages).checked_add(within)?));
+            let keys = numbers.filter_map(|no| snapshot.stored_key(no));
+            Vec::from_iter(keys.filter(|key| !self.cache.has_anywhere(*key)))
+        };
+        let requests = (0..REQUESTS).map(|within| lacking(stretch * REQUESTS + within));
+        let requests = Vec::from_iter(requests.filter(|wanted| wanted.len() > SINGLE_MAX));
+        let bases = Arc::clone(&self.bases);
+        Some(async move {
+            let read = |wanted| turn.read(&bases, &at, wanted, &disk, size.len());
+            join_all(requests.iter().map(Vec::as_slice).map(read)).await;
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn stretches_are_few_at_once_and_end_where_the_disk_cache_is_too_small() {
+        let (warming, database, now) = (Arc::new(Warming::default()), DatabaseId::random(), Instant::now());
+        let begin = |stretch, at| warming.begin((database, stretch), 100, at);
+        let first = begin(1, now).expect("the first");
+        assert!(begin(1, now).is_none(), "it is under way");
+        let second = begin(2, now).expect("the second");
+        assert!(begin(3, now).is_none());
+        drop((first, second));
+        assert!(begin(3, now).is_some());
+        warming.0.lock().bytes = 100;
+        assert!(begin(3, now + HOUR / 2).is_none());
+        assert!(begin(3, now + HOUR).is_some());
+    }
+}

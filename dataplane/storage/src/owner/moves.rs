@@ -1,0 +1,116 @@
+//! The objects through which the two groups of a move talk to each other. Each is written once.
+//!
+//! | below `db/<id>/moves/<epoch>-<operation>/` | writer | meaning |
+//! |---|---|---|
+//! | `answer` | target | It expects or refuses the database. Reading this proves a shared root. |
+//! | `offer` | source | It has released the database. This is the state that the next owner starts from. |
+//! | `withdrawn` | either | It has given up, so the other group need not wait for its own deadline. |
+//!
+//! None of them decides who owns the database. Only the owner chain does.
+
+use super::{Chains, Error, record};
+use crate::store::PutOutcome;
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use object_store::path::Path;
+use orion_api::{DatabaseId, Epoch};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+/// The folder of one move.
+#[derive(Clone, Debug)]
+pub struct Mailbox {
+    chains: Chains,
+    folder: Path,
+}
+
+/// What the target says to a move.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Answer {
+    /// It has recorded the move.
+    Accepted {
+        /// The name of the group that answers.
+        group: String,
+        /// The public keys that it checks tokens with (url-safe base64).
+        token_keys: Vec<String>,
+    },
+    /// It cannot take the database, for this reason.
+    Refused(String),
+}
+
+impl Chains {
+    /// The mailbox of the move that takes `database` out of `epoch`.
+    pub fn mailbox(&self, database: DatabaseId, epoch: Epoch, operation: Uuid) -> Mailbox {
+        Mailbox {
+            chains: self.clone(),
+            folder: Path::from(format!("db/{database}/moves/{:020}-{operation}", epoch.0)),
+        }
+    }
+}
+
+impl Mailbox {
+    /// Writes the target's answer. An earlier answer stays.
+    pub async fn put_answer(&self, answer: &Answer) -> Result<(), Error> {
+        self.put("answer", answer).await.map(drop)
+    }
+
+    pub async fn answer(&self) -> Result<Option<Answer>, Error> {
+        self.get("answer").await
+    }
+
+    /// Writes the source's offer. Returns the one that counts, which an earlier leader may have written.
+    pub async fn put_offer<M: prost::Message + Default>(&self, offer: M) -> Result<M, Error> {
+        match self.put("offer", &STANDARD.encode(offer.encode_to_vec())).await? {
+            None => Ok(offer),
+            Some(earlier) => self.decode_offer(&earlier),
+        }
+    }
+
+    pub async fn offer<M: prost::Message + Default>(&self) -> Result<Option<M>, Error> {
+        let text: Option<String> = self.get("offer").await?;
+        text.map(|text| self.decode_offer(&text)).transpose()
+    }
+
+    /// Tells the other group that this one has given up.
+    pub async fn withdraw(&self, reason: &str) -> Result<(), Error> {
+        self.put("withdrawn", &reason.to_owned()).await.map(drop)
+    }
+
+    /// Why one of the groups gave up, if one did.
+    pub async fn withdrawal(&self) -> Result<Option<String>, Error> {
+        self.get("withdrawn").await
+    }
+
+    /// The error for an offer that is missing or makes no sense.
+    pub fn damaged_offer(&self) -> Error {
+        let path = self.folder.clone().join("offer");
+        Error::Damaged { path }
+    }
+
+    fn decode_offer<M: prost::Message + Default>(&self, text: &str) -> Result<M, Error> {
+        let bytes = STANDARD.decode(text).map_err(|_| self.damaged_offer())?;
+        M::decode(bytes.as_slice()).map_err(|_| self.damaged_offer())
+    }
+
+    /// Returns the content that was there before, if it differs.
+    async fn put<T: Serialize + DeserializeOwned>(
+        &self,
+        name: &str,
+        content: &T,
+    ) -> Result<Option<T>, Error> {
+        let path = self.folder.clone().join(name);
+        let content = record::encode(&path, content);
+        match self.chains.store().put_if_absent(&path, content).await? {
+            PutOutcome::Created | PutOutcome::Ours => Ok(None),
+            PutOutcome::Exists(found) => record::decode(&path, &found).map(Some),
+        }
+    }
+
+    async fn get<T: DeserializeOwned>(&self, name: &str) -> Result<Option<T>, Error> {
+        let path = self.folder.clone().join(name);
+        let found = self.chains.store().get(&path).await?;
+        found.map(|found| record::decode(&path, &found)).transpose()
+    }
+}

@@ -1,0 +1,172 @@
+//! Whether the object store answers, from the requests that are made anyway, and from probes where there are none.
+//!
+//! The newest answer counts, but a put that failed until another one works: a node that can only read must not be asked to lead.
+//! A request that waits while nothing else is answered counts after a while too: one to an address that swallows everything
+//! ends by a time-out of half a minute only.
+
+use super::{Kind, Operation};
+use parking_lot::Mutex;
+use std::time::{Duration, Instant};
+
+/// Requests that wait for so long, with no answer to any of them, are not answered.
+pub const SILENCE: Duration = Duration::from_secs(5);
+
+/// So long after the last answer a probe is worth its request.
+const STALE: Duration = Duration::from_secs(1);
+
+/// The same after a failure. Longer than anybody pauses between two tries, whose answers are news enough.
+const STALE_FAILURE: Duration = Duration::from_secs(8);
+
+/// The request that would bring news.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Probe {
+    Read,
+    Write,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    /// Of the newest answer or probe.
+    news_at: Option<Instant>,
+    /// What the newest answer was a failure of.
+    failure: Option<Kind>,
+    /// The same of the newest put, with the time of that or of a probe since.
+    failed_put: Option<(Kind, Instant)>,
+    waiting: usize,
+    /// Since when requests wait and none was answered.
+    silent_since: Option<Instant>,
+}
+
+/// Of one object store.
+#[derive(Debug, Default)]
+pub(super) struct Health {
+    state: Mutex<State>,
+}
+
+impl Health {
+    /// A request is made.
+    pub(super) fn asked(&self) -> Waiting<'_> {
+        let mut state = self.state.lock();
+        state.waiting += 1;
+        state.silent_since.get_or_insert_with(Instant::now);
+        Waiting { health: self }
+    }
+
+    /// A request was answered, or failed in this way.
+    pub(super) fn answered(&self, operation: Operation, failure: Option<Kind>) {
+        let mut state = self.state.lock();
+        if operation == Operation::Put {
+            state.failed_put = failure.map(|kind| (kind, Instant::now()));
+        }
+        state.failure = failure;
+        state.news_at = Some(Instant::now());
+        state.silent_since = (state.waiting > 0).then(Instant::now);
+    }
+
+    /// The probe that is due, if one is; it counts as made.
+    pub(super) fn take_probe(&self, now: Instant) -> Option<Probe> {
+        let mut state = self.state.lock();
+        if let Some((_, at)) = &mut state.failed_put {
+            return (now >= *at + STALE_FAILURE).then(|| {
+                *at = now;
+                Probe::Write
+            });
+        }
+        let stale = state.failure.map_or(STALE, |_| STALE_FAILURE);
+        let is_due = state.waiting == 0 && state.news_at.is_none_or(|at| now >= at + stale);
+        if is_due {
+            state.news_at = Some(now);
+        }
+        is_due.then_some(Probe::Read)
+    }
+
+    /// What is wrong, if anything is.
+    pub(super) fn trouble(&self, now: Instant) -> Option<Kind> {
+        let state = self.state.lock();
+        let is_silent = |since: Instant| now.saturating_duration_since(since) >= SILENCE;
+        let of_put = state.failed_put.map(|(kind, _)| kind);
+        state.failure.or(of_put).or_else(|| {
+            state
+                .silent_since
+                .filter(|since| is_silent(*since))
+                .map(|_| Kind::Unavailable)
+        })
+    }
+}
+
+/// Held while a request waits; who asked may give it up.
+pub(super) struct Waiting<'a> {
+    health: &'a Health,
+}
+
+impl Drop for Waiting<'_> {
+    fn drop(&mut self) {
+        let mut state = self.health.state.lock();
+        state.waiting -= 1;
+        if state.waiting == 0 {
+            state.silent_since = None;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_newest_answer_counts() {
+        let (health, now) = (Health::default(), Instant::now());
+        assert_eq!(health.trouble(now), None);
+        let waiting = health.asked();
+        health.answered(Operation::Get, Some(Kind::Denied));
+        drop(waiting);
+        assert_eq!(health.trouble(now), Some(Kind::Denied));
+        health.answered(Operation::Get, None);
+        assert_eq!(health.trouble(now), None);
+    }
+
+    #[test]
+    fn a_put_that_failed_counts_until_one_works() {
+        let health = Health::default();
+        health.answered(Operation::Put, Some(Kind::Denied));
+        health.answered(Operation::Get, None);
+        let late = Instant::now() + STALE_FAILURE;
+        assert_eq!(health.trouble(late), Some(Kind::Denied));
+        assert_eq!(health.take_probe(late), Some(Probe::Write));
+        assert_eq!(health.take_probe(late), None);
+        health.answered(Operation::Put, None);
+        assert_eq!(health.trouble(late), None);
+    }
+
+    #[test]
+    fn one_probe_is_due_where_nothing_was_heard_and_nobody_waits() {
+        for (failure, stale) in [(None, STALE), (Some(Kind::Denied), STALE_FAILURE)] {
+            let (health, before) = (Health::default(), Instant::now());
+            health.answered(Operation::Get, failure);
+            assert_eq!(health.take_probe(before + stale / 2), None);
+            let (waiting, late) = (health.asked(), Instant::now() + stale);
+            assert_eq!(health.take_probe(late), None);
+            drop(waiting);
+            assert_eq!(health.take_probe(late), Some(Probe::Read));
+            assert_eq!(health.take_probe(late), None);
+        }
+    }
+
+    #[test]
+    fn silence_is_a_failure_only_while_somebody_waits_and_nobody_is_answered() {
+        let health = Health::default();
+        let waiting = health.asked();
+        let late = Instant::now() + SILENCE;
+        assert_eq!(health.trouble(late), Some(Kind::Unavailable));
+        let other = health.asked();
+        drop(other);
+        assert_eq!(health.trouble(late), Some(Kind::Unavailable), "one still waits");
+        let other = health.asked();
+        health.answered(Operation::Get, None);
+        drop(other);
+        assert_eq!(health.trouble(late), None, "it answered another one since");
+        assert_eq!(health.trouble(late + SILENCE), Some(Kind::Unavailable));
+        drop(waiting);
+        assert_eq!(health.trouble(late + SILENCE), None, "nobody waits");
+    }
+}

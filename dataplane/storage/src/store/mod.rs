@@ -1,0 +1,217 @@
+//! Object stores: opened by URL, counted, with errors as kinds and a put-if-absent that survives lost replies.
+//!
+//! What it is not: it knows no layout of objects beyond the names of areas, which metrics need. `base` keeps
+//! pages in it, `owner` keeps the chains in it, the log archive will keep entries in it.
+//!
+//! INVARIANT: no decision here or above is taken from the text of an error. What the stores report is mapped
+//! to a [`Kind`] from types and the protocols' codes alone; what no type tells apart counts as unavailable, because asking again is safe
+//! for every operation of this module and wrong data is not.
+
+mod answers;
+mod config;
+mod credentials;
+mod directory;
+mod error;
+mod health;
+mod listing;
+mod metered;
+mod metrics;
+mod pieces;
+mod put_if_absent;
+mod uploads;
+
+use bytes::Bytes;
+use futures::TryStreamExt;
+use object_store::path::Path;
+use object_store::{ObjectStore, ObjectStoreExt};
+use std::sync::Arc;
+use std::time::Duration;
+
+pub use config::{Config, ConfigError, Credentials, Retry, Secret};
+pub use credentials::CredentialsError;
+pub use error::{Corruption, Error, Kind};
+pub use health::{Probe, SILENCE};
+pub use metrics::{Area, Count, Metrics, Operation};
+pub use pieces::InPieces;
+pub use put_if_absent::PutOutcome;
+
+use listing::Listing;
+use metered::Metered;
+use uploads::Uploads;
+
+/// A handle to one root in one object store. Cheap to clone.
+#[derive(Clone, Debug)]
+pub struct Store {
+    objects: Arc<dyn ObjectStore>,
+    giving_way: Arc<dyn ObjectStore>,
+    metrics: Arc<Metrics>,
+    timeout: Duration,
+}
+
+impl Store {
+    /// Opens the store that `config` names. Sends no request, except that `file://` creates its directory, and has what killed
+    /// processes left in it deleted.
+    pub fn open(config: &Config) -> Result<Store, ConfigError> {
+        let uploads = match config.is_remote() {
+            true => Uploads::remote(),
+            false => Uploads::local(),
+        };
+        let mut store = Store::over(config::open(config)?, uploads);
+        store.timeout = config.retry.total;
+        Ok(store)
+    }
+
+    /// A new, empty store in memory: for tests and for servers whose data may vanish.
+    pub fn memory() -> Store {
+        Store::wrap(Arc::new(object_store::memory::InMemory::new()))
+    }
+
+    /// Counts what goes to `objects`, which must be able to put if absent and to put if matching.
+    pub fn wrap(objects: Arc<dyn ObjectStore>) -> Store {
+        Store::over(objects, Uploads::local())
+    }
+
+    fn over(objects: Arc<dyn ObjectStore>, uploads: Uploads) -> Store {
+        let metrics = Arc::new(Metrics::default());
+        Store {
+            giving_way: Arc::new(Metered::new(
+                objects.clone(),
+                metrics.clone(),
+                uploads.giving_way(),
+            )),
+            objects: Arc::new(Metered::new(objects, metrics.clone(), uploads)),
+            metrics,
+            timeout: Retry::default().total,
+        }
+    }
+
+    /// The counted object store itself.
+    pub fn objects(&self) -> Arc<dyn ObjectStore> {
+        self.objects.clone()
+    }
+
+    /// The same for merges, whose uploads leave most of a slow link to others.
+    pub(crate) fn objects_giving_way(&self) -> Arc<dyn ObjectStore> {
+        self.giving_way.clone()
+    }
+
+    /// Bound on one operation with all its attempts.
+    pub fn timeout(&self) -> Duration {
+        self.timeout
+    }
+
+    /// What was asked of this store so far.
+    pub fn metrics(&self) -> &Arc<Metrics> {
+        &self.metrics
+    }
+
+    /// The whole object, or `None` if there is none. One request.
+    pub async fn get(&self, path: &Path) -> Result<Option<Bytes>, Error> {
+        let read = async {
+            match self.objects.get(path).await {
+                Ok(found) => found.bytes().await.map(Some),
+                Err(object_store::Error::NotFound { .. }) => Ok(None),
+                Err(error) => Err(error),
+            }
+        };
+        self.bounded(path, read).await
+    }
+
+    /// Paths of the objects directly or indirectly below `prefix`, ordered. One request per 1,000 objects.
+    pub async fn list(&self, prefix: &Path) -> Result<Vec<Path>, Error> {
+        let mut listing = Listing::new(self, prefix, self.objects.list(Some(prefix)));
+        let mut paths = Vec::new();
+        while let Some(page) = listing.next_page().await? {
+            paths.extend(page.into_iter().map(|meta| meta.location));
+        }
+        paths.sort();
+        Ok(paths)
+    }
+
+    /// The first 1,000 of those in any order, by one request, and whether that is all.
+    pub(crate) async fn list_some(&self, prefix: &Path) -> Result<(Vec<Path>, bool), Error> {
+        let mut listing = Listing::new(self, prefix, self.objects.list(Some(prefix)));
+        let page = listing.next_page().await?.unwrap_or_default();
+        Ok((
+            page.into_iter().map(|meta| meta.location).collect(),
+            listing.is_over(),
+        ))
+    }
+
+    /// What `take` makes of the paths and sizes of the objects below `prefix` that come after `after`, in any order. One
+    /// request per 1,000 objects behind `after`; a local directory is walked as a whole.
+    ///
+    /// INVARIANT: `after` is below `prefix`: to any other SeaweedFS answers with none of the prefix's objects. The S3 server of the tests refuses it.
+    pub async fn list_after<T>(
+        &self,
+        prefix: &Path,
+        after: Option<&Path>,
+        take: impl Fn(&Path, u64) -> Option<T> + Send,
+    ) -> Result<Vec<T>, Error> {
+        let objects = match after {
+            Some(after) => self.objects.list_with_offset(Some(prefix), after),
+            None => self.objects.list(Some(prefix)),
+        };
+        let mut listing = Listing::new(self, prefix, objects);
+        let mut taken = Vec::new();
+        while let Some(page) = listing.next_page().await? {
+            taken.extend(page.iter().filter_map(|meta| take(&meta.location, meta.size)));
+        }
+        Ok(taken)
+    }
+
+    /// Writes `content` unless the object exists; see [`PutOutcome`]. Safe to repeat with the same content.
+    pub async fn put_if_absent(&self, path: &Path, content: Bytes) -> Result<PutOutcome, Error> {
+        put_if_absent::put_if_absent(self, path, content).await
+    }
+
+    /// Deletes these objects, those that are gone already too; S3 takes 1,000 a request, others ten at a time.
+    pub async fn delete_all(&self, paths: Vec<Path>) -> Result<(), Error> {
+        let Some(first) = paths.first().cloned() else {
+            return Ok(());
+        };
+        let paths = futures::stream::iter(paths.into_iter().map(Ok));
+        let mut deleted = self.objects.delete_stream(Box::pin(paths));
+        loop {
+            match deleted.try_next().await {
+                Ok(Some(_)) | Err(object_store::Error::NotFound { .. }) => {}
+                Ok(None) => return Ok(()),
+                Err(error) => return Err(Error::new(&first, error)),
+            }
+        }
+    }
+
+    /// Deletes the objects below `prefix` that are to go, and answers how many.
+    ///
+    /// INVARIANT: while it lists them, so that attempts that are cut short come to an end. Tested by `what_is_cut_short_has_deleted_what_it_listed`.
+    pub async fn delete_below(
+        &self,
+        prefix: &Path,
+        goes: impl Fn(&Path) -> bool + Send + Sync,
+    ) -> Result<usize, Error> {
+        let mut listing = Listing::new(self, prefix, self.objects.list(Some(prefix)));
+        let mut deleted = 0;
+        while let Some(page) = listing.next_page().await? {
+            let paths: Vec<Path> = page.into_iter().map(|meta| meta.location).filter(&goes).collect();
+            deleted += paths.len();
+            self.delete_all(paths).await?;
+        }
+        Ok(deleted)
+    }
+
+    /// LIMIT: a local directory and the memory store have no time-out of their own, and a remote one has only
+    /// that of single attempts; this bounds the whole operation with its retries.
+    async fn bounded<T>(
+        &self,
+        path: &Path,
+        operation: impl Future<Output = object_store::Result<T>>,
+    ) -> Result<T, Error> {
+        match tokio::time::timeout(self.timeout, operation).await {
+            Ok(outcome) => outcome.map_err(|error| Error::new(path, error)),
+            Err(_) => Err(Error::timed_out(path, self.timeout)),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

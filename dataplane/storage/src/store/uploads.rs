@@ -1,0 +1,181 @@
+//! Large uploads to a remote store take turns.
+//!
+//! An attempt has its time for all of its bytes. Uploads that share a slow link would all run out of it, and all begin again: at 5 MB/s one
+//! burst of writes left a database unwritable for good.
+//!
+//! INVARIANT: an attempt's time begins with its turn, and no [`Lane`] waits for another. Tested by `large_uploads_take_turns`.
+//! LIMIT: tables whose uploads hang hold up those of other databases until they fail.
+
+use super::Area;
+use object_store::path::Path;
+use std::sync::Arc;
+use tokio::sync::Semaphore;
+
+/// Manifests, links of chains, and what the archive has of an ordinary second.
+const SMALL_BYTES: u64 = 1 << 20;
+
+/// Whom an upload takes turns with.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Lane {
+    /// The archive's newest entries: what is late here widens the window of a loss.
+    Log,
+    /// Its snapshots and bundles. After a gap it goes on only behind a snapshot.
+    Snapshots,
+    Tables,
+    /// Dozens of databases are stored at once.
+    SmallTables,
+}
+
+impl Lane {
+    const ALL: [Lane; 4] = [Lane::Log, Lane::Snapshots, Lane::Tables, Lane::SmallTables];
+
+    /// None for what waits for nobody.
+    pub(super) fn of(path: &Path, bytes: u64) -> Option<Lane> {
+        // Entries are archived as `archive/<group>/<incarnation>/<first index>`.
+        let is_index = |part: &str| part.parse::<u64>().is_ok();
+        let is_entries = || path.as_ref().splitn(4, '/').nth(3).is_some_and(is_index);
+        match (Area::of(path), bytes <= SMALL_BYTES) {
+            (Area::Compacted, true) => Some(Lane::SmallTables),
+            (_, true) => None,
+            (Area::Archive, false) if is_entries() => Some(Lane::Log),
+            (Area::Archive, false) => Some(Lane::Snapshots),
+            (_, false) => Some(Lane::Tables),
+        }
+    }
+
+    fn room(self) -> Arc<Semaphore> {
+        Arc::new(Semaphore::new(self.bytes() as usize))
+    }
+
+    /// What is under way at a time.
+    fn bytes(self) -> u32 {
+        match self {
+            // One object, where it is busy; one part.
+            Lane::Log | Lane::Snapshots => 8 << 20,
+            // Two parts.
+            Lane::Tables => 20 << 20,
+            Lane::SmallTables => 4 << 20,
+        }
+    }
+}
+
+/// The uploads to one store.
+#[derive(Clone, Debug)]
+pub(super) struct Uploads {
+    lanes: Option<[Arc<Semaphore>; Lane::ALL.len()]>,
+    /// Before [`Lane::Tables`], for those that give way.
+    gate: Option<Arc<Semaphore>>,
+}
+
+impl Uploads {
+    /// Of a store on this machine: all at once.
+    pub(super) fn local() -> Uploads {
+        Uploads {
+            lanes: None,
+            gate: None,
+        }
+    }
+
+    /// Of one behind a network.
+    pub(super) fn remote() -> Uploads {
+        Uploads {
+            lanes: Some(Lane::ALL.map(Lane::room)),
+            gate: None,
+        }
+    }
+
+    /// The same lanes, in whose line of tables these stand with no more than can be under way.
+    ///
+    /// INVARIANT: merges, which have dozens of parts at a time, keep no materialization waiting for minutes. Tested by `merges_give_way`.
+    pub(super) fn giving_way(&self) -> Uploads {
+        Uploads {
+            lanes: self.lanes.clone(),
+            gate: Some(Lane::Tables.room()),
+        }
+    }
+
+    /// Waits until so many bytes may be sent; to be kept until they are.
+    pub(super) async fn turn(self, lane: Option<Lane>, bytes: u64) -> Option<impl Sized> {
+        let (lanes, lane) = self.lanes.zip(lane)?;
+        let bytes = u32::try_from(bytes).unwrap_or(u32::MAX).min(lane.bytes());
+        // None is ever closed.
+        let passed = match (self.gate, lane) {
+            (Some(gate), Lane::Tables) => gate.acquire_many_owned(bytes).await.ok(),
+            _ => None,
+        };
+        let room = Arc::clone(&lanes[lane as usize]);
+        Some((room.acquire_many_owned(bytes).await.ok(), passed))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::store::Store;
+    use object_store::ObjectStoreExt;
+    use object_store::memory::InMemory;
+    use object_store::throttle::{ThrottleConfig, ThrottledStore};
+    use std::time::Duration;
+    use tokio::time::Instant;
+
+    /// Each upload takes a second.
+    fn slow() -> Store {
+        let slow = ThrottleConfig {
+            wait_put_per_call: Duration::from_secs(1),
+            ..ThrottleConfig::default()
+        };
+        Store::over(
+            Arc::new(ThrottledStore::new(InMemory::new(), slow)),
+            Uploads::remote(),
+        )
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn merges_give_way() {
+        let (store, began) = (slow(), Instant::now());
+        let put = async |objects: Arc<dyn object_store::ObjectStore>| {
+            let part = vec![0; 10 << 20].into();
+            objects.put(&"table".into(), part).await.expect("put");
+            began.elapsed().as_secs()
+        };
+        let merged = futures::future::join_all((0..7).map(|_| put(store.objects_giving_way())));
+        assert_eq!(
+            futures::join!(merged, put(store.objects())),
+            (vec![1, 1, 2, 3, 3, 4, 4], 2)
+        );
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn large_uploads_take_turns() {
+        let (objects, began) = (slow().objects(), Instant::now());
+        let put = async |path: &str, mib: usize| {
+            objects
+                .put(&path.into(), vec![0; mib << 20].into())
+                .await
+                .expect("put");
+            began.elapsed().as_secs()
+        };
+        let mut upload = objects.put_multipart(&"in parts".into()).await.expect("begun");
+        let part = async {
+            upload.put_part(vec![0; 10 << 20].into()).await.expect("put");
+            began.elapsed().as_secs()
+        };
+        let entries = format!("archive/default/{:020}/{:020}", 1, 7);
+        let snapshot = format!("archive/default/{:020}/snapshots/7-8-9/0", 1);
+        let table = format!("db/{}/1/compacted/a.sst", orion_api::DatabaseId::random());
+        let (table, archived) = (|mib| put(&table, mib), || put(&entries, 8));
+        let ends = futures::join!(
+            table(10),
+            table(10),
+            part,
+            table(50),
+            table(1),
+            put(&snapshot, 8),
+            archived(),
+            archived()
+        );
+        assert_eq!(ends, (1, 1, 2, 3, 1, 1, 1, 2));
+        let small = futures::future::join_all((0..5).map(|_| table(1)));
+        assert_eq!(futures::join!(small, put("other", 1)), (vec![4, 4, 4, 4, 5], 4));
+    }
+}

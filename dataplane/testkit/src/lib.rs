@@ -1,0 +1,19 @@
+//! Helpers that the tests of several crates share.
+//!
+//! No production code depends on this crate.
+
+#![allow(
+    missing_docs,
+    clippy::print_stdout,
+    clippy::new_without_default,
+    reason = "test helpers"
+)]
+
+pub mod authority;
+pub mod away;
+pub mod garbled;
+pub mod lists;
+pub mod seed;
+pub mod sql_scripts;
+pub mod tier;
+pub mod wait;

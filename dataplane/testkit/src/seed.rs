@@ -1,0 +1,23 @@
+//! Seeds for randomized tests. Each is printed, so that a failure can be repeated.
+
+use rand::SeedableRng;
+use rand::rngs::SmallRng;
+
+/// A seed: `ORION_TEST_SEED`, or any. Printed, so that a failure can be run again.
+pub fn seed() -> u64 {
+    let ordered = std::env::var("ORION_TEST_SEED")
+        .ok()
+        .and_then(|seed| seed.parse().ok());
+    let seed = ordered.unwrap_or_else(rand::random);
+    println!("ORION_TEST_SEED={seed}");
+    seed
+}
+
+/// The generator and the number of rounds; `ORION_SEED` and `ORION_ROUNDS` order others.
+pub fn seeded(rounds: u64) -> (SmallRng, u64) {
+    let ordered = |name: &str| std::env::var(name).ok().and_then(|value| value.parse().ok());
+    let seed = ordered("ORION_SEED").unwrap_or(20_261_121);
+    let rounds = ordered("ORION_ROUNDS").unwrap_or(rounds);
+    println!("ORION_SEED={seed} ORION_ROUNDS={rounds}");
+    (SmallRng::seed_from_u64(seed), rounds)
+}
