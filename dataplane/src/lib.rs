@@ -4,12 +4,14 @@
 
 pub mod cli;
 pub mod config;
+mod deprecated;
 mod metrics;
 mod placement;
 pub mod server;
 
+pub use deprecated::room;
 pub use orion_bench as bench;
-pub use orion_core::{entry, page, room, secret};
+pub use orion_core::{entry, memory_pool, page, secret};
 pub use orion_engine::{database, node, views};
 pub use orion_http::{auth, hrana, http};
 pub use orion_raft::log;

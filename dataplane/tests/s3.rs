@@ -18,12 +18,12 @@ use orion::store::{Area, Credentials, Kind, Operation, PutOutcome, Store};
 use orion_api::{DatabaseId, Epoch, Version};
 use race::exactly_one_wins;
 use std::time::{Duration, Instant};
-use support::{KEY_ID, S3Server, SECRET, Trouble};
+use support::{FaultRates, KEY_ID, S3Server, SECRET};
 use uuid::Uuid;
 
 const EPOCH: Epoch = Epoch(1);
 
-const ALL_TROUBLE: Trouble = Trouble {
+const ALL_FAULTS: FaultRates = FaultRates {
     throttled: 40,
     failed: 40,
     slow: 40,
@@ -162,12 +162,12 @@ async fn a_claim_whose_reply_was_lost_is_recognised_as_ours() {
     let chains = Chains::new(store(&server));
     for seed in 0..20 {
         let owner = first_owner(DatabaseId::random());
-        server.make(Trouble {
+        server.make(FaultRates {
             lost_reply: 600,
-            ..Trouble::default()
+            ..FaultRates::default()
         });
         let outcome = chains.claim(&owner).await;
-        server.make(Trouble::default());
+        server.make(FaultRates::default());
         match outcome {
             Ok(Claim::Won) => {}
             Ok(Claim::AlreadyOurs(found)) => assert_eq!(found, owner),
@@ -207,10 +207,10 @@ async fn under_all_trouble_one_claimant_wins_and_nobody_believes_otherwise() {
         let chains = Chains::new(store(&server));
         for _ in 0..3 {
             let database = DatabaseId::random();
-            server.make(ALL_TROUBLE);
+            server.make(ALL_FAULTS);
             let claimants: Vec<Owner> = (0..8).map(|_| first_owner(database)).collect();
             let claims = join_all(claimants.iter().map(|owner| claim_at_last(&chains, owner))).await;
-            server.make(Trouble::default());
+            server.make(FaultRates::default());
             let winner = chains.current(database).await.expect("read").expect("one won");
             for (claimant, claim) in claimants.iter().zip(claims) {
                 match claim {
@@ -230,7 +230,7 @@ async fn under_all_trouble_a_base_answers_rightly_or_with_a_typed_error() {
         let database = DatabaseId::random();
         let mut made = Vec::new();
         let (mut right, mut failed) = (0, 0);
-        server.make(ALL_TROUBLE);
+        server.make(ALL_FAULTS);
         for version in 1..=12 {
             match materialize(&bases(&store), database, version, 10 + version as u32).await {
                 Ok(checkpoint) => made.push(checkpoint),
@@ -256,7 +256,7 @@ async fn under_all_trouble_a_base_answers_rightly_or_with_a_typed_error() {
                 }
             }
         }
-        server.make(Trouble::default());
+        server.make(FaultRates::default());
         println!(
             "seed {seed}: {} checkpoints, {right} reads right, {failed} errors",
             made.len()
@@ -291,17 +291,17 @@ async fn a_store_that_is_away_is_unavailable_and_wrong_keys_are_denied_until_the
     write("AWS_SECRET_ACCESS_KEY", SECRET);
     assert_eq!(put().await.expect("new key"), PutOutcome::Created);
 
-    server.make(Trouble {
+    server.make(FaultRates {
         throttled: 1000,
-        ..Trouble::default()
+        ..FaultRates::default()
     });
     assert_eq!(
         store.get(&path).await.expect_err("throttled").kind(),
         Kind::Unavailable
     );
-    server.make(Trouble {
+    server.make(FaultRates {
         lost_request: 1000,
-        ..Trouble::default()
+        ..FaultRates::default()
     });
     assert_eq!(
         store.get(&path).await.expect_err("away").kind(),
@@ -317,10 +317,10 @@ async fn what_is_not_the_stores_own_answer_is_an_outage() {
     let (store, path) = (store(&server), "db/object".into());
     store.put_if_absent(&path, "content".into()).await.expect("put");
     for (no_bucket, foreign) in [(1000, 0), (0, 1000)] {
-        server.make(Trouble {
+        server.make(FaultRates {
             no_bucket,
             foreign,
-            ..Trouble::default()
+            ..FaultRates::default()
         });
         for outcome in [
             store.get(&path).await.map(drop),

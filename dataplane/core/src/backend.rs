@@ -55,7 +55,7 @@ pub enum Refusal {
     /// The view is not the newest version any more: `SQLITE_BUSY_SNAPSHOT`.
     Stale,
     /// This connection does not hold the writer's turn: `SQLITE_BUSY_SNAPSHOT` for SQLite, and the
-    /// connection notes it (`Connection::wants_turn`), because the caller can get the turn and run again.
+    /// connection notes it (`Connection::needs_write_lock`), because the caller can get the turn and run again.
     NoTurn,
     /// The database may not grow further: `SQLITE_FULL`.
     Full,

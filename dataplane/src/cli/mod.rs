@@ -95,7 +95,7 @@ pub fn main() -> ExitCode {
             let _ = writeln!(
                 Harmless::new(std::io::stderr()),
                 "orion: {}{}",
-                orion_core::causes::text(&*error),
+                orion_core::error_chain::text(&*error),
                 hint::of(&error)
             );
             let of_server = error.downcast_ref::<crate::server::Error>();

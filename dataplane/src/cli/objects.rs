@@ -18,7 +18,7 @@ use tokio::runtime::Runtime;
 const GONE_WITHIN: Duration = Duration::from_secs(60);
 
 /// How often it looks.
-const LOOK: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Endings of files that are read in folders.
 const ENDINGS: [&str; 3] = ["yaml", "yml", "json"];
@@ -237,7 +237,7 @@ async fn wait_until_gone(client: &Client, kind: &Kind, name: &str) -> anyhow::Re
                 text(&left["status"]["message"])
             );
         }
-        tokio::time::sleep(LOOK).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 

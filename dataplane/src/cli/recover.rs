@@ -31,7 +31,7 @@ use orion_raft::peer::wire::KnownGroup;
 use orion_raft::peer::{self, Peers};
 use orion_storage::base::Bases;
 use orion_storage::overlay::{PageCache, Pages};
-use orion_storage::owner::{Chains, Incarnation, Life};
+use orion_storage::owner::{Chains, GroupHistory, Incarnation};
 use orion_storage::store::Store;
 use orion_storage::{base, overlay};
 
@@ -48,7 +48,7 @@ const HELLO: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0";
 const CACHE_BYTES: u64 = 64 << 20;
 
 /// How long a page may take.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Options of `orion recover`.
 #[derive(Debug, clap::Args)]
@@ -160,11 +160,11 @@ async fn recover(config: &Config, options: &Options) -> anyhow::Result<Report> {
         return Err(archive::Error::NeverBegun(config.group.clone()).into());
     }
     let mut patient = config.object_store.clone();
-    patient.retry = patient.retry.patient();
+    patient.retry = patient.retry.with_long_retries();
     let store = Store::open(&patient)?;
     let bases = Arc::new(Bases::new(store.clone(), base::Options::default()));
     let handle = tokio::runtime::Handle::current();
-    let pages = Pages::new(PageCache::new(CACHE_BYTES), bases, handle, PATIENCE);
+    let pages = Pages::new(PageCache::new(CACHE_BYTES), bases, handle, TIMEOUT);
     let mut recovery = Recovery {
         chains: Chains::new(store.clone()),
         store,
@@ -176,17 +176,17 @@ async fn recover(config: &Config, options: &Options) -> anyhow::Result<Report> {
     };
     // Now, and not after the checks below: another attempt may end meanwhile, and the next incarnation begin to serve.
     recovery.lost = Some(match options.operation {
-        Some(operation) => recovery.wish(operation).await?,
+        Some(operation) => recovery.record_request(operation).await?,
         None => recovery.last_begun().await?,
     });
-    let life = recovery.life().await?;
+    let life = recovery.history().await?;
     let newest = match &life {
         // An earlier attempt died: what there is, is still of the one that it takes.
-        Life::BeingRecovered(taking) => taking.incarnation,
+        GroupHistory::BeingRecovered(taking) => taking.incarnation,
         life => life.incarnation(),
     };
     if !options.group_is_lost {
-        let replayed = recovery.look(newest).await?;
+        let replayed = recovery.inspect(newest).await?;
         let lost = recovery.lost(&replayed).await?;
         let mut databases = replayed.state.databases();
         databases.retain(|database| lost.iter().all(|lost| lost.database != database.id));
@@ -196,8 +196,8 @@ async fn recover(config: &Config, options: &Options) -> anyhow::Result<Report> {
     }
     let is_done = recovery.lost.is_some_and(|lost| lost < newest);
     if !options.force && !is_done {
-        let replayed = recovery.look(newest).await?;
-        let is_taken = matches!(life, Life::BeingRecovered(_));
+        let replayed = recovery.inspect(newest).await?;
+        let is_taken = matches!(life, GroupHistory::BeingRecovered(_));
         // Once it is taken no server starts with a log of it; the log may be that of other groups.
         if !is_taken {
             must_have_no_log(config)?;

@@ -94,7 +94,7 @@ impl RawCluster {
             votes: self.role == Role::Voter,
             tls: tls
                 .transpose()
-                .map_err(|error| Error::value("cluster.tls", orion_core::causes::text(&error)))?,
+                .map_err(|error| Error::value("cluster.tls", orion_core::error_chain::text(&error)))?,
         }))
     }
 }

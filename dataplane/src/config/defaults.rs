@@ -23,7 +23,7 @@ pub(super) const LOG_FILTER: &str = "info,openraft=error,slatedb=warn,object_sto
 pub(super) const DISK_CACHE_BYTES: u64 = 4 << 30;
 
 /// A tenth of a link of 1 Gbit/s.
-pub(super) const WAKING_BYTES: u32 = 64 << 20;
+pub(super) const PREFETCH_BYTES: u32 = 64 << 20;
 
 fn database() -> database::Options {
     database::Options::new(PathBuf::new())

@@ -85,7 +85,7 @@ impl RawHttp {
         }
         let read = tls.map(|tls| Certificate::read(&tls.certificate, &tls.key));
         read.transpose()
-            .map_err(|error| Error::value("http.tls", orion_core::causes::text(&error)))
+            .map_err(|error| Error::value("http.tls", orion_core::error_chain::text(&error)))
     }
 
     pub(super) fn check(self, limits: NodeWide, result_bytes: u64) -> Result<Http, Error> {

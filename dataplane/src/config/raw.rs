@@ -41,7 +41,8 @@ pub(super) struct Config {
     #[serde(deserialize_with = "super::size::size")]
     disk_cache_bytes: Option<u64>,
     #[serde(deserialize_with = "super::size::size")]
-    waking_bytes: Option<u32>,
+    #[serde(alias = "waking_bytes")]
+    prefetch_bytes: Option<u32>,
     limits: RawLimits,
     http: super::http::RawHttp,
     transactions: RawTransactions,
@@ -240,7 +241,7 @@ impl Config {
                 1 << 20,
             )?,
             disk_cache_bytes: self.disk_cache_bytes.unwrap_or(defaults::DISK_CACHE_BYTES),
-            waking_bytes: self.waking_bytes.unwrap_or(defaults::WAKING_BYTES),
+            waking_bytes: self.prefetch_bytes.unwrap_or(defaults::PREFETCH_BYTES),
             http,
             limits,
             transactions: self.transactions.check()?,

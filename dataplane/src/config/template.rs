@@ -61,7 +61,7 @@ page_cache_bytes: {page_cache}
 disk_cache_bytes: {disk_cache}
 
 # A cold database of up to half of this is read whole from a remote object store; so much in five seconds. 0 for a slow link.
-waking_bytes: {waking}
+prefetch_bytes: {prefetch}
 
 # Of a database that was created without limits of its own.
 limits:
@@ -155,7 +155,7 @@ log:
         total_ms = retry.total.as_millis(),
         page_cache = defaults::node().page_cache_bytes,
         disk_cache = defaults::DISK_CACHE_BYTES,
-        waking = defaults::WAKING_BYTES,
+        prefetch = defaults::PREFETCH_BYTES,
         size = limits.size_bytes,
         transaction = limits.transaction_bytes,
         statement_ms = limits.statement_time.as_millis(),

@@ -32,6 +32,15 @@ fn a_file_keeps_its_tokens_with_every_usual_encoding_and_line_end() {
 }
 
 #[test]
+fn prefetch_bytes_also_accepts_its_former_name() {
+    for key in ["prefetch_bytes", "waking_bytes"] {
+        let config = Config::parse(&format!("{key}: 3MiB")).expect("valid");
+        assert_eq!(config.waking_bytes, 3 << 20, "{key}");
+    }
+    assert!(Config::parse("prefetch_bytes: 1\nwaking_bytes: 2").is_err());
+}
+
+#[test]
 fn sizes_may_have_units() {
     let parsed = |size: &str| {
         Config::parse(&format!("materialize: {{flush_bytes: {size}}}")).map(|it| format!("{it:?}"))
@@ -100,7 +109,7 @@ fn the_least_that_a_group_may_ask_for_is_the_least_that_a_node_takes() {
     assert!(!takes(overlay - 1, overlay, size));
     assert!(!takes(overlay, overlay - 1, size));
     assert!(!takes(overlay, overlay, size - 1));
-    let caches = |pages: u64| format!("page_cache_bytes: {pages}\nwaking_bytes: {}", 2u64 << 30);
+    let caches = |pages: u64| format!("page_cache_bytes: {pages}\nprefetch_bytes: {}", 2u64 << 30);
     assert!(Config::parse(&caches(1 << 20)).is_ok());
     assert!(Config::parse(&caches((1 << 20) - 1)).is_err());
     for millis in [100, 5000] {
@@ -319,7 +328,7 @@ fn an_error_shows_no_token() {
         "hunter2",
     ] {
         let error = Config::parse(&format!("auth:\n  tokens:\n  - {token}\n")).expect_err("it is none");
-        let error = orion_core::causes::text(&error);
+        let error = orion_core::error_chain::text(&error);
         assert!(
             error.contains("auth.tokens") && !error.contains("hunter2"),
             "{error}"

@@ -206,7 +206,7 @@ impl Numbers {
             encoder,
             "orion_sql_heavy_tasks",
             "Statements that used so much CPU that they had to give way to others",
-            node.threads.gave_way(),
+            node.threads.throttled_tasks(),
         )?;
         counter(
             encoder,
@@ -275,7 +275,7 @@ impl Numbers {
             "Databases with such changes",
             dirty.len() as u64,
         )?;
-        let corrupt = dirty.iter().filter(|database| database.is_stuck.load(Relaxed));
+        let corrupt = dirty.iter().filter(|database| database.is_corrupt.load(Relaxed));
         gauge(
             encoder,
             "orion_databases_corrupt",
@@ -327,7 +327,7 @@ impl Numbers {
             (
                 "orion_disk_cache_room_bytes",
                 "What that may grow to, beside the log",
-                counts.room_bytes,
+                counts.capacity_bytes,
             ),
         ];
         let counters = [

@@ -1,7 +1,7 @@
 //! Numbers of the connections and of what they bring and take.
 
 use super::{counter, gauge};
-use orion_core::room::Room;
+use orion_core::memory_pool::MemoryPool;
 use orion_http::http::connections::Connections;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::DescriptorEncoder;
@@ -13,8 +13,8 @@ use std::sync::atomic::Ordering::Relaxed;
 #[derive(Debug)]
 pub(super) struct Transport {
     pub(super) connections: Arc<Connections>,
-    pub(super) bodies: Arc<Room>,
-    pub(super) replies: Arc<Room>,
+    pub(super) bodies: Arc<MemoryPool>,
+    pub(super) replies: Arc<MemoryPool>,
 }
 
 impl Collector for Transport {
@@ -62,17 +62,17 @@ impl Collector for Transport {
         ] {
             counter(encoder, name, help, value.load(Relaxed))?;
         }
-        room(encoder, "body", &self.bodies)?;
-        room(encoder, "reply", &self.replies)
+        encode_pool(encoder, "body", &self.bodies)?;
+        encode_pool(encoder, "reply", &self.replies)
     }
 }
 
 /// What is taken of a room, and who found none.
-fn room(encoder: &mut DescriptorEncoder<'_>, of: &str, room: &Room) -> fmt::Result {
-    let (waited, refused) = room.counts();
+fn encode_pool(encoder: &mut DescriptorEncoder<'_>, of: &str, encode_pool: &MemoryPool) -> fmt::Result {
+    let (waited, refused) = encode_pool.counts();
     let name = |what: &str| format!("orion_http_{of}_{what}");
     let help = "Bytes held, without those of small ones";
-    gauge(encoder, &name("bytes"), help, room.used())?;
+    gauge(encoder, &name("bytes"), help, encode_pool.used())?;
     counter(encoder, &name("waits"), "Times that one waited for room", waited)?;
     counter(encoder, &name("refusals"), "Times that one got no room", refused)
 }

@@ -200,7 +200,7 @@ fn check_source(group: &Group, database: &Database, target: &GroupName) -> Vec<R
             format!("it is in group \"{target}\" already"),
         ));
     }
-    if database.is_stuck.load(Ordering::Relaxed) {
+    if database.is_corrupt.load(Ordering::Relaxed) {
         let message = "its objects in the object store are damaged, so its last changes cannot be flushed";
         refusals.push(Refusal::new(Corrupt, message));
     }

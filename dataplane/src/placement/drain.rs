@@ -112,7 +112,7 @@ pub(crate) fn status(node: &Node, hosted: &Hosted) -> Option<DrainStatus> {
     let (remaining, moving) = (catalog.served() as u64, departures.count() as u64);
     let damaged = || {
         let mut all = catalog.all().into_iter();
-        let database = all.find(|it| it.is_active() && it.is_stuck.load(Ordering::Relaxed))?;
+        let database = all.find(|it| it.is_active() && it.is_corrupt.load(Ordering::Relaxed))?;
         Some(format!(
             "database \"{}\" cannot be moved, because its objects are damaged",
             database.name

@@ -2,9 +2,9 @@
 
 use super::{Placement, shortened};
 use orion_api::admin::OperationId;
-use orion_core::causes;
 use orion_core::clock::now_ms;
 use orion_core::entry::{self, MoveStep, Offer};
+use orion_core::error_chain;
 use orion_engine::node::Hosted;
 use orion_group::group::moves::{MoveRecord, Side, Stage};
 use orion_group::group::{self, Database, Group};
@@ -163,7 +163,7 @@ impl Driver {
         }
         let text = shortened(orion_storage::store::Error::lasting_text(error));
         if record.error.as_ref() != Some(&text) {
-            let error = causes::text(error);
+            let error = error_chain::text(error);
             tracing::warn!(database = %record.name, operation = %self.id, error, "a step of a move failed; retrying");
             // If the entry is not logged, the next failure tries again.
             let _ = self.log(record, MoveStep::Retry(text)).await;
@@ -234,7 +234,7 @@ impl Driver {
         let group = self.group();
         let mut pause = Duration::from_millis(2);
         while self.hosted.is_archived && group.archived_below() <= record.index {
-            group.assent.wake_archiver();
+            group.fencing.wake_archiver();
             sleep(pause).await;
             pause = (pause * 2).min(RETRY[0]);
         }
@@ -291,7 +291,7 @@ pub(super) async fn withdraw(hosted: &Hosted, record: &MoveRecord) {
         Ok::<_, owner::Error>(())
     };
     if let Err(error) = tell.await {
-        let error = causes::text(&error);
+        let error = error_chain::text(&error);
         tracing::warn!(operation = %record.id, error, "the other group was not told that the move has ended");
     }
 }

@@ -38,7 +38,7 @@ impl Driver {
         }
         for _ in 0..FLUSH_ROUNDS {
             if !self.flush(&database).await {
-                return self.abort(record, Database::STUCK.to_owned()).await;
+                return self.abort(record, Database::CORRUPT.to_owned()).await;
             }
             if database.published.load().overlay_bytes <= LITTLE_BYTES {
                 break;
@@ -63,7 +63,7 @@ impl Driver {
     pub(super) async fn flush_and_release(&self, record: &MoveRecord) -> Result<(), StepError> {
         fail::fail_point!("move::after_fence");
         if !self.flush(&*self.departing(record)?).await {
-            return self.abort(record, Database::STUCK.to_owned()).await;
+            return self.abort(record, Database::CORRUPT.to_owned()).await;
         }
         fail::fail_point!("move::before_release");
         self.log(record, MoveStep::Release(())).await
@@ -157,7 +157,7 @@ impl Driver {
                 >= wanted
         };
         while !is_stored() {
-            if database.is_stuck.load(Ordering::Relaxed) {
+            if database.is_corrupt.load(Ordering::Relaxed) {
                 return false;
             }
             self.group().catalog.ask_for_materialization(database.id);

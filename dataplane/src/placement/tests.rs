@@ -368,7 +368,7 @@ async fn a_moved_database_is_recovered_from_a_checkpoint_that_is_newer_than_the_
     let group = Arc::clone(&target.node.home.group);
     let attached = group.metrics().last_log_index.expect("entries");
     let is_archived = || {
-        group.assent.wake_archiver();
+        group.fencing.wake_archiver();
         group.archived_below() > attached
     };
     until("the attach is archived", is_archived).await;

@@ -17,10 +17,10 @@ use orion_api::admin::{
     PlacementMetrics, RaftMetrics, RaftState, Role, StorageMetrics, TOKEN_KEYS_MAX, TokenKeys,
 };
 use orion_api::{Code, DatabaseId, DatabaseName, GroupName, LogIndex, NodeId};
-use orion_core::causes;
 use orion_core::clock::now_ms;
 use orion_core::entry;
 use orion_core::entry::Policy;
+use orion_core::error_chain;
 use orion_engine::database::Databases;
 use orion_engine::node::{DatabaseInfo, Hosted, LifecycleError, Meant, Node};
 use orion_group::group;
@@ -54,7 +54,7 @@ pub(super) struct NodeAdmin {
     ///
     /// INVARIANT: each finds what the one before it did, whole, also where that one's client has left. Tests:
     /// `of_creates_of_one_name_at_once_one_is_new`, `a_create_or_drop_waits_for_the_one_whose_client_left`.
-    turns: NameLocks,
+    name_locks: NameLocks,
     copies: Arc<Semaphore>,
     imports: Imports,
     manifests: Arc<Manifests>,
@@ -75,7 +75,7 @@ impl NodeAdmin {
             node,
             url,
             started_at_ms: now_ms(),
-            turns: NameLocks::default(),
+            name_locks: NameLocks::default(),
             copies: Arc::new(Semaphore::new(COPIES_AT_ONCE)),
             manifests,
             auth,
@@ -112,7 +112,7 @@ impl NodeAdmin {
 
     /// INVARIANT: a name is missing only if each group says so, not the home alone, to which unknown names go. Tested by
     /// `a_name_is_missing_only_if_all_groups_say_so`.
-    async fn look_in_all_groups(&self, name: &DatabaseName) -> Result<(), Error> {
+    async fn find_in_all_groups(&self, name: &DatabaseName) -> Result<(), Error> {
         if self.node.get(name.as_str()).is_err() {
             self.node.databases.catch_up().await?;
         }
@@ -216,7 +216,7 @@ impl NodeAdmin {
             purged_index: index(metrics.purged),
             format_level: group.catalog.format_level(),
             databases: group.catalog.served() as u64,
-            troubles: self.node.troubles(hosted),
+            troubles: self.node.problems(hosted),
             token_keys: self.auth.public_keys(),
             ended: hosted.is_empty(),
             placement: Some(hosted.placement()),
@@ -272,7 +272,7 @@ impl Admin for NodeAdmin {
                 false => Err(error(group, LifecycleError::Exists(wish.name.clone()))),
             })
         };
-        let turn = self.turns.begin(&wish.name).await;
+        let turn = self.name_locks.begin(&wish.name).await;
         if existing().is_some() {
             // INVARIANT: it may have been dropped, which a member that lags does not know. Tested by
             // `a_member_that_lags_takes_no_dropped_database_for_existing`.
@@ -283,7 +283,7 @@ impl Admin for NodeAdmin {
         }
         let (node, in_group, name) = (Arc::clone(&self.node), group.clone(), wish.name.clone());
         let created = to_its_end(async move {
-            let _turn = turn;
+            let _guard = turn;
             node.create(Some(&in_group), name.as_str(), limits, operation)
                 .await
         });
@@ -301,7 +301,7 @@ impl Admin for NodeAdmin {
             // Who is cut off shows what it has.
             let _ = Databases::catch_up_with(&self.node.of(name.as_str()).group).await;
         }
-        let caught_up = self.look_in_all_groups(&name).await;
+        let caught_up = self.find_in_all_groups(&name).await;
         if caught_up.as_ref().is_err_and(|error| error.code == Code::Fenced) {
             return Err(Error::moving());
         }
@@ -316,14 +316,14 @@ impl Admin for NodeAdmin {
     }
 
     async fn checksum(&self, name: DatabaseName) -> Result<DatabaseChecksum, Error> {
-        self.look_in_all_groups(&name).await?;
+        self.find_in_all_groups(&name).await?;
         let summed = self.node.checksum(name.as_str()).await.map_err(|error| {
             let code = if error.is_damage() {
                 Code::Corrupt
             } else {
                 Code::Unavailable
             };
-            Error::new(code, causes::text(&error))
+            Error::new(code, error_chain::text(&error))
         })?;
         let summed = summed.ok_or_else(|| self.error(&name, LifecycleError::NotFound(name.to_string())))?;
         Ok(DatabaseChecksum {
@@ -339,12 +339,12 @@ impl Admin for NodeAdmin {
 
     async fn copy_database(&self, name: DatabaseName) -> Result<Copy, Error> {
         let turn = Arc::clone(&self.copies).acquire_owned();
-        let Ok(Ok(turn)) = tokio::time::timeout(super::ROOM_WAIT, turn).await else {
+        let Ok(Ok(turn)) = tokio::time::timeout(super::MEMORY_WAIT, turn).await else {
             let message =
                 format!("this node is at {COPIES_AT_ONCE} other exports; ask again when one has ended");
             return Err(Error::new(Code::Overloaded, message));
         };
-        self.look_in_all_groups(&name).await?;
+        self.find_in_all_groups(&name).await?;
         let (walk, bytes) = self
             .node
             .copy(name.as_str())
@@ -356,7 +356,7 @@ impl Admin for NodeAdmin {
         });
         // The reply has begun: its client sees only that it breaks off.
         let pages = pages.inspect_err(move |error| {
-            tracing::warn!(database = %name, error = causes::text(error), "an export ends half-way");
+            tracing::warn!(database = %name, error = error_chain::text(error), "an export ends half-way");
         });
         Ok(Copy {
             bytes,
@@ -371,9 +371,9 @@ impl Admin for NodeAdmin {
         change: ChangeDatabase,
     ) -> Result<Database, Error> {
         // Nothing is changed by a wish that is wrong in one part.
-        let keys = change.token_keys.map(wished_keys).transpose()?;
+        let keys = change.token_keys.map(requested_keys).transpose()?;
         limits::check(&change.limits.of(&Limits::default()))?;
-        self.look_in_all_groups(&name).await?;
+        self.find_in_all_groups(&name).await?;
         let meant = Meant::new(name.as_str(), id);
         // First what needs the newest format.
         let policy = |policy: Policy| {
@@ -397,11 +397,11 @@ impl Admin for NodeAdmin {
     }
 
     async fn drop_database(&self, name: DatabaseName, id: Option<DatabaseId>) -> Result<Database, Error> {
-        let turn = self.turns.begin(&name).await;
-        self.look_in_all_groups(&name).await?;
+        let turn = self.name_locks.begin(&name).await;
+        self.find_in_all_groups(&name).await?;
         let (node, meant) = (Arc::clone(&self.node), name.clone());
         let dropped = to_its_end(async move {
-            let _turn = turn;
+            let _guard = turn;
             node.drop_database(Meant::new(meant.as_str(), id)).await
         });
         let dropped = match dropped.await {
@@ -653,7 +653,7 @@ fn operation(name: &DatabaseName, key: &str) -> Uuid {
     Uuid::from_bytes(*DatabaseId::of_key(name, key).as_bytes())
 }
 
-fn wished_keys(keys: TokenKeys) -> Result<entry::TokenKeys, Error> {
+fn requested_keys(keys: TokenKeys) -> Result<entry::TokenKeys, Error> {
     let refuse = |why: String| Error::new(Code::InvalidRequest, format!("token_keys: {why}"));
     if keys.own.len() > TOKEN_KEYS_MAX {
         return Err(refuse(format!(

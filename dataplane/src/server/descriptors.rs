@@ -31,7 +31,7 @@ pub(super) fn raise() -> u64 {
 }
 
 /// Connections that `descriptors` have room for, besides everything else.
-fn room(descriptors: u64) -> usize {
+fn capacity(descriptors: u64) -> usize {
     Limits::most_within(descriptors - others(descriptors))
 }
 
@@ -46,15 +46,15 @@ pub(super) fn temp_files(descriptors: u64) -> Arc<Quota> {
 
 /// How many connections are taken: the wish, or as many as there is room for up to the default.
 pub(super) fn connections(wish: Option<usize>, descriptors: u64) -> Result<usize, Error> {
-    let room = room(descriptors);
+    let capacity = capacity(descriptors);
     match wish {
-        Some(wish) if wish > room => Err(Error::Descriptors {
+        Some(wish) if wish > capacity => Err(Error::Descriptors {
             wish,
             descriptors,
-            room,
+            capacity,
         }),
         Some(wish) => Ok(wish),
-        None => Ok(room.min(Limits::default().most)),
+        None => Ok(capacity.min(Limits::default().most)),
     }
 }
 

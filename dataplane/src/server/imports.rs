@@ -11,7 +11,7 @@ use bytes::Bytes;
 use orion_api::admin::{IMPORT_PART_BYTES, Import, ImportPhase, StartImport};
 use orion_api::error::ErrorBody;
 use orion_api::{Code, DatabaseId, DatabaseName, GroupName};
-use orion_core::{causes, durable, entry};
+use orion_core::{durable, entry, error_chain};
 use orion_engine::node::{FileImport, Hosted, ImportError, LifecycleError, Node};
 use orion_http::http::admin::{Error, ImportAdmin};
 use orion_sqlite::sql::{self, FileError};
@@ -112,7 +112,7 @@ impl Imports {
             .filter(|state| state.phase == ImportPhase::Uploading);
         let promised: u64 = uploading.map(|state| state.file_bytes - state.done_bytes).sum();
         let folder = self.folder.clone();
-        let created = durable::aside(move || {
+        let created = durable::run_blocking(move || {
             std::fs::create_dir_all(&folder)?;
             let disk = rustix::fs::statvfs(&folder)?;
             let free = (disk.f_bavail * disk.f_frsize).saturating_sub(promised);
@@ -129,7 +129,7 @@ impl Imports {
         let outcome = self.check_and_store(&upload, &job).await;
         let closing = Arc::clone(&upload);
         // Deleting a large file takes a while. The call fails only while the runtime ends.
-        let _ = durable::aside(move || drop((closing.parts.lock().take(), job))).await;
+        let _ = durable::run_blocking(move || drop((closing.parts.lock().take(), job))).await;
         upload.state.send_modify(|state| match outcome {
             Ok(()) => state.phase = ImportPhase::Completed,
             Err(error) => {
@@ -155,7 +155,8 @@ impl Imports {
         let (path, cancel) = (job.path.to_path_buf(), upload.cancel.clone());
         // A stop of the node drops this future, and must end the check too.
         let _ends_check = upload.cancel.clone().drop_guard();
-        let checked = durable::aside(move || sql::check_file(&path, move || cancel.is_cancelled())).await;
+        let checked =
+            durable::run_blocking(move || sql::check_file(&path, move || cancel.is_cancelled())).await;
         let extent =
             checked
                 .map_err(disk_error)?
@@ -182,7 +183,7 @@ impl Imports {
                 ImportError::Create(why) => error(&job.hosted.group.name, why),
                 ImportError::Cancelled => cancelled(),
                 ImportError::Store(_) | ImportError::File(_) => {
-                    Error::new(Code::Unavailable, causes::text(&why))
+                    Error::new(Code::Unavailable, error_chain::text(&why))
                 }
             })
     }
@@ -299,7 +300,7 @@ impl ImportAdmin for Imports {
             );
             return Err(Error::new(Code::InvalidRequest, message));
         }
-        let written = durable::aside(move || upload.write(offset, &part).map(|()| upload.describe()));
+        let written = durable::run_blocking(move || upload.write(offset, &part).map(|()| upload.describe()));
         written.await.and_then(|written| written).map_err(disk_error)
     }
 

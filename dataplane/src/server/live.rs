@@ -1,13 +1,13 @@
 //! What is read again while the server runs: keys of tokens, which are rotated without a restart, and the limit of databases.
 
 use crate::config::{self, Live};
-use orion_core::causes;
+use orion_core::error_chain;
 use orion_http::auth::NeedsRestart;
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
 /// How soon a change is seen.
-const LOOK: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Reads the configuration, and the files with keys that it names, again and again until `stop`. Of a configuration with a mistake
 /// nothing is taken. `take` answers whether the keys are others than before.
@@ -20,8 +20,8 @@ pub(super) async fn keep<L>(
 {
     // Said once, as long as it stays the same.
     let (mut said, mut missing) = (String::new(), Vec::new());
-    let mut looks = tokio::time::interval(LOOK);
-    while stop.run_until_cancelled(looks.tick()).await.is_some() {
+    let mut checks = tokio::time::interval(POLL_INTERVAL);
+    while stop.run_until_cancelled(checks.tick()).await.is_some() {
         let read = tokio::task::spawn_blocking(load.clone()).await;
         if let Ok(Ok(read)) = &read {
             for file in read
@@ -45,7 +45,7 @@ pub(super) async fn keep<L>(
                 Ok(false) => String::new(),
                 Err(error) => error.to_string(),
             },
-            Ok(Err(error)) => causes::text(&error),
+            Ok(Err(error)) => error_chain::text(&error),
             // The runtime ends.
             Err(_) => return,
         };

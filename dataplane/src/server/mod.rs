@@ -21,8 +21,8 @@ use leaders::NodeLeaders;
 pub(crate) use manifests::check_is_for_here;
 use manifests::{Manifests, Reconciler, Scripts};
 use orion_api::exit;
-use orion_core::causes;
-use orion_core::room::{GRAIN, Room};
+use orion_core::error_chain;
+use orion_core::memory_pool::{GRAIN, MemoryPool};
 use orion_core::signals::Signals;
 use orion_engine::database::Databases;
 use orion_engine::node::{self, LifecycleError, Node};
@@ -32,7 +32,7 @@ use orion_http::hrana::{Service, StreamLimits};
 use orion_http::http;
 use orion_http::http::admin::Admin;
 use orion_http::http::connections::{self, Connections, Loops};
-use orion_http::http::{Encrypted, Front, Http, HttpSettings};
+use orion_http::http::{Dispatcher, Encrypted, Http, HttpSettings};
 use orion_storage::store::{ConfigError, Kind};
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -60,7 +60,7 @@ pub enum Error {
     },
     /// More connections are wished than there are file descriptors for.
     #[error(
-        "limits.connections_max: {wish} is more than {room}, all that {descriptors} file descriptors have room for; raise the hard limit (ulimit -Hn) or lower the key"
+        "limits.connections_max: {wish} is more than {capacity}, all that {descriptors} file descriptors have room for; raise the hard limit (ulimit -Hn) or lower the key"
     )]
     Descriptors {
         /// What is configured.
@@ -68,7 +68,7 @@ pub enum Error {
         /// What the process may have.
         descriptors: u64,
         /// What fits beside everything else.
-        room: usize,
+        capacity: usize,
     },
     /// The threads that serve connections cannot be started.
     #[error("the threads for connections")]
@@ -107,7 +107,7 @@ const OTHER_FAILURE: u8 = 1;
 const DRAIN: Duration = Duration::from_secs(10);
 
 /// How long bodies and results wait for room: as long as clients wait for other writers.
-const ROOM_WAIT: Duration = Duration::from_secs(10);
+const MEMORY_WAIT: Duration = Duration::from_secs(10);
 
 /// Runs until SIGTERM or SIGINT, or until a group cannot go on in this process: whoever starts it again may mend that.
 ///
@@ -358,7 +358,7 @@ fn front(
     (admin, auth): (Arc<dyn Admin>, SharedAuth),
     (connections, most): (&Arc<Connections>, usize),
     stop: &CancellationToken,
-) -> Arc<Front<Arc<Databases>>> {
+) -> Arc<Dispatcher<Arc<Databases>>> {
     let streams = StreamLimits {
         connected_per_node: config.http.streams_total,
         // Each database has its own limit, and keeps it.
@@ -368,7 +368,7 @@ fn front(
     let service = Service::new(
         node.id(),
         streams,
-        Room::new(config.http.reply_bytes_total, 0, ROOM_WAIT),
+        MemoryPool::new(config.http.reply_bytes_total, 0, MEMORY_WAIT),
     );
     let ready = Arc::clone(node);
     let default = config.default_database.as_ref().map(ToString::to_string);
@@ -392,12 +392,12 @@ fn front(
                 None => Ok(()),
             }
         }),
-        bodies: Room::new(
+        bodies: MemoryPool::new(
             config.http.body_bytes_total,
             body_bytes_max as u64 + GRAIN,
-            ROOM_WAIT,
+            MEMORY_WAIT,
         ),
-        requests: orion_http::hrana::Seats::new(usize::MAX, most - most / 4),
+        requests: orion_http::hrana::ConnectionPermits::new(usize::MAX, most - most / 4),
         errors: Default::default(),
         has_warned_of_default: Default::default(),
         settings: HttpSettings {
@@ -432,7 +432,7 @@ fn front(
         peers.set_router(router.clone());
         Arc::new(NodeLeaders::new(Arc::clone(node), Arc::clone(peers))) as _
     });
-    Front::new(shared, router, leaders)
+    Dispatcher::new(shared, router, leaders)
 }
 
 /// How often the default database is tried again.
@@ -451,8 +451,8 @@ async fn begin_with_default(
     if is_default_settled(node, &name) {
         return Ok(());
     }
-    let (is_alone, catalog) = (node.peers().is_none(), &node.home.group.catalog);
-    if is_alone && catalog.served() == 0 && !catalog.has_ended() && !node.databases.exists(&name) {
+    let (is_uncontended, catalog) = (node.peers().is_none(), &node.home.group.catalog);
+    if is_uncontended && catalog.served() == 0 && !catalog.has_ended() && !node.databases.exists(&name) {
         let made = node.create(None, &name, orion_core::entry::Limits::default(), None);
         return made.await.map(drop);
     }
@@ -461,7 +461,7 @@ async fn begin_with_default(
             .run_until_cancelled_owned(make_default(Arc::clone(node), name)),
     );
     // Of several whoever leads then makes it; the others have nothing to wait for.
-    if is_alone {
+    if is_uncontended {
         let _ = tokio::time::timeout(DEFAULT_WAIT, making).await;
     }
     Ok(())
@@ -488,7 +488,7 @@ async fn make_default(node: Arc<Node>, name: String) {
                 Ok(_) => return,
                 Err(error) => tracing::warn!(
                     database = name,
-                    error = causes::text(&error),
+                    error = error_chain::text(&error),
                     "the default database was not made"
                 ),
             }

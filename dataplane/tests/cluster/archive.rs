@@ -1,8 +1,8 @@
 //! The log archive, and the recovery of a group that lost all its disks.
 
-use crate::laws::{at, integer, same_everywhere, surely};
+use crate::checkers::{at, integer, same_everywhere, surely};
 use crate::manifests;
-use crate::nodes::{Cluster, PATIENCE};
+use crate::nodes::{Cluster, TIMEOUT};
 use crate::seed::seeded;
 use orion_api::client::{Client, SqlOptions};
 use orion_api::hrana::Statement;
@@ -120,7 +120,7 @@ fn recover(cluster: &Cluster, more: &[&str], die_at: Option<&str>) -> Option<Val
 
 /// Waits until something of the default database is archived.
 async fn wait_until_archived(cluster: &Cluster) {
-    let until = Instant::now() + PATIENCE;
+    let until = Instant::now() + TIMEOUT;
     loop {
         let report = recover(cluster, &[], None).expect("a report");
         if report["databases"][0]["version"].as_u64() > Some(0) {
@@ -133,7 +133,7 @@ async fn wait_until_archived(cluster: &Cluster) {
 
 /// All members have the same pages, and a replay of the archive gives exactly these, as soon as everything is archived.
 pub async fn check_replay(cluster: &Cluster, urls: &[String]) -> usize {
-    let until = Instant::now() + PATIENCE;
+    let until = Instant::now() + TIMEOUT;
     loop {
         // Anew each time: what a client gave up waiting for may have been under way.
         let sums = same_everywhere::check_pages(urls).await;
@@ -224,7 +224,7 @@ async fn a_group_that_lost_all_disks_has_everything_before_the_loss_window() {
 }
 
 async fn wait_for(rows: &Rows, many: usize) {
-    let until = Instant::now() + PATIENCE;
+    let until = Instant::now() + TIMEOUT;
     while rows.many() < many {
         assert!(Instant::now() < until, "clients write");
         tokio::time::sleep(Duration::from_millis(5)).await;
@@ -306,7 +306,7 @@ async fn no_member_of_a_group_that_was_recovered_elsewhere_is_ready() {
     let late = Statement::new("CREATE TABLE late (v)");
     let _ = at(&urls[0]).execute(late, &SqlOptions::default()).await;
     for node in &cluster.nodes {
-        cluster.wait_for_trouble(node.number, "was recovered").await;
+        cluster.wait_for_problem(node.number, "was recovered").await;
         assert!(node.client().text("/readyz").await.is_err());
     }
 }
@@ -331,7 +331,7 @@ async fn a_leader_that_dies_around_an_object_leaves_a_chain_that_goes_on() {
         let stop = CancellationToken::new();
         let deaths = async {
             cluster.nodes[first].kill();
-            let until = Instant::now() + PATIENCE;
+            let until = Instant::now() + TIMEOUT;
             while (0..3).all(|number| number == first || cluster.nodes[number].is_running()) {
                 assert!(Instant::now() < until, "nobody passes {point}");
                 tokio::time::sleep(Duration::from_millis(10)).await;

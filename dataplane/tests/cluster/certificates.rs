@@ -1,9 +1,9 @@
 //! Nodes that speak TLS with each other, and strangers, who are not heard; certificates that change while they do.
 
 use crate::authority::{self, Authority, Identity};
-use crate::ground::Ground;
-use crate::laws::{Told, ask, at, integer, surely};
-use crate::nodes::{Cluster, PATIENCE, vote};
+use crate::checkers::{Observed, ask, at, integer, surely};
+use crate::environment::Environment;
+use crate::nodes::{Cluster, TIMEOUT, vote};
 use orion_api::client::SqlOptions;
 use orion_api::hrana::Statement;
 use std::net::SocketAddr;
@@ -76,7 +76,7 @@ async fn speaks_http2(mut stream: impl AsyncRead + AsyncWrite + Unpin) -> bool {
         stream.read_exact(&mut head).await.ok()?;
         Some(head[3])
     };
-    let first = tokio::time::timeout(PATIENCE, exchange).await;
+    let first = tokio::time::timeout(TIMEOUT, exchange).await;
     first.expect("an answer, or an end") == Some(SETTINGS)
 }
 
@@ -86,13 +86,13 @@ async fn only_nodes_with_a_certificate_of_the_authority_are_heard() {
     let (ours, theirs) = (Authority::new(), Authority::new());
     let authorities = [&ours, &ours, &ours, &theirs];
     let cluster = authorities.iter().enumerate();
-    let ground = Ground {
+    let environment = Environment {
         cluster: cluster
             .map(|(node, authority)| configure(authority, dir.path(), node))
             .collect(),
-        ..Ground::default()
+        ..Environment::default()
     };
-    let mut cluster = Cluster::prepare_on(ground, dir.path(), 4).await;
+    let mut cluster = Cluster::prepare_on(environment, dir.path(), 4).await;
     cluster.nodes[..3].iter_mut().for_each(|node| node.start());
     cluster.wait_until_ready().await;
     for number in 0..3 {
@@ -140,7 +140,7 @@ async fn only_nodes_with_a_certificate_of_the_authority_are_heard() {
     cluster.nodes[2].kill();
     configure(&theirs, dir.path(), 2);
     cluster.nodes[2].start();
-    cluster.wait_for_trouble(2, "no TLS with").await;
+    cluster.wait_for_problem(2, "no TLS with").await;
 }
 
 /// Writes to any node, one after the other, until `stop`: how many were done, and what was not.
@@ -152,8 +152,8 @@ async fn load(urls: Vec<String>, done: Arc<AtomicU64>, stop: CancellationToken) 
         }
         let insert = Statement::new("INSERT INTO t DEFAULT VALUES");
         match ask(&at(url), insert, &SqlOptions::default()).await {
-            Told::Done(_) => drop(done.fetch_add(1, Ordering::Relaxed)),
-            Told::NotDone(why) | Told::Unknown(why) => failed.push(why),
+            Observed::Done(_) => drop(done.fetch_add(1, Ordering::Relaxed)),
+            Observed::NotDone(why) | Observed::Unknown(why) => failed.push(why),
         }
     }
     failed
@@ -169,7 +169,7 @@ async fn metric(url: &str, name: &str) -> u64 {
 
 /// Waits until every node's certificate ends within so many years.
 async fn wait_for_years(urls: &[String], years: std::ops::Range<u64>) {
-    let until = Instant::now() + PATIENCE;
+    let until = Instant::now() + TIMEOUT;
     for url in urls {
         while !(years.start * YEAR..years.end * YEAR).contains(&metric(url, "expires_seconds").await) {
             assert!(Instant::now() < until, "{url} has not read its files again");
@@ -183,11 +183,11 @@ async fn wait_for_years(urls: &[String], years: std::ops::Range<u64>) {
 async fn certificates_and_their_authority_change_under_load() {
     let dir = tempfile::tempdir().expect("a folder");
     let (old, new, theirs) = (Authority::new(), Authority::new(), Authority::new());
-    let ground = Ground {
+    let environment = Environment {
         cluster: (0..3).map(|node| configure(&old, dir.path(), node)).collect(),
-        ..Ground::default()
+        ..Environment::default()
     };
-    let mut cluster = Cluster::start_on(ground, dir.path(), 3).await;
+    let mut cluster = Cluster::start_on(environment, dir.path(), 3).await;
     let urls: Vec<String> = cluster.nodes.iter().map(|node| node.url.clone()).collect();
     surely(&urls, "CREATE TABLE t (id INTEGER PRIMARY KEY)").await;
     let (done, stop) = (Arc::<AtomicU64>::default(), CancellationToken::new());
@@ -252,7 +252,7 @@ async fn lead(cluster: &Cluster, number: usize) {
     let client = cluster.nodes[number].client();
     let id = client.list_nodes().await.expect("itself").nodes[0].id;
     let group = "default".parse().expect("a name");
-    let until = Instant::now() + PATIENCE;
+    let until = Instant::now() + TIMEOUT;
     while let Err(error) = client.change_leader(&group, id).await {
         assert!(Instant::now() < until, "{error}");
         tokio::time::sleep(Duration::from_millis(50)).await;
@@ -265,7 +265,7 @@ async fn lead(cluster: &Cluster, number: usize) {
 /// Waits until every node has once more found its files of no use.
 async fn wait_for_failures(urls: &[String]) {
     for url in urls {
-        let (before, until) = (metric(url, "failures_total").await, Instant::now() + PATIENCE);
+        let (before, until) = (metric(url, "failures_total").await, Instant::now() + TIMEOUT);
         while metric(url, "failures_total").await == before {
             assert!(Instant::now() < until, "{url} takes anything");
             tokio::time::sleep(Duration::from_millis(50)).await;

@@ -1,10 +1,10 @@
 //! All laws at once, on one group, while faults strike.
 
-use crate::ground::Ground;
+use crate::checkers::{accounts, at, bounds, lists, retries, sessions, surely, transactions};
+use crate::environment::Environment;
 use crate::groups::{self, SECOND};
-use crate::laws::{accounts, at, bounds, lists, retries, sessions, surely, transactions};
 use crate::nemesis;
-use crate::nodes::{Cluster, PATIENCE};
+use crate::nodes::{Cluster, TIMEOUT};
 use crate::s3::S3Server;
 use crate::seed::seeded;
 use orion_api::GroupName;
@@ -27,7 +27,11 @@ async fn the_laws_hold_whatever_happens() {
     for round in 0..rounds {
         let seed = rng.random();
         println!("round {round}, seed {seed}");
-        run(ground(choices, seed).await, &mut SmallRng::seed_from_u64(seed)).await;
+        run(
+            environment(choices, seed).await,
+            &mut SmallRng::seed_from_u64(seed),
+        )
+        .await;
         // Each two rounds have both sides of every choice, and so every fault.
         choices = match round % 2 {
             0 => choices.map(|choice| !choice),
@@ -37,26 +41,26 @@ async fn the_laws_hold_whatever_happens() {
 }
 
 /// A folder or an S3 server; the machine's disk or small ones; all laws in one group, or some in one of their own.
-async fn ground([on_s3, on_small_disks, of_two]: [bool; 3], seed: u64) -> Ground {
+async fn environment([on_s3, on_small_disks, of_two]: [bool; 3], seed: u64) -> Environment {
     println!("on S3: {on_s3}, on small disks: {on_small_disks}, of two groups: {of_two}");
     let s3 = match on_s3 {
         true => Some(S3Server::start(seed).await.expect("the server")),
         false => None,
     };
-    Ground {
+    Environment {
         s3,
         disk_mib: on_small_disks.then_some(DISK_MIB),
         more: match of_two {
             true => format!("more_groups: [{SECOND}]\n"),
             false => String::new(),
         },
-        ..Ground::default()
+        ..Environment::default()
     }
 }
 
 /// Where clients reach a database of the second group, if there is one; else the default database.
 async fn in_second_group(cluster: &Cluster, urls: &[String]) -> Vec<String> {
-    if cluster.ground.more.is_empty() {
+    if cluster.environment.more.is_empty() {
         return urls.to_vec();
     }
     groups::wait_until_all_vote(cluster).await;
@@ -69,18 +73,19 @@ async fn another_database(urls: &[String], name: &str, group: Option<GroupName>)
     urls.iter().map(|url| format!("{url}/{name}/")).collect()
 }
 
-async fn run(ground: Ground, rng: &mut SmallRng) {
+async fn run(environment: Environment, rng: &mut SmallRng) {
     let dir = tempfile::tempdir().expect("a folder");
-    let mut cluster = Cluster::start_on(ground, dir.path(), 3).await;
+    let mut cluster = Cluster::start_on(environment, dir.path(), 3).await;
     let urls: Vec<String> = cluster.nodes.iter().map(|node| node.url.clone()).collect();
     let of_second = in_second_group(&cluster, &urls).await;
     let clock = Instant::now();
-    let lists = lists::Law::begin(&urls, clock).await;
-    let accounts = accounts::Law::begin(&of_second).await;
-    let retries = retries::Law::begin(&of_second).await;
-    let sessions = sessions::Law::begin(&urls).await;
-    let bounds = bounds::Law::begin(&urls).await;
-    let transactions = transactions::Law::begin(&another_database(&urls, "interactive", None).await).await;
+    let lists = lists::Checker::begin(&urls, clock).await;
+    let accounts = accounts::Checker::begin(&of_second).await;
+    let retries = retries::Checker::begin(&of_second).await;
+    let sessions = sessions::Checker::begin(&urls).await;
+    let bounds = bounds::Checker::begin(&urls).await;
+    let transactions =
+        transactions::Checker::begin(&another_database(&urls, "interactive", None).await).await;
     let stop = CancellationToken::new();
     let (seed, faults_seed) = (rng.random(), rng.random());
     let clients = async {
@@ -105,7 +110,7 @@ async fn run(ground: Ground, rng: &mut SmallRng) {
         stop.cancel();
     };
     let both = futures::future::join(clients, faults);
-    let most = PATIENCE * 4;
+    let most = TIMEOUT * 4;
     tokio::time::timeout(most, both)
         .await
         .expect("clients and faults end");
@@ -115,7 +120,7 @@ async fn run(ground: Ground, rng: &mut SmallRng) {
     sessions.check();
     bounds.check();
     transactions.check().await;
-    crate::laws::same_everywhere::check(&urls).await;
-    crate::laws::same_everywhere::check(&of_second).await;
+    crate::checkers::same_everywhere::check(&urls).await;
+    crate::checkers::same_everywhere::check(&of_second).await;
     crate::archive::check_replay(&cluster, &urls).await;
 }

@@ -1,8 +1,8 @@
 //! Several groups in each process, with leaders on different nodes.
 
-use crate::ground::Ground;
-use crate::laws::{same_everywhere, surely};
-use crate::nodes::{Cluster, PATIENCE, vote};
+use crate::checkers::{same_everywhere, surely};
+use crate::environment::Environment;
+use crate::nodes::{Cluster, TIMEOUT, vote};
 use orion_api::Code;
 use orion_api::admin::{CreateDatabase, Group};
 use orion_api::client::{Client, SqlOptions};
@@ -21,11 +21,11 @@ pub fn second() -> GroupName {
 
 /// Three nodes of two groups.
 pub async fn of_two(dir: &Path) -> Cluster {
-    let ground = Ground {
+    let environment = Environment {
         more: format!("more_groups: [{SECOND}]\n"),
-        ..Ground::default()
+        ..Environment::default()
     };
-    let cluster = Cluster::start_on(ground, dir, 3).await;
+    let cluster = Cluster::start_on(environment, dir, 3).await;
     wait_until_all_vote(&cluster).await;
     cluster
 }
@@ -42,7 +42,7 @@ pub async fn wait_until_all_vote(cluster: &Cluster) {
 
 /// Waits until what a node says of the second group is as wished.
 async fn wait_for(cluster: &Cluster, node: usize, what: &str, wished: impl Fn(&Group) -> bool) -> Group {
-    let until = Instant::now() + PATIENCE;
+    let until = Instant::now() + TIMEOUT;
     loop {
         let client = cluster.nodes[node].client().within(Duration::from_secs(1));
         let group = client.get_group(&second()).await;
@@ -51,7 +51,7 @@ async fn wait_for(cluster: &Cluster, node: usize, what: &str, wished: impl Fn(&G
         {
             return group.clone();
         }
-        assert!(Instant::now() < until, "not in {PATIENCE:?}: {what}; {group:?}");
+        assert!(Instant::now() < until, "not in {TIMEOUT:?}: {what}; {group:?}");
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }
@@ -71,7 +71,7 @@ pub async fn lead_apart(cluster: &Cluster) -> (usize, usize) {
     let ids = ids(cluster).await;
     let first = cluster.wait_for_leader().await;
     let wanted = (first + 1) % 3;
-    let until = Instant::now() + PATIENCE;
+    let until = Instant::now() + TIMEOUT;
     // At any node: the request is passed on to the second group's leader, not to the first's.
     while let Err(error) = cluster.nodes[first]
         .client()
@@ -93,7 +93,7 @@ pub async fn create(client: &Client, name: &str, group: Option<GroupName>) {
     let mut wish = CreateDatabase::named(name.parse().expect("a name"));
     wish.group = group;
     wish.idempotency_key = Some(name.to_owned());
-    let until = Instant::now() + PATIENCE;
+    let until = Instant::now() + TIMEOUT;
     while let Err(error) = client.create_database(&wish).await {
         assert_eq!(error.code(), Some(Code::CommitUnknown), "{error}");
         assert!(Instant::now() < until, "{error}");
@@ -133,12 +133,12 @@ async fn requests_go_to_the_leader_of_their_databases_group() {
                 .await;
             written_rows += 1;
             assert_eq!(
-                crate::laws::integer(&read.expect("read").rows[0], 0),
+                crate::checkers::integer(&read.expect("read").rows[0], 0),
                 written_rows
             );
         }
         let counted = surely(&urls, "SELECT count(*) FROM t").await;
-        assert_eq!(crate::laws::integer(&counted.rows[0], 0), 3);
+        assert_eq!(crate::checkers::integer(&counted.rows[0], 0), 3);
     }
     // A stream within a transaction, begun at a node that leads neither.
     for name in ["one", "two"] {
@@ -220,7 +220,7 @@ async fn a_group_goes_on_while_another_changes_its_leader() {
     cluster.nodes[other].start();
     cluster.wait_until_ready().await;
     let counted = surely(&urls(&cluster, "one"), "SELECT count(*) FROM t").await;
-    assert_eq!(crate::laws::integer(&counted.rows[0], 0), many);
+    assert_eq!(crate::checkers::integer(&counted.rows[0], 0), many);
     let group = cluster.nodes[first].group().await.expect("the group");
     assert_eq!(group.term, term, "the first group kept its leader");
     let nodes: Vec<String> = cluster.nodes.iter().map(|node| node.url.clone()).collect();

@@ -1,6 +1,6 @@
 //! A follower that is slow, or stands still, holds nobody up, shows how far it lags, and costs the leader no memory without end.
 
-use crate::laws::{same_everywhere, surely};
+use crate::checkers::{same_everywhere, surely};
 use crate::nodes::{Cluster, Node};
 use std::time::Duration;
 

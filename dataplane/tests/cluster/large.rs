@@ -1,8 +1,8 @@
 //! A transaction as large as the limit allows: heartbeats and other databases have their own way.
 
-use crate::ground::Ground;
-use crate::laws::{Told, ask, at, integer};
-use crate::nodes::{Cluster, PATIENCE};
+use crate::checkers::{Observed, ask, at, integer};
+use crate::environment::Environment;
+use crate::nodes::{Cluster, TIMEOUT};
 use orion_api::admin::CreateDatabase;
 use orion_api::client::{Client, SqlOptions};
 use orion_api::hrana::{Batch, Condition, Statement, Step};
@@ -25,8 +25,8 @@ async fn create(client: &Client, name: &str) -> Client {
     client.create_database(&wish).await.expect("created");
     let client = client.with_database(name);
     let table = Statement::new("CREATE TABLE t (id INTEGER PRIMARY KEY, v)");
-    let until = Instant::now() + PATIENCE;
-    while let Told::NotDone(error) | Told::Unknown(error) =
+    let until = Instant::now() + TIMEOUT;
+    while let Observed::NotDone(error) | Observed::Unknown(error) =
         ask(&client, table.clone(), &SqlOptions::default()).await
     {
         assert!(Instant::now() < until, "{error}");
@@ -56,13 +56,13 @@ fn large() -> Batch {
 async fn the_largest_transaction_costs_no_leader_and_stops_no_other_database() {
     let dir = tempfile::tempdir().expect("a folder");
     // A build without optimization takes its time for so much: on a slow machine to apply it takes longer than a commit may.
-    let ground = Ground {
+    let environment = Environment {
         // As it is without a configuration: each of them holds what there is of the transaction.
         snapshot_log_bytes: Some(64 << 20),
         more: "transactions:\n  commit_deadline_ms: 30000\n".into(),
-        ..Ground::default()
+        ..Environment::default()
     };
-    let cluster = Cluster::start_on(ground, dir.path(), 3).await;
+    let cluster = Cluster::start_on(environment, dir.path(), 3).await;
     let leader = cluster.wait_for_leader().await;
     let large_one = create(&cluster.nodes[leader].client(), "large").await;
     let other = create(&cluster.nodes[leader].client(), "other").await;
@@ -84,7 +84,7 @@ async fn the_largest_transaction_costs_no_leader_and_stops_no_other_database() {
             let began = Instant::now();
             let insert = Statement::new("INSERT INTO t (v) VALUES (1)");
             let told = ask(&other, insert, &SqlOptions::default()).await;
-            assert!(matches!(told, Told::Done(_)), "{told:?}");
+            assert!(matches!(told, Observed::Done(_)), "{told:?}");
             done += 1;
             longest = longest.max(began.elapsed());
         }

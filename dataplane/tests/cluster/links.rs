@@ -90,7 +90,7 @@ impl Links {
     pub async fn wait_for_calls(&self, node: usize, often: usize) {
         let mut calls = self.calls.subscribe();
         let called = calls.wait_for(|calls| calls[node] >= often);
-        let called = tokio::time::timeout(crate::nodes::PATIENCE, called).await;
+        let called = tokio::time::timeout(crate::nodes::TIMEOUT, called).await;
         called.expect("it calls").expect("the links are there");
     }
 

@@ -1,6 +1,6 @@
 //! Manifests on three nodes: any of them takes one, whoever leads carries it out, and a new leader goes on.
 
-use crate::nodes::{Cluster, PATIENCE};
+use crate::nodes::{Cluster, TIMEOUT};
 use orion_api::client::Client;
 use orion_api::{Code, Kind};
 use serde_json::{Value, json};
@@ -22,7 +22,7 @@ pub async fn apply(client: &Client, name: &str) {
 }
 
 pub async fn apply_object(client: &Client, kind: &str, name: &str, object: &Value) {
-    let until = Instant::now() + PATIENCE;
+    let until = Instant::now() + TIMEOUT;
     while let Err(error) = client.apply_object(kind, name, object).await {
         assert_eq!(error.code(), Some(Code::CommitUnknown), "{error}");
         assert!(Instant::now() < until, "{error}");
@@ -35,7 +35,7 @@ pub async fn until_ready(client: &Client, name: &str) -> Value {
 }
 
 pub async fn until_status(client: &Client, kind: &str, name: &str, is_so: impl Fn(&Value) -> bool) -> Value {
-    let until = Instant::now() + PATIENCE;
+    let until = Instant::now() + TIMEOUT;
     loop {
         let object = client
             .get_object(kind, name)
@@ -88,7 +88,7 @@ async fn manifests_are_carried_out_by_whoever_leads() {
         .delete_object(DATABASES, "a")
         .await
         .expect("it is marked");
-    let until = Instant::now() + PATIENCE;
+    let until = Instant::now() + TIMEOUT;
     for client in &clients {
         while let Ok(object) = client.get_object(DATABASES, "a").await {
             assert!(Instant::now() < until, "{object:#}");
@@ -146,12 +146,12 @@ async fn a_drop_that_is_called_off_on_its_way_is_not_done() {
     client.delete_object(DATABASES, "app").await.expect("marked");
     // As long as some writes take, the drop is decided.
     for _ in 0..3 {
-        crate::laws::surely(&[cluster.nodes[0].url.clone()], "PRAGMA user_version = 1").await;
+        crate::checkers::surely(&[cluster.nodes[0].url.clone()], "PRAGMA user_version = 1").await;
     }
     let mut retained = wish("app");
     retained["spec"]["deletionPolicy"] = "Retain".into();
     apply_object(&client, DATABASES, "app", &retained).await;
-    let until = Instant::now() + PATIENCE;
+    let until = Instant::now() + TIMEOUT;
     while client.get_object(DATABASES, "app").await.is_ok() {
         assert!(Instant::now() < until, "it does not go");
         tokio::time::sleep(Duration::from_millis(20)).await;

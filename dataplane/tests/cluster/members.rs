@@ -1,10 +1,10 @@
 //! Members come, go, move and lose their disks, while the group serves.
 
-use crate::ground::Ground;
-use crate::laws::{Told, any, ask, at, integer, same_everywhere, surely};
-use crate::nodes::{Cluster, PATIENCE, copy, vote};
+use crate::checkers::{Observed, any, ask, at, integer, same_everywhere, surely};
+use crate::environment::Environment;
+use crate::nodes::{Cluster, TIMEOUT, copy, vote};
 use orion_api::Code;
-use orion_api::admin::{ChangeMembers, Role, TroubleKind};
+use orion_api::admin::{ChangeMembers, ProblemKind, Role};
 use orion_api::client::SqlOptions;
 use orion_api::hrana::{ReadPolicy, Statement};
 use rand::SeedableRng;
@@ -16,7 +16,7 @@ async fn count(cluster: &Cluster, node: usize, policy: ReadPolicy) -> i64 {
         read_policy: Some(policy),
         ..SqlOptions::default()
     };
-    let until = Instant::now() + PATIENCE;
+    let until = Instant::now() + TIMEOUT;
     loop {
         let told = ask(
             &cluster.nodes[node].client(),
@@ -167,7 +167,7 @@ async fn a_leader_that_is_told_to_stop_hands_over_and_no_request_fails() {
                 let began = Instant::now();
                 let insert = Statement::new("INSERT INTO t (v) VALUES (1)");
                 let told = ask(&any(&others, &mut rng), insert, &SqlOptions::default()).await;
-                if let Told::NotDone(error) | Told::Unknown(error) = told {
+                if let Observed::NotDone(error) | Observed::Unknown(error) = told {
                     panic!("a write failed while the leader handed over: {error}");
                 }
                 longest = longest.max(began.elapsed());
@@ -291,7 +291,7 @@ async fn a_member_that_was_removed_stays_out() {
     crate::archive::check_replay(&cluster, &urls(&cluster)[..2]).await;
     cluster.nodes[2].kill();
     cluster.nodes[2].start();
-    cluster.wait_for_trouble(2, "was removed").await;
+    cluster.wait_for_problem(2, "was removed").await;
     // With an empty disk it is another one.
     cluster.nodes[2].kill();
     cluster.lose_disk(2);
@@ -421,7 +421,7 @@ async fn a_member_that_was_away_for_long_catches_up_by_a_snapshot() {
         .collect();
     // Two snapshots later the log does not reach back any more.
     let mut rows = 1;
-    let until = Instant::now() + PATIENCE;
+    let until = Instant::now() + TIMEOUT;
     while cluster.nodes[leader]
         .group()
         .await
@@ -456,19 +456,20 @@ async fn a_leader_that_was_cut_off_answers_no_strong_read_of_the_past() {
         .filter(|url| *url != cluster.nodes[old].url)
         .collect();
     let cut_off = at(&cluster.nodes[old].url);
-    let until = Instant::now() + PATIENCE;
+    let until = Instant::now() + TIMEOUT;
     let mut acknowledged = 1;
     let mut stale = 0;
     // From the moment that the others go on, the old leader must not answer with less.
     while acknowledged < 20 {
         let insert = Statement::new("INSERT INTO t (v) VALUES (1)");
-        if let Told::Done(_) = ask(&at(&others[0]), insert, &SqlOptions::default()).await {
+        if let Observed::Done(_) = ask(&at(&others[0]), insert, &SqlOptions::default()).await {
             acknowledged += 1;
         }
         let select = Statement::new("SELECT count(*) FROM t");
         let options = SqlOptions::default();
         let read = ask(&cut_off, select, &options);
-        if let Ok(Told::Done((result, _))) = tokio::time::timeout(Duration::from_millis(200), read).await {
+        if let Ok(Observed::Done((result, _))) = tokio::time::timeout(Duration::from_millis(200), read).await
+        {
             stale += usize::from(integer(&result.rows[0], 0) < acknowledged);
         }
         assert!(
@@ -484,11 +485,11 @@ async fn a_leader_that_was_cut_off_answers_no_strong_read_of_the_past() {
 #[ignore = "long"]
 async fn a_member_that_takes_nothing_costs_no_other_its_disk() {
     let dir = tempfile::tempdir().expect("a folder");
-    let ground = Ground {
+    let environment = Environment {
         disk_mib: Some(96),
-        ..Ground::default()
+        ..Environment::default()
     };
-    let cluster = Cluster::start_on(ground, dir.path(), 3).await;
+    let cluster = Cluster::start_on(environment, dir.path(), 3).await;
     let urls: Vec<String> = cluster.nodes.iter().map(|node| node.url.clone()).collect();
     surely(&urls, "CREATE TABLE t (id INTEGER PRIMARY KEY, v)").await;
     let full = (cluster.wait_for_leader().await + 1) % 3;
@@ -532,11 +533,11 @@ async fn all_who_vote_give_way_at_once() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_leader_with_a_full_disk_makes_way_for_a_majority_with_room() {
     let dir = tempfile::tempdir().expect("a folder");
-    let ground = Ground {
+    let environment = Environment {
         disk_mib: Some(256),
-        ..Ground::default()
+        ..Environment::default()
     };
-    let mut cluster = Cluster::start_on(ground, dir.path(), 3).await;
+    let mut cluster = Cluster::start_on(environment, dir.path(), 3).await;
     write(&cluster, 1).await;
     let full = cluster.wait_for_leader().await;
     assert!(cluster.nodes[full].place.fill());
@@ -552,7 +553,7 @@ async fn a_leader_with_a_full_disk_makes_way_for_a_majority_with_room() {
             .unwrap_or_default();
         if troubles
             .iter()
-            .any(|trouble| trouble.kind == TroubleKind::DiskFull)
+            .any(|trouble| trouble.kind == ProblemKind::DiskFull)
         {
             break;
         }
@@ -590,7 +591,7 @@ async fn a_member_that_is_cut_off_is_not_ready_and_its_leader_says_so() {
         cluster.wait_for_group(leader, "it misses them", misses).await;
         let client = cluster.nodes[cut].client();
         let unready = async { while client.text("/readyz").await.is_ok() {} };
-        tokio::time::timeout(PATIENCE, unready)
+        tokio::time::timeout(TIMEOUT, unready)
             .await
             .expect("it is not ready");
         cluster.repair().await;
@@ -645,7 +646,7 @@ async fn members_that_were_restored_from_a_backup_elect_nobody() {
         std::fs::rename(backup(node), cluster.data(node)).expect("restored");
         cluster.nodes[node].start();
     }
-    cluster.wait_for_trouble(0, "orion recover").await;
+    cluster.wait_for_problem(0, "orion recover").await;
     assert_eq!(cluster.leader().await, None);
     cluster.repair().await;
     assert_eq!(count(&cluster, 0, ReadPolicy::Strong).await, 6);

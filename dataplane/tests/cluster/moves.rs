@@ -3,10 +3,10 @@
 //! Two layouts are used. In one, three nodes are members of both groups, so another leader takes over. In the
 //! other, each group is one process, so the move waits for the restart and the source forwards afterwards.
 
-use crate::ground::Ground;
+use crate::checkers::{accounts, at, lists, retries, same_everywhere, sessions, surely};
+use crate::environment::Environment;
 use crate::groups::{self, SECOND};
-use crate::laws::{accounts, at, lists, retries, same_everywhere, sessions, surely};
-use crate::nodes::{Cluster, PATIENCE};
+use crate::nodes::{Cluster, TIMEOUT};
 use crate::seed::seeded;
 use orion_api::admin::{
     CancelOperation, DatabaseState, MovePhase, Operation, OperationId, OperationStatus, Role, StartMove,
@@ -69,7 +69,7 @@ async fn persistently<T, E: std::fmt::Debug>(
     what: &str,
     mut attempt: impl AsyncFnMut() -> Result<T, E>,
 ) -> T {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     loop {
         match attempt().await {
             Ok(value) => return value,
@@ -87,11 +87,11 @@ impl Stage {
     async fn start(dir: &Path, layout: Layout) -> Stage {
         let cluster = match layout {
             Layout::SharedNodes => {
-                let ground = Ground {
+                let environment = Environment {
                     more: format!("more_groups: [{SECOND}]\n"),
-                    ..Ground::default()
+                    ..Environment::default()
                 };
-                let cluster = Cluster::start_on(ground, dir, 3).await;
+                let cluster = Cluster::start_on(environment, dir, 3).await;
                 groups::wait_until_all_vote(&cluster).await;
                 cluster
             }
@@ -104,7 +104,7 @@ impl Stage {
                         cluster.data(number).display(),
                         cluster.nodes[number].url.trim_start_matches("http://"),
                         GROUPS[number],
-                        cluster.ground.object_store(dir),
+                        cluster.environment.object_store(dir),
                     );
                     std::fs::write(dir.join(format!("node{number}.yaml")), config).expect("written");
                 }
@@ -239,7 +239,7 @@ impl Stage {
         self.arm(victim, of_group, ("ORION_DIE_AT", step)).await;
         let id = OperationId::new_v4();
         // The kill may come before the answer. The same request is then repeated after the restart.
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         while self.try_to_start(id).await.is_err() && self.cluster.nodes[victim].is_running() {
             assert!(Instant::now() < deadline, "the move does not start");
         }
@@ -257,10 +257,10 @@ async fn under_checkers(layout: Layout, seed: u64, faults: impl AsyncFnOnce(&mut
     let dir = tempfile::tempdir().expect("a folder");
     let mut stage = Stage::start(dir.path(), layout).await;
     let urls = stage.urls();
-    let lists = lists::Law::begin(&urls, Instant::now()).await;
-    let accounts = accounts::Law::begin(&urls).await;
-    let retries = retries::Law::begin(&urls).await;
-    let sessions = sessions::Law::begin(&urls).await;
+    let lists = lists::Checker::begin(&urls, Instant::now()).await;
+    let accounts = accounts::Checker::begin(&urls).await;
+    let retries = retries::Checker::begin(&urls).await;
+    let sessions = sessions::Checker::begin(&urls).await;
     let stop = CancellationToken::new();
     let faults = async {
         faults(&mut stage).await;
@@ -371,11 +371,11 @@ async fn moves_survive_kills_at_random_steps() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_group_is_created_on_a_running_cluster_with_roles_and_priorities() {
     let dir = tempfile::tempdir().expect("a folder");
-    let ground = Ground {
+    let environment = Environment {
         more: "topology: {region: north}\n".into(),
-        ..Ground::default()
+        ..Environment::default()
     };
-    let mut cluster = Cluster::start_on(ground, dir.path(), 3).await;
+    let mut cluster = Cluster::start_on(environment, dir.path(), 3).await;
     let mut ids = Vec::new();
     for node in &cluster.nodes {
         ids.push(node_id(&node.client()).await);

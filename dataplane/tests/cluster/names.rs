@@ -1,8 +1,8 @@
 //! Which databases there are, asked of a member that has not heard of the last ones.
 
-use crate::ground::Ground;
+use crate::checkers::surely;
+use crate::environment::Environment;
 use crate::groups::create;
-use crate::laws::surely;
 use crate::nodes::Cluster;
 use bytes::Bytes;
 use http::Request;
@@ -37,7 +37,7 @@ async fn tables(url: &str, headers: &[(&str, &str)]) -> (u16, String) {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_member_that_lags_takes_no_name_for_missing() {
     let dir = tempfile::tempdir().expect("a folder");
-    let cluster = Cluster::start_on(Ground::default(), dir.path(), 3).await;
+    let cluster = Cluster::start_on(Environment::default(), dir.path(), 3).await;
     let urls: Vec<String> = cluster.nodes.iter().map(|node| node.url.clone()).collect();
     surely(&urls, "CREATE TABLE of_default (v)").await;
     // A leader that is cut off knows of no other that it could ask.
@@ -67,7 +67,7 @@ async fn a_member_that_lags_takes_no_name_for_missing() {
         tables(&urls[lags], &[host, ("x-orion-read-policy", "local")]).await;
         cluster.links.heal();
     };
-    let both = tokio::time::timeout(crate::nodes::PATIENCE, async { tokio::join!(by_host, heals) });
+    let both = tokio::time::timeout(crate::nodes::TIMEOUT, async { tokio::join!(by_host, heals) });
     let (body, ()) = both.await.expect("it catches up");
     assert!(body.contains("of_app"), "{body}");
 }

@@ -2,8 +2,8 @@
 //! so that the laws are tested on a group that works.
 
 use crate::links::Rule;
-use crate::nodes::{Cluster, Node, PATIENCE};
-use crate::s3::Trouble;
+use crate::nodes::{Cluster, Node, TIMEOUT};
+use crate::s3::FaultRates;
 use rand::RngExt;
 use rand::rngs::SmallRng;
 use rand::seq::SliceRandom;
@@ -80,8 +80,8 @@ fn time_to_act(card: &Card) -> Duration {
 /// Every fault that can happen on the cluster's ground, once, and a kill of the leader. Drawn by lot each time, a short run would miss some.
 pub async fn strike_with_all(cluster: &mut Cluster, rng: &mut SmallRng) {
     let can_happen = |fault: &&Fault| match fault {
-        Fault::Fill => cluster.ground.disk_mib.is_some(),
-        Fault::Objects => cluster.ground.s3.is_some(),
+        Fault::Fill => cluster.environment.disk_mib.is_some(),
+        Fault::Objects => cluster.environment.s3.is_some(),
         _ => true,
     };
     let faults = FAULTS.iter().filter(can_happen);
@@ -168,15 +168,15 @@ async fn begin(cluster: &mut Cluster, rng: &mut SmallRng, (fault, at_leader): Ca
                     .delay_flushes(Duration::from_millis(rng.random_range(20..400)));
             }
         }
-        Fault::Hang => node.place.delay_flushes(PATIENCE),
+        Fault::Hang => node.place.delay_flushes(TIMEOUT),
         Fault::Clocks => {
             let slept_ms = rng.random_range(0..10_000);
             node.place
                 .set_clocks(slept_ms, rng.random_range(-HOUR_MS..HOUR_MS));
         }
         Fault::Objects => {
-            let server = cluster.ground.s3.as_ref();
-            server.expect("they are on a server").make(trouble(rng));
+            let server = cluster.environment.s3.as_ref();
+            server.expect("they are on a server").make(fault_rates(rng));
         }
     }
 }
@@ -188,9 +188,9 @@ fn kill(node: &mut Node) {
 }
 
 /// A little of everything, or all of one kind. Garbage is not among it: it is an error that somebody must look at.
-fn trouble(rng: &mut SmallRng) -> Trouble {
+fn fault_rates(rng: &mut SmallRng) -> FaultRates {
     let mut little = || rng.random_range(0..100);
-    let mixed = Trouble {
+    let mixed = FaultRates {
         throttled: little(),
         failed: little(),
         slow: little(),
@@ -198,13 +198,13 @@ fn trouble(rng: &mut SmallRng) -> Trouble {
         lost_reply: little(),
         no_bucket: little(),
         foreign: little(),
-        ..Trouble::default()
+        ..FaultRates::default()
     };
-    let none = Trouble::default();
+    let none = FaultRates::default();
     match rng.random_range(0..4) {
-        0 => Trouble { failed: 1000, ..none },
-        1 => Trouble { slow: 1000, ..none },
-        2 => Trouble {
+        0 => FaultRates { failed: 1000, ..none },
+        1 => FaultRates { slow: 1000, ..none },
+        2 => FaultRates {
             throttled: 1000,
             ..none
         },

@@ -1,9 +1,9 @@
 //! Processes of a group, and what can happen to them.
 
-use crate::ground::{Ground, Place};
+use crate::environment::{Environment, Place};
 use crate::links::{Links, own_ip};
 use crate::port::free_port;
-use crate::s3::Trouble;
+use crate::s3::FaultRates;
 use orion_api::admin::{Group, RaftState};
 use orion_api::client::Client;
 use rustix::process::{Pid, Signal, kill_process};
@@ -16,7 +16,7 @@ use std::time::{Duration, Instant};
 use tokio::sync::{Mutex, MutexGuard};
 
 /// How long anything that is waited for may take.
-pub const PATIENCE: Duration = Duration::from_secs(60);
+pub const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// One node: its folder, its addresses, and its process while it has one.
 pub struct Node {
@@ -38,24 +38,24 @@ pub struct Node {
 pub struct Cluster {
     pub nodes: Vec<Node>,
     pub links: Arc<Links>,
-    pub ground: Ground,
+    pub environment: Environment,
     dir: PathBuf,
     /// Nodes die before the next cluster begins.
-    _alone: MutexGuard<'static, ()>,
+    _exclusive: MutexGuard<'static, ()>,
 }
 
 /// One cluster at a time: three nodes are load enough for a small machine, and elections are a matter of time.
-static ALONE: Mutex<()> = Mutex::const_new(());
+static ONE_CLUSTER: Mutex<()> = Mutex::const_new(());
 
 impl Cluster {
     /// `many` nodes, all started at once, and waits until each serves.
     pub async fn start(dir: &Path, many: usize) -> Cluster {
-        Cluster::start_on(Ground::default(), dir, many).await
+        Cluster::start_on(Environment::default(), dir, many).await
     }
 
     /// The same, on this ground.
-    pub async fn start_on(ground: Ground, dir: &Path, many: usize) -> Cluster {
-        let mut cluster = Cluster::prepare_on(ground, dir, many).await;
+    pub async fn start_on(environment: Environment, dir: &Path, many: usize) -> Cluster {
+        let mut cluster = Cluster::prepare_on(environment, dir, many).await;
         cluster.nodes.iter_mut().for_each(Node::start);
         cluster.wait_until_ready().await;
         for number in 0..many {
@@ -68,19 +68,19 @@ impl Cluster {
 
     /// `many` nodes that are not started yet.
     pub async fn prepare(dir: &Path, many: usize) -> Cluster {
-        Cluster::prepare_on(Ground::default(), dir, many).await
+        Cluster::prepare_on(Environment::default(), dir, many).await
     }
 
     /// The same, on this ground.
-    pub async fn prepare_on(ground: Ground, dir: &Path, many: usize) -> Cluster {
-        let alone = ALONE.lock().await;
+    pub async fn prepare_on(environment: Environment, dir: &Path, many: usize) -> Cluster {
+        let alone = ONE_CLUSTER.lock().await;
         let links = Links::new();
         let mut cluster = Cluster {
             nodes: Vec::new(),
             links,
-            ground,
+            environment,
             dir: dir.to_owned(),
-            _alone: alone,
+            _exclusive: alone,
         };
         let mut addresses = Vec::new();
         for number in 0..many {
@@ -98,7 +98,7 @@ impl Cluster {
             number: address.number,
             url: address.url(),
             peers_at: address.listen,
-            place: Place::new(&self.ground, &self.data(address.number)),
+            place: Place::new(&self.environment, &self.data(address.number)),
             orders: Vec::new(),
             config: self.config(address.number),
             child: None,
@@ -115,7 +115,7 @@ impl Cluster {
         Address {
             number,
             listen,
-            advertise: match self.ground.without_links {
+            advertise: match self.environment.without_links {
                 true => listen,
                 false => self.links.before(number, listen).await,
             },
@@ -131,12 +131,12 @@ impl Cluster {
             "data_dir: {data}\nlisten: 127.0.0.1:{clients}\nobject_store:\n{objects}materialize:\n  flush_bytes: 65536\n  age_seconds: 1\n  snapshot_log_bytes: {snapshots}\ncluster:\n  listen: {listen}\n  advertise: {advertise}\n  peers: [{peers}]\n{cluster}log:\n  filter: {filter}\n{more}",
             data = self.data(number).display(),
             clients = address.clients,
-            objects = self.ground.object_store(dir),
+            objects = self.environment.object_store(dir),
             listen = address.listen,
             advertise = address.advertise,
-            cluster = self.ground.cluster.get(number).map_or("", String::as_str),
-            snapshots = self.ground.snapshot_log_bytes.unwrap_or(256 << 10),
-            more = self.ground.more,
+            cluster = self.environment.cluster.get(number).map_or("", String::as_str),
+            snapshots = self.environment.snapshot_log_bytes.unwrap_or(256 << 10),
+            more = self.environment.more,
             filter = std::env::var("ORION_CLUSTER_LOG").unwrap_or_else(|_| "warn,openraft=error".into()),
             peers = peers.join(", "),
         );
@@ -197,7 +197,7 @@ impl Cluster {
 
     /// Waits for a leader.
     pub async fn wait_for_leader(&self) -> usize {
-        let until = Instant::now() + PATIENCE;
+        let until = Instant::now() + TIMEOUT;
         loop {
             if let Some(leader) = self.leader().await {
                 return leader;
@@ -209,7 +209,7 @@ impl Cluster {
 
     /// Waits until what a node says of its group is as wished.
     pub async fn wait_for_group(&self, number: usize, what: &str, wished: impl Fn(&Group) -> bool) -> Group {
-        let until = Instant::now() + PATIENCE;
+        let until = Instant::now() + TIMEOUT;
         loop {
             let group = self.nodes[number].group().await;
             if let Ok(group) = &group
@@ -217,13 +217,13 @@ impl Cluster {
             {
                 return group.clone();
             }
-            assert!(Instant::now() < until, "not in {PATIENCE:?}: {what}; {group:?}");
+            assert!(Instant::now() < until, "not in {TIMEOUT:?}: {what}; {group:?}");
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     }
 
     /// Waits until a node names a trouble with these words.
-    pub async fn wait_for_trouble(&self, number: usize, words: &str) {
+    pub async fn wait_for_problem(&self, number: usize, words: &str) {
         let says = |group: &Group| {
             group
                 .troubles
@@ -236,8 +236,8 @@ impl Cluster {
     /// Links, disks and the object store work again.
     pub fn mend(&self) {
         self.links.heal();
-        if let Some(server) = &self.ground.s3 {
-            server.make(Trouble::default());
+        if let Some(server) = &self.environment.s3 {
+            server.make(FaultRates::default());
         }
         for node in &self.nodes {
             node.place.empty();
@@ -321,7 +321,7 @@ impl Node {
     /// Starts its process and waits for its end.
     pub async fn refuses_to_start(&mut self) {
         self.start();
-        let until = Instant::now() + PATIENCE;
+        let until = Instant::now() + TIMEOUT;
         while self.is_running() {
             assert!(Instant::now() < until, "node {} starts", self.number);
             tokio::time::sleep(Duration::from_millis(20)).await;
@@ -358,7 +358,7 @@ impl Node {
 
     async fn wait_until_ready(&mut self) {
         let client = self.client();
-        let until = Instant::now() + PATIENCE;
+        let until = Instant::now() + TIMEOUT;
         while client.text("/readyz").await.is_err() {
             assert!(Instant::now() < until, "node {} did not get ready", self.number);
             assert!(self.is_running(), "node {} ended while it started", self.number);
@@ -400,7 +400,7 @@ impl Node {
     /// SIGTERM; waits for its end.
     pub async fn terminate(&mut self) {
         self.signal(Signal::TERM);
-        let until = Instant::now() + PATIENCE;
+        let until = Instant::now() + TIMEOUT;
         while self.is_running() {
             assert!(Instant::now() < until, "node {} does not end", self.number);
             tokio::time::sleep(Duration::from_millis(5)).await;

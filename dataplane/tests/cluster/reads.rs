@@ -1,8 +1,8 @@
 //! Reads that follow each other over members: none goes back behind what an earlier one showed.
 
-use crate::ground::Ground;
-use crate::laws::{Told, ask, at, integer, surely};
-use crate::nodes::{Cluster, Node, PATIENCE};
+use crate::checkers::{Observed, ask, at, integer, surely};
+use crate::environment::Environment;
+use crate::nodes::{Cluster, Node, TIMEOUT};
 use orion_api::admin::Group;
 use orion_api::client::{Error, SqlOptions};
 use orion_api::hrana::{Outcome, PipelineReply, PipelineRequest, ReadPolicy, Request, Statement};
@@ -63,7 +63,7 @@ async fn what_a_follower_showed_the_leader_shows_too() {
             }
         };
         let (told, ()) = tokio::join!(insert, reads);
-        assert!(matches!(told, Told::Done(_)), "{told:?}");
+        assert!(matches!(told, Observed::Done(_)), "{told:?}");
     }
 }
 
@@ -138,7 +138,7 @@ async fn an_answer_to_an_earlier_append_confirms_no_leader() {
 async fn a_copy_gets_older_while_its_machine_sleeps() {
     const HOUR: Duration = Duration::from_secs(3600);
     let dir = tempfile::tempdir().expect("a folder");
-    let mut cluster = Cluster::start_on(Ground::default(), dir.path(), 3).await;
+    let mut cluster = Cluster::start_on(Environment::default(), dir.path(), 3).await;
     let leader = cluster.wait_for_leader().await;
     surely(&[cluster.nodes[leader].url.clone()], "CREATE TABLE t (id)").await;
     let sleeper = (leader + 1) % 3;
@@ -154,13 +154,13 @@ async fn a_copy_gets_older_while_its_machine_sleeps() {
     };
     assert_eq!(count(&url, &bounded).await, Some(0), "not an hour ago");
     cluster.nodes[sleeper].place.set_clocks(2 * 3_600_000, 0);
-    let until = Instant::now() + PATIENCE;
+    let until = Instant::now() + TIMEOUT;
     while count(&url, &bounded).await.is_some() {
         assert!(Instant::now() < until, "a copy of two hours ago is served");
     }
     // Back among the others it learns what is new.
     cluster.links.heal();
-    let until = Instant::now() + PATIENCE;
+    let until = Instant::now() + TIMEOUT;
     while count(&url, &bounded).await.is_none() {
         assert!(Instant::now() < until, "it never learns how new it is");
     }
@@ -314,7 +314,7 @@ async fn followers_answer_reads_themselves_and_pass_writes_on_in_one_hop() {
         let options = SqlOptions {
             read_policy: Some(policy),
             session_token: written.session_token.clone(),
-            max_staleness: Some(PATIENCE),
+            max_staleness: Some(TIMEOUT),
             ..SqlOptions::default()
         };
         let read = answer(other, COUNT, &options).await;

@@ -4,8 +4,8 @@
 //! An older release is this one with an order to say that it reads one format level less. What the newer level brings are keys of
 //! single databases: nobody has any before all nodes know them and the group uses that level, and then the older release is refused.
 
-use crate::ground::Ground;
-use crate::laws::{Told, any, ask, integer, surely};
+use crate::checkers::{Observed, any, ask, integer, surely};
+use crate::environment::Environment;
 use crate::nodes::Cluster;
 use orion::auth::SigningKey;
 use orion_api::Code;
@@ -29,7 +29,7 @@ async fn use_it(urls: &[String], stop: &CancellationToken) -> i64 {
     while !stop.is_cancelled() {
         let insert = Statement::new("INSERT INTO t (v) VALUES (1)");
         let told = ask(&any(urls, &mut rng), insert, &SqlOptions::default()).await;
-        assert!(matches!(told, Told::Done(_)), "a write failed: {told:?}");
+        assert!(matches!(told, Observed::Done(_)), "a write failed: {told:?}");
         written += 1;
         let read = Statement::new("SELECT count(*) FROM t");
         let told = ask(&any(urls, &mut rng), read, &SqlOptions::default()).await;
@@ -66,11 +66,11 @@ async fn roll(cluster: &mut Cluster, level: u32) -> i64 {
 #[ignore = "long"]
 async fn a_newer_release_takes_over_node_by_node_and_can_be_taken_back_until_the_format_is_raised() {
     let dir = tempfile::tempdir().expect("a folder");
-    let ground = Ground {
+    let environment = Environment {
         more: "upgrade:\n  finalize: manual\n".to_owned(),
-        ..Ground::default()
+        ..Environment::default()
     };
-    let mut cluster = Cluster::start_on(ground, dir.path(), 3).await;
+    let mut cluster = Cluster::start_on(environment, dir.path(), 3).await;
     surely(&urls(&cluster), "CREATE TABLE t (id INTEGER PRIMARY KEY, v)").await;
     let mut written = roll(&mut cluster, NEWER).await;
     written += roll(&mut cluster, OLDER).await;
@@ -103,7 +103,7 @@ async fn a_newer_release_takes_over_node_by_node_and_can_be_taken_back_until_the
     cluster.nodes[follower].orders = vec![("ORION_FORMAT_LEVEL", NEWER.to_string())];
     cluster.nodes[follower].start();
     cluster.wait_until_ready().await;
-    crate::laws::same_everywhere::check(&urls(&cluster)).await;
+    crate::checkers::same_everywhere::check(&urls(&cluster)).await;
     for node in &cluster.nodes {
         let there = node.client().get_database(&database).await.expect("there");
         assert_eq!(Some(there.token_keys), change.token_keys, "on each");

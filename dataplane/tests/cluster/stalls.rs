@@ -1,6 +1,6 @@
 //! Nodes that stand still for a moment, as on a host that is paused or a disk that is throttled.
 
-use crate::laws::surely;
+use crate::checkers::surely;
 use crate::nodes::Cluster;
 use orion_api::admin::Group;
 use std::time::Duration;

@@ -1,9 +1,9 @@
 //! Transactions when the node that has them is gone: of an interactive one the client hears so, nothing of it was done, and it can
 //! begin anew; one that only read is read again.
 
-use crate::ground::Ground;
-use crate::laws::{integer, surely};
-use crate::nodes::{Cluster, PATIENCE};
+use crate::checkers::{integer, surely};
+use crate::environment::Environment;
+use crate::nodes::{Cluster, TIMEOUT};
 use bytes::Bytes;
 use http::Request;
 use http_body_util::{BodyExt, Full};
@@ -227,7 +227,7 @@ async fn a_stream_whose_node_is_gone_says_so_and_left_nothing_behind() {
         stream.forget();
     }
     // The same client begins anew, as soon as somebody leads.
-    let until = Instant::now() + PATIENCE;
+    let until = Instant::now() + TIMEOUT;
     loop {
         let mut stream = cluster.nodes[follower].client().stream();
         let begun = stream.execute(Statement::new("BEGIN IMMEDIATE")).await;
@@ -250,11 +250,11 @@ async fn a_stream_whose_node_is_gone_says_so_and_left_nothing_behind() {
 #[ignore = "long"]
 async fn a_follower_without_a_leader_never_says_that_an_outcome_is_unknown() {
     let dir = tempfile::tempdir().expect("a folder");
-    let ground = Ground {
+    let environment = Environment {
         without_links: true,
-        ..Ground::default()
+        ..Environment::default()
     };
-    let mut cluster = Cluster::start_on(ground, dir.path(), 3).await;
+    let mut cluster = Cluster::start_on(environment, dir.path(), 3).await;
     let urls: Vec<String> = cluster.nodes.iter().map(|node| node.url.clone()).collect();
     surely(&urls, "CREATE TABLE t (id INTEGER PRIMARY KEY)").await;
     let leader = cluster.wait_for_leader().await;
@@ -314,7 +314,7 @@ async fn the_outcome_of_a_read_is_never_unknown_when_its_leader_dies() {
     let leader = cluster.wait_for_leader().await;
     let follower = cluster.nodes[(leader + 1) % 3].client();
     let (read, is_dead) = (AtomicUsize::new(0), AtomicBool::new(false));
-    let until = Instant::now() + PATIENCE;
+    let until = Instant::now() + TIMEOUT;
     // Each until it has read at the next leader.
     let reader = async || {
         loop {

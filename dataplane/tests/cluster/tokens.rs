@@ -1,7 +1,7 @@
 //! The tokens of one database are revoked while a member lags behind.
 
 use crate::admitted::is_admitted;
-use crate::ground::Ground;
+use crate::environment::Environment;
 use crate::nodes::Cluster;
 use orion::auth::{Claims, SigningKey};
 use orion_api::admin::{ChangeDatabase, TokenKeys};
@@ -21,14 +21,14 @@ async fn is_good(url: &str, token: &str) -> bool {
 async fn a_member_that_lags_behind_takes_new_tokens_and_refuses_revoked_ones() {
     let dir = tempfile::tempdir().expect("a folder");
     let [before, after] = [(); 2].map(|()| SigningKey::generate().expect("a key"));
-    let ground = Ground {
+    let environment = Environment {
         more: format!(
             "auth:\n  public_keys: [{}]\n  tokens: [{{token: {ADMIN}, admin: true}}]\n",
             before.public().to_base64()
         ),
-        ..Ground::default()
+        ..Environment::default()
     };
-    let mut cluster = Cluster::prepare_on(ground, dir.path(), 3).await;
+    let mut cluster = Cluster::prepare_on(environment, dir.path(), 3).await;
     cluster.nodes[0].start();
     cluster.wait_until_ready().await;
     cluster.nodes[1].orders = vec![("ORION_SLOW_AT", "machine::commit:200".to_owned())];

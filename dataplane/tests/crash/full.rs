@@ -3,7 +3,7 @@
 
 use crate::copy;
 use crate::oracle::{Oracle, Shape};
-use crate::server::{Life, PATIENCE, Server};
+use crate::server::{RunOptions, Server, TIMEOUT};
 use orion_api::client::{Client, SqlOptions};
 use orion_api::hrana::Statement;
 use std::io::{ErrorKind, Write};
@@ -19,9 +19,9 @@ const SHAPE: Shape = Shape {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_full_disk_refuses_writes_serves_reads_and_heals_without_losing_a_row() {
-    fills_and_heals(Life {
+    fills_and_heals(RunOptions {
         disk_mib: Some(96),
-        ..Life::default()
+        ..RunOptions::default()
     })
     .await;
 }
@@ -29,21 +29,21 @@ async fn a_full_disk_refuses_writes_serves_reads_and_heals_without_losing_a_row(
 /// Then materialization, merges and the archive find no room either.
 #[tokio::test(flavor = "multi_thread")]
 async fn so_does_one_that_has_the_object_store_too() {
-    fills_and_heals(Life {
+    fills_and_heals(RunOptions {
         keeps_objects: true,
         disk_mib: Some(1024),
-        ..Life::default()
+        ..RunOptions::default()
     })
     .await;
 }
 
-async fn fills_and_heals(life: Life<'_>) {
+async fn fills_and_heals(run_options: RunOptions<'_>) {
     let dir = tempfile::tempdir().expect("a folder");
-    let server = Server::live(dir.path(), life).await;
+    let server = Server::live(dir.path(), run_options).await;
     let mut oracle = Oracle::of(SHAPE);
     oracle.check(&server).await;
     oracle.write_some(&server, 1).await;
-    let data = server.path(&dir.path().join(life.data));
+    let data = server.path(&dir.path().join(run_options.data));
     let client = Client::new(&server.url, None)
         .expect("a client")
         .with_database("crash");
@@ -83,10 +83,10 @@ async fn fills_and_heals(life: Life<'_>) {
     let after = dir.path().join("after");
     copy(&data, &after);
     drop(server);
-    let next = Life {
+    let next = RunOptions {
         data: "after",
         disk_mib: None,
-        ..life
+        ..run_options
     };
     let server = Server::live(dir.path(), next).await;
     oracle.check(&server).await;
@@ -134,7 +134,7 @@ fn usage(data: &Path) -> String {
 }
 
 async fn writable(client: &Client, round: usize, data: &Path) {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     loop {
         let create = Statement::new(format!("CREATE TABLE IF NOT EXISTS healed{round} (a)"));
         match client.execute(create, &SqlOptions::default()).await {

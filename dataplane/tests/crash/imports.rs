@@ -1,6 +1,6 @@
 //! A crash during an import.
 
-use crate::server::{PATIENCE, Server};
+use crate::server::{Server, TIMEOUT};
 use bytes::Bytes;
 use orion_api::Value;
 use orion_api::admin::{CreateDatabase, Import, StartImport};
@@ -46,7 +46,7 @@ async fn an_import_that_a_crash_ends_leaves_nothing() {
 
     let mut server = Server::start(dir.path(), None).await;
     let client = Client::new(&server.url, None).expect("a client");
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     while has_tables(&objects, &lost.id.to_string()) {
         assert!(Instant::now() < deadline, "the pages are not deleted");
         tokio::time::sleep(Duration::from_millis(50)).await;

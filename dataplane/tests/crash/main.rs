@@ -33,7 +33,7 @@ use orion_testkit::tier;
 use oracle::Oracle;
 use rand::RngExt;
 use seed::seeded;
-use server::{Life, Server};
+use server::{RunOptions, Server};
 use std::ops::Range;
 use std::path::Path;
 use std::process::Command;
@@ -86,11 +86,11 @@ async fn a_restarted_server_answers_only_when_what_it_acknowledged_is_applied() 
     let mut oracle = Oracle::default();
     // Twice, so that the local snapshot is of the term of the second life, as the log is.
     for slow_at in [None, Some("machine::commit:100"), Some("machine::commit:100")] {
-        let life = Life {
+        let run_options = RunOptions {
             slow_at,
-            ..Life::default()
+            ..RunOptions::default()
         };
-        let mut server = Server::live(dir.path(), life).await;
+        let mut server = Server::live(dir.path(), run_options).await;
         oracle.check(&server).await;
         oracle.write_some(&server, 5).await;
         server.kill();
@@ -111,10 +111,13 @@ async fn survives_kills_at_random(mut oracle: Oracle, rounds: u64, writers: usiz
         keep(dir.path());
         let mut server = Server::start(dir.path(), None).await;
         oracle.check(&server).await;
-        let life = Duration::from_millis(random.random_range(life_ms.clone()));
-        println!("round {round}: {life:?}, {} acknowledged", oracle.acknowledged());
+        let run_options = Duration::from_millis(random.random_range(life_ms.clone()));
+        println!(
+            "round {round}: {run_options:?}, {} acknowledged",
+            oracle.acknowledged()
+        );
         let end = async {
-            tokio::time::sleep(life).await;
+            tokio::time::sleep(run_options).await;
             if round + 1 == rounds {
                 oracle.until_acknowledged().await;
             }

@@ -1,6 +1,6 @@
 //! A manifest whose server dies at each step of carrying it out: the next one carries it out, once.
 
-use crate::server::{PATIENCE, Server};
+use crate::server::{Server, TIMEOUT};
 use orion_api::client::Client;
 use serde_json::{Value, json};
 use std::path::Path;
@@ -40,7 +40,7 @@ async fn a_manifest_is_carried_out_once_whenever_its_server_dies() {
             // It is marked when the server dies of it, which may be before its reply.
             let _ = client.delete_object("databases", "app").await;
         }
-        tokio::time::timeout(PATIENCE, server.wait_until_ended())
+        tokio::time::timeout(TIMEOUT, server.wait_until_ended())
             .await
             .expect("it dies");
         server.kill();
@@ -98,7 +98,7 @@ fn owners(dir: &Path) -> Vec<usize> {
 }
 
 async fn until_ready(client: &Client, point: &str) -> Value {
-    let end = Instant::now() + PATIENCE;
+    let end = Instant::now() + TIMEOUT;
     loop {
         let object = client.get_object("databases", "app").await.expect("it is there");
         if object["status"]["phase"] == "Ready" {
@@ -110,7 +110,7 @@ async fn until_ready(client: &Client, point: &str) -> Value {
 }
 
 async fn until_gone(client: &Client, point: &str) {
-    let end = Instant::now() + PATIENCE;
+    let end = Instant::now() + TIMEOUT;
     while client.get_object("databases", "app").await.is_ok() {
         assert!(Instant::now() < end, "{point}: it is not gone");
         tokio::time::sleep(Duration::from_millis(10)).await;

@@ -1,6 +1,6 @@
 //! URLs as clients build them, and the warning in the log of a server process.
 
-use crate::server::{Life, Server};
+use crate::server::{RunOptions, Server};
 use orion_api::admin::CreateDatabase;
 use orion_api::client::{Client, SqlOptions};
 use orion_api::hrana::Statement;
@@ -9,11 +9,11 @@ use orion_api::hrana::Statement;
 async fn the_first_unnamed_write_beside_other_databases_is_logged() {
     let dir = tempfile::tempdir().expect("a folder");
     let log = dir.path().join("log");
-    let life = Life {
+    let run_options = RunOptions {
         log: Some(&log),
-        ..Life::default()
+        ..RunOptions::default()
     };
-    let server = Server::live(dir.path(), life).await;
+    let server = Server::live(dir.path(), run_options).await;
     let unnamed = Client::new(&server.url, None).expect("a client");
     let warnings_after = async |client: &Client, sql: &str| {
         client

@@ -1,6 +1,6 @@
 //! What a client can make the process print.
 
-use crate::server::{Life, Server};
+use crate::server::{RunOptions, Server};
 use orion_api::client::{Client, SqlOptions};
 use orion_api::hrana::Statement;
 
@@ -8,11 +8,11 @@ use orion_api::hrana::Statement;
 async fn what_makes_rusqlite_panic_is_answered_and_not_logged() {
     let dir = tempfile::tempdir().expect("a folder");
     let log = dir.path().join("log");
-    let life = Life {
+    let run_options = RunOptions {
         log: Some(&log),
-        ..Life::default()
+        ..RunOptions::default()
     };
-    let server = Server::live(dir.path(), life).await;
+    let server = Server::live(dir.path(), run_options).await;
     let client = Client::new(&server.url, None).expect("a client");
     for (sql, works) in [
         ("SELECT * FROM pragma_table_info(CAST(x'ff' AS TEXT))", false),

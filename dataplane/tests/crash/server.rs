@@ -9,11 +9,11 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 /// How long a start may take, replay included; and any other thing that is waited for.
-pub const PATIENCE: Duration = Duration::from_secs(30);
+pub const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// How one process is started.
 #[derive(Clone, Copy, Debug)]
-pub struct Life<'a> {
+pub struct RunOptions<'a> {
     /// Its data directory, below the test's; objects are shared by all lives of a test.
     pub data: &'a str,
     /// Its objects are its own, in its data directory, as they are by default.
@@ -32,9 +32,9 @@ pub struct Life<'a> {
     pub log: Option<&'a Path>,
 }
 
-impl Default for Life<'_> {
+impl Default for RunOptions<'_> {
     fn default() -> Self {
-        Life {
+        RunOptions {
             data: "data",
             keeps_objects: false,
             archives: true,
@@ -57,47 +57,51 @@ impl Server {
     pub async fn start(dir: &Path, die_at: Option<&str>) -> Server {
         Server::live(
             dir,
-            Life {
+            RunOptions {
                 die_at,
-                ..Life::default()
+                ..RunOptions::default()
             },
         )
         .await
     }
 
     /// Starts the server and waits until it is ready.
-    pub async fn live(dir: &Path, life: Life<'_>) -> Server {
+    pub async fn live(dir: &Path, run_options: RunOptions<'_>) -> Server {
         let port = free_port([127, 0, 0, 1].into());
-        let config = dir.join(format!("{}.yaml", life.data));
+        let config = dir.join(format!("{}.yaml", run_options.data));
         let text = format!(
             "data_dir: {data}\nlisten: 127.0.0.1:{port}\nobject_store:\n  url: file://{objects}\nmaterialize:\n  flush_bytes: 65536\n  age_seconds: 1\n  snapshot_log_bytes: 65536\narchive:\n  enabled: {archives}\nlog:\n  filter: warn\n",
-            data = dir.join(life.data).display(),
-            archives = life.archives,
+            data = dir.join(run_options.data).display(),
+            archives = run_options.archives,
             objects = dir
-                .join(if life.keeps_objects { life.data } else { "" })
+                .join(if run_options.keeps_objects {
+                    run_options.data
+                } else {
+                    ""
+                })
                 .join("objects")
                 .display(),
         );
         std::fs::write(&config, text).expect("the configuration is written");
-        let mut command = match life.disk_mib {
+        let mut command = match run_options.disk_mib {
             None => Command::new(binary()),
-            Some(mib) => on_a_small_disk(&dir.join(life.data), mib),
+            Some(mib) => on_a_small_disk(&dir.join(run_options.data), mib),
         };
         command
             .arg("server")
             .arg("--config")
             .arg(&config)
             .stdout(Stdio::null());
-        if let Some(log) = life.log {
+        if let Some(log) = run_options.log {
             command.stderr(std::fs::File::create(log).expect("a file for its log"));
         }
-        if let Some(order) = life.die_at {
+        if let Some(order) = run_options.die_at {
             command.env("ORION_DIE_AT", order);
         }
-        if let Some(order) = life.stop_at {
+        if let Some(order) = run_options.stop_at {
             command.env("ORION_STOP_AT", order);
         }
-        if let Some(order) = life.slow_at {
+        if let Some(order) = run_options.slow_at {
             command.env("ORION_SLOW_AT", order);
         }
         let child = command.spawn().expect("the server starts");
@@ -111,7 +115,7 @@ impl Server {
 
     async fn wait_until_ready(&mut self) {
         let client = Client::new(&self.url, None).expect("a client");
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         while client.text("/readyz").await.is_err() {
             assert!(Instant::now() < deadline, "the server did not get ready");
             if let Some(status) = self.child.try_wait().expect("its state") {
@@ -135,14 +139,14 @@ impl Server {
 
     async fn wait_for_state(&self, what: &str, state: char) {
         let path = format!("/proc/{}/stat", self.child.id());
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         // "pid (name) state …"
         while !std::fs::read_to_string(&path)
             .expect("its state")
             .rsplit_once(") ")
             .is_some_and(|(_, rest)| rest.starts_with(state))
         {
-            assert!(Instant::now() < deadline, "not in {PATIENCE:?}: {what}");
+            assert!(Instant::now() < deadline, "not in {TIMEOUT:?}: {what}");
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
     }

@@ -9,7 +9,7 @@
 
 use crate::copy;
 use crate::oracle::Oracle;
-use crate::server::{Life, PATIENCE, Server};
+use crate::server::{RunOptions, Server, TIMEOUT};
 use orion_api::client::Client;
 
 /// Between which steps it stops.
@@ -38,13 +38,13 @@ async fn wakes_stale(point: &str) {
     first.kill();
 
     let (stop, death) = (format!("{point}:1"), "materialize::after_open:2");
-    let life = Life {
+    let run_options = RunOptions {
         stop_at: Some(&stop),
         die_at: Some(death),
         archives: false,
-        ..Life::default()
+        ..RunOptions::default()
     };
-    let old = Server::live(dir.path(), life).await;
+    let old = Server::live(dir.path(), run_options).await;
     tokio::select! {
         () = oracle.write(&old, 4) => panic!("{point}: the writers end only when the server does"),
         () = old.wait_until_stopped() => {}
@@ -52,10 +52,10 @@ async fn wakes_stale(point: &str) {
     oracle.settle();
     copy(&dir.path().join("data"), &dir.path().join("next"));
 
-    let next = Life {
+    let next = RunOptions {
         data: "next",
         archives: false,
-        ..Life::default()
+        ..RunOptions::default()
     };
     let mut new = Server::live(dir.path(), next).await;
     oracle.check(&new).await;
@@ -85,7 +85,7 @@ async fn wakes_stale(point: &str) {
 /// Waits until everything is in the object store.
 async fn materialized(server: &Server) {
     let client = Client::new(&server.url, None).expect("a client");
-    let deadline = tokio::time::Instant::now() + PATIENCE;
+    let deadline = tokio::time::Instant::now() + TIMEOUT;
     while client
         .metrics()
         .await

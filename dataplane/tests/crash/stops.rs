@@ -1,6 +1,6 @@
 //! An orderly stop: the object store has all that was acknowledged, or the log says that it has not.
 
-use crate::server::{Life, Server};
+use crate::server::{RunOptions, Server};
 use orion_api::client::{Client, SqlOptions};
 use orion_api::hrana::Statement;
 
@@ -9,11 +9,11 @@ async fn a_stop_without_the_object_store_says_what_only_the_disks_have() {
     for is_away in [false, true] {
         let dir = tempfile::tempdir().expect("a folder");
         let log = dir.path().join("log");
-        let life = Life {
+        let run_options = RunOptions {
             log: Some(&log),
-            ..Life::default()
+            ..RunOptions::default()
         };
-        let server = Server::live(dir.path(), life).await;
+        let server = Server::live(dir.path(), run_options).await;
         if is_away {
             crate::away::replace_by_loop(&dir.path().join("objects"));
         }

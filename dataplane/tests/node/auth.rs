@@ -1,6 +1,6 @@
 //! What a server with tokens shows without one, and tokens that change while it runs.
 
-use super::running::{PATIENCE, Running, config, output_of};
+use super::running::{Running, TIMEOUT, config, output_of};
 use crate::admitted::is_admitted;
 use crate::port::free_port;
 use orion::auth::{Claims, SigningKey};
@@ -65,7 +65,7 @@ impl Changing {
         Changing {
             dir: tempfile::tempdir().expect("a folder"),
             port: free_port([127, 0, 0, 1].into()),
-            until: Instant::now() + PATIENCE,
+            until: Instant::now() + TIMEOUT,
         }
     }
 

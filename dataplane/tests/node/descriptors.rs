@@ -1,6 +1,6 @@
 //! A process with few file descriptors, and strangers who want all of them.
 
-use super::running::{PATIENCE, Running, config};
+use super::running::{Running, TIMEOUT, config};
 use futures::future::select_all;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
@@ -52,7 +52,7 @@ impl Server {
 
     fn connect(&self) -> TcpStream {
         let stream = TcpStream::connect(&self.address).expect("listening");
-        stream.set_read_timeout(Some(PATIENCE)).expect("a time-out");
+        stream.set_read_timeout(Some(TIMEOUT)).expect("a time-out");
         stream
     }
 }
@@ -138,12 +138,12 @@ async fn requests_that_wait_leave_connections_to_other_databases() {
     for name in ["greedy", "other"] {
         node.create(name).await;
     }
-    let greedy = node.client.with_database("greedy");
+    let over_quota = node.client.with_database("greedy");
     let on_stream = async |baton: Option<String>, sql: &str| {
         let request =
             serde_json::json!({"baton": baton, "requests": [{"type": "execute", "stmt": {"sql": sql}}]});
         let request = serde_json::from_value(request).expect("a pipeline");
-        greedy
+        over_quota
             .pipeline(&request, &Default::default())
             .await
             .map(|reply| reply.baton)

@@ -1,6 +1,6 @@
 //! Databases from files of SQLite's, and to them, by `orion db`.
 
-use crate::running::{PATIENCE, Running, config, output_of};
+use crate::running::{Running, TIMEOUT, config, output_of};
 use axum::body::Body;
 use axum::extract::Request;
 use http::StatusCode;
@@ -432,7 +432,7 @@ async fn an_import_writes_into_no_later_database_of_its_name() {
     let makes_anew = async {
         let (client, name) = (&running.client, "shop".parse().expect("a name"));
         let made = async { while client.get_database(&name).await.is_err() {} };
-        tokio::time::timeout(PATIENCE, made).await.expect("it is made");
+        tokio::time::timeout(TIMEOUT, made).await.expect("it is made");
         client.drop_database(&name).await.expect("dropped");
         running.create("shop").await;
         drop(locked);
@@ -475,7 +475,7 @@ async fn interrupt_an_import(hangup: &str, signals: &[Signal], ended_by: &str) {
         .expect("it runs");
     let (client, name) = (&running.client, "shop".parse().expect("a name"));
     let made = async { while client.get_database(&name).await.is_err() {} };
-    tokio::time::timeout(PATIENCE, made).await.expect("it is made");
+    tokio::time::timeout(TIMEOUT, made).await.expect("it is made");
     for signal in signals {
         kill_process(Pid::from_child(&import), *signal).expect("it is there");
     }

@@ -24,6 +24,7 @@ mod manifests;
 mod moves;
 mod observed;
 mod outage;
+mod problems;
 #[path = "../support/race.rs"]
 mod race;
 mod running;
@@ -31,7 +32,6 @@ mod running;
 #[allow(dead_code, reason = "shared with the S3 tests")]
 mod s3;
 mod tls;
-mod troubles;
 
 use orion_core::port;
 use orion_testkit::authority;

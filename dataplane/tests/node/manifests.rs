@@ -1,7 +1,7 @@
 //! Manifests on a server without a cluster: by the API, and by `orion apply`, `get`, `describe` and `delete`.
 
 use crate::away;
-use crate::running::{PATIENCE, Running, config, output_of};
+use crate::running::{Running, TIMEOUT, config, output_of};
 use axum::http::StatusCode;
 use axum::routing::get;
 use orion_api::Kind;
@@ -61,7 +61,7 @@ impl Running {
 
     /// Waits until an object is as wished.
     pub async fn until(&self, kind: &str, name: &str, what: &str, wished: impl Fn(&Value) -> bool) -> Value {
-        let end = Instant::now() + PATIENCE;
+        let end = Instant::now() + TIMEOUT;
         loop {
             let object = self.client.get_object(kind, name).await.expect("it is there");
             if wished(&object) {
@@ -81,7 +81,7 @@ impl Running {
     }
 
     pub async fn until_gone(&self, kind: &str, name: &str) {
-        let end = Instant::now() + PATIENCE;
+        let end = Instant::now() + TIMEOUT;
         while self.client.get_object(kind, name).await.is_ok() {
             assert!(Instant::now() < end, "{kind}/{name} is not gone");
             tokio::time::sleep(Duration::from_millis(10)).await;
@@ -155,8 +155,8 @@ async fn a_database_is_made_changed_left_alone_adopted_and_dropped() {
         json!(["orion-db.dev/finalizer"])
     );
 
-    let greedy = json!({"name": "app", "adopt": "Existing", "deletionPolicy": "Delete"});
-    server.apply(&database("greedy", greedy)).await;
+    let over_quota = json!({"name": "app", "adopt": "Existing", "deletionPolicy": "Delete"});
+    server.apply(&database("greedy", over_quota)).await;
     let refused = server.until_phase("greedy", "Failed").await;
     let why = refused["status"]["message"].as_str().unwrap_or_default();
     assert!(why.contains("another Database object manages"), "{refused:#}");

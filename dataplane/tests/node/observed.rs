@@ -29,7 +29,7 @@ async fn metrics_follow_what_the_node_does() {
     let mut after = node.client.text("/metrics").await.expect("metrics");
     let (lag, until) = (
         "orion_materialization_lag_milliseconds",
-        std::time::Instant::now() + crate::running::PATIENCE,
+        std::time::Instant::now() + crate::running::TIMEOUT,
     );
     // A quick machine does all of this within a millisecond.
     while sum(&after, lag) == 0.0 && std::time::Instant::now() < until {

@@ -8,8 +8,8 @@
 
 use crate::away;
 use crate::port::free_address;
-use crate::running::{PATIENCE, Running, config};
-use crate::s3::{S3Server, Trouble};
+use crate::running::{Running, TIMEOUT, config};
+use crate::s3::{FaultRates, S3Server};
 use futures::future::join_all;
 use orion::config::Config;
 use orion_api::admin::{DatabaseState, Group, RaftState};
@@ -26,7 +26,7 @@ const WRITERS: usize = 12;
 const REFUSALS: u64 = 12;
 const NODE_OVERLAY: u64 = 2 << 20;
 /// What may be under way when the limit is reached: each writer's row, with the pages around it.
-const UNDER_WAY: u64 = WRITERS as u64 * (32 << 10);
+const IN_FLIGHT_BYTES: u64 = WRITERS as u64 * (32 << 10);
 
 const SETTINGS: &str = "materialize:\n  flush_bytes: 65536\n  age_seconds: 1\n  snapshot_log_bytes: 262144\n  \
                         database_overlay_bytes: 1048576\n  node_overlay_bytes: 2097152\n";
@@ -99,12 +99,12 @@ impl Oracle {
             }
         };
         let all = futures::future::join(join_all((0..WRITERS).map(writer)), reader);
-        tokio::time::timeout(least + PATIENCE, all)
+        tokio::time::timeout(least + TIMEOUT, all)
             .await
             .expect("writes are refused");
         let overlay = node.overlay_bytes().await;
         assert!(
-            overlay <= NODE_OVERLAY + UNDER_WAY,
+            overlay <= NODE_OVERLAY + IN_FLIGHT_BYTES,
             "{what}: {overlay} bytes of overlay"
         );
     }
@@ -119,7 +119,7 @@ impl Oracle {
             }
             node.materialized().await;
         };
-        tokio::time::timeout(PATIENCE, write)
+        tokio::time::timeout(TIMEOUT, write)
             .await
             .expect("it recovers by itself");
     }
@@ -148,29 +148,29 @@ impl Oracle {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_troubled_object_store_stops_only_writes_and_only_at_the_limit() {
-    let quiet = Trouble::default();
+    let quiet = FaultRates::default();
     let troubles = [
-        Trouble {
+        FaultRates {
             lost_request: 1000,
             ..quiet
         },
-        Trouble {
+        FaultRates {
             throttled: 1000,
             ..quiet
         },
-        Trouble {
+        FaultRates {
             garbage: 1000,
             ..quiet
         },
-        Trouble {
+        FaultRates {
             no_bucket: 1000,
             ..quiet
         },
-        Trouble {
+        FaultRates {
             foreign: 1000,
             ..quiet
         },
-        Trouble { hung: 1000, ..quiet },
+        FaultRates { hung: 1000, ..quiet },
     ];
     let server = S3Server::start(40).await.expect("a server");
     let dir = tempfile::tempdir().expect("a folder");
@@ -179,9 +179,9 @@ async fn a_troubled_object_store_stops_only_writes_and_only_at_the_limit() {
         .await
         .expect("starts");
     oracle.prepare(&node).await;
-    for trouble in troubles {
-        let what = format!("{trouble:?}");
-        server.make(trouble);
+    for faults in troubles {
+        let what = format!("{faults:?}");
+        server.make(faults);
         oracle.write_until_refused(&node, &what).await;
         server.make(quiet);
         oracle.write_until_taken(&node, &what).await;
@@ -217,9 +217,9 @@ async fn what_memory_has_no_room_for_is_read_from_the_disk_while_the_object_stor
     node.run("large", "PRAGMA user_version = 1")
         .await
         .expect("written");
-    server.make(Trouble {
+    server.make(FaultRates {
         lost_request: 1000,
-        ..Trouble::default()
+        ..FaultRates::default()
     });
     let found = node
         .run("large", "SELECT sum(i) FROM t WHERE length(hex(content)) = 7800")
@@ -230,7 +230,7 @@ async fn what_memory_has_no_room_for_is_read_from_the_disk_while_the_object_stor
         crate::observed::sum(&metrics, "orion_disk_cache_hits_total") > 4000.0,
         "{metrics}"
     );
-    server.make(Trouble::default());
+    server.make(FaultRates::default());
     node.stop().await;
 }
 
@@ -245,9 +245,9 @@ async fn a_node_starts_and_writes_while_the_object_store_is_away() {
     oracle.prepare(&node).await;
     // In the overlay only: the page that the next insert changes, at least.
     oracle.write(&node, 4).await;
-    server.make(Trouble {
+    server.make(FaultRates {
         lost_request: 1000,
-        ..Trouble::default()
+        ..FaultRates::default()
     });
     node.stop().await;
     let node = Running::start(on_s3(dir.path(), &server, SETTINGS))
@@ -258,7 +258,7 @@ async fn a_node_starts_and_writes_while_the_object_store_is_away() {
         let error = error.expect_err("most pages are in the object store");
         assert_eq!(error.kind(), Kind::Unavailable, "{error}");
     }
-    server.make(Trouble::default());
+    server.make(FaultRates::default());
     oracle.write_until_taken(&node, "after the start").await;
     oracle.check(&node, "after the start").await;
     node.stop().await;
@@ -319,7 +319,7 @@ async fn a_lost_base_is_not_begun_anew() {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     };
-    tokio::time::timeout(PATIENCE, tried).await.expect("it tries");
+    tokio::time::timeout(TIMEOUT, tried).await.expect("it tries");
     node.stop().await;
     assert!(!objects.exists(), "no empty one was made");
     std::fs::rename(&aside, &objects).expect("mounted again");
@@ -355,7 +355,7 @@ async fn a_database_is_said_to_be_corrupt_until_its_objects_are_back() {
                 tokio::time::sleep(Duration::from_millis(20)).await;
             }
         };
-        tokio::time::timeout(PATIENCE, said).await.expect(gauge);
+        tokio::time::timeout(TIMEOUT, said).await.expect(gauge);
         let metrics = node.client.text("/metrics").await.expect("it answers");
         assert!(metrics.lines().any(|line| line == gauge), "{gauge}");
     };
@@ -379,7 +379,7 @@ async fn voters(dir: &Path, many: usize) -> Vec<(Running, S3Server)> {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let way = match nodes.first() {
             None => S3Server::serve(0, listener, &dir.join("objects")),
-            Some((_, first)) => first.another_way(0, listener),
+            Some((_, first)) => first.another_endpoint(0, listener),
         };
         let way = way.expect("served");
         let peers = Vec::from_iter(peers.iter().map(ToString::to_string));
@@ -432,10 +432,10 @@ fn damage_large_tables(dir: &Path) {
     }
 }
 
-fn hangs() -> Trouble {
-    Trouble {
+fn hangs() -> FaultRates {
+    FaultRates {
         hung: 1000,
-        ..Trouble::default()
+        ..FaultRates::default()
     }
 }
 
@@ -444,7 +444,7 @@ async fn a_leader_that_stops_or_leaves_hands_over_to_who_has_the_store() {
     for leaves in [false, true] {
         let dir = tempfile::tempdir().expect("a folder");
         let mut nodes = voters(dir.path(), 3).await;
-        let (leader, _way) = nodes.remove(0);
+        let (leader, _endpoint) = nodes.remove(0);
         let name = "default".parse().expect("a name");
         let group_at = async |node: &Running| node.client.get_group(&name).await.expect("the group");
         // Of equals the one with the higher id would be chosen.
@@ -460,7 +460,7 @@ async fn a_leader_that_stops_or_leaves_hands_over_to_who_has_the_store() {
         let group = group_at(&nodes[0].0).await;
         assert_eq!(group.leader, group.node, "leaves: {leaves}");
         for (node, way) in nodes {
-            way.make(Trouble::default());
+            way.make(FaultRates::default());
             node.stop().await;
         }
     }
@@ -478,7 +478,7 @@ async fn a_follower_that_gets_damaged_pages_leaves_the_read_to_the_leader() {
     let metrics = follower.client.text("/metrics").await.expect("it answers");
     let met = r#"orion_statement_errors_total{code="SQLITE_CORRUPT"} 1"#;
     assert!(metrics.contains(met), "{metrics}");
-    for (node, _way) in nodes {
+    for (node, _endpoint) in nodes {
         node.stop().await;
     }
 }
@@ -511,8 +511,8 @@ async fn a_follower_that_alone_has_no_store_soon_passes_cold_reads_on_at_once() 
         metric("orion_database_reads_total").await > before,
         "and is answered here"
     );
-    way.make(Trouble::default());
-    for (node, _way) in nodes {
+    way.make(FaultRates::default());
+    for (node, _endpoint) in nodes {
         node.stop().await;
     }
 }
@@ -521,11 +521,11 @@ async fn a_follower_that_alone_has_no_store_soon_passes_cold_reads_on_at_once() 
 async fn a_leader_that_alone_has_no_store_makes_way() {
     let dir = tempfile::tempdir().expect("a folder");
     let nodes = voters(dir.path(), 2).await;
-    let (first, its_way) = &nodes[0];
+    let (first, its_endpoint) = &nodes[0];
     first.create("app").await;
-    its_way.make(Trouble {
+    its_endpoint.make(FaultRates {
         failed: 1000,
-        ..Trouble::default()
+        ..FaultRates::default()
     });
     first.run("app", "CREATE TABLE t (v)").await.expect("written");
     let (second, _) = &nodes[1];
@@ -534,15 +534,15 @@ async fn a_leader_that_alone_has_no_store_makes_way() {
     })
     .await;
     first.create("other").await;
-    its_way.make(Trouble::default());
-    for (node, _way) in nodes {
+    its_endpoint.make(FaultRates::default());
+    for (node, _endpoint) in nodes {
         node.stop().await;
     }
 }
 
 async fn group_when(node: &Running, what: &str, holds: impl Fn(&Group) -> bool) {
     let name = "default".parse().expect("a name");
-    let mut looks = tokio::time::interval(Duration::from_millis(50));
+    let mut checks = tokio::time::interval(Duration::from_millis(50));
     let wait = async {
         while !node
             .client
@@ -550,8 +550,8 @@ async fn group_when(node: &Running, what: &str, holds: impl Fn(&Group) -> bool) 
             .await
             .is_ok_and(|group| holds(&group))
         {
-            looks.tick().await;
+            checks.tick().await;
         }
     };
-    tokio::time::timeout(PATIENCE, wait).await.expect(what);
+    tokio::time::timeout(TIMEOUT, wait).await.expect(what);
 }

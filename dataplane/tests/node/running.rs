@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 use tokio_util::sync::CancellationToken;
 
 /// How long anything may take before the test says that it hangs.
-pub const PATIENCE: Duration = Duration::from_secs(60);
+pub const TIMEOUT: Duration = Duration::from_secs(60);
 
 pub type Rows = Vec<Vec<Value>>;
 
@@ -26,7 +26,7 @@ pub struct Running {
 /// Runs a program to its end, beside the servers of this process.
 pub async fn output_of(mut command: Command) -> Output {
     let run = tokio::task::spawn_blocking(move || command.output().expect("it runs"));
-    let ended = tokio::time::timeout(PATIENCE, run).await;
+    let ended = tokio::time::timeout(TIMEOUT, run).await;
     ended.expect("it ends").expect("no panic")
 }
 
@@ -44,7 +44,7 @@ impl Running {
     pub async fn start(config: Config) -> Result<Running, Error> {
         let has_peers = config.cluster.is_some();
         let started = Server::start(config, CancellationToken::new());
-        let server = tokio::time::timeout(PATIENCE, started)
+        let server = tokio::time::timeout(TIMEOUT, started)
             .await
             .expect("the start ends, well or with an error")?;
         let client = Client::new(&format!("http://{}", server.address()), None).expect("a client");
@@ -61,7 +61,7 @@ impl Running {
 
     /// The data directory of a node without peers is free afterwards: the last tasks that hold it end a moment after the server.
     pub async fn stop(self) {
-        let (node, end) = (Arc::clone(self.server.node()), Instant::now() + PATIENCE);
+        let (node, end) = (Arc::clone(self.server.node()), Instant::now() + TIMEOUT);
         self.server.stop().await;
         while !self.has_peers && Arc::strong_count(&node) > 1 {
             assert!(Instant::now() < end, "something holds the node");
@@ -79,7 +79,7 @@ impl Running {
         let client = self.client.with_database(database);
         let options = SqlOptions::default();
         let run = client.execute(Statement::new(sql), &options);
-        let result = tokio::time::timeout(PATIENCE, run).await.expect("it answers");
+        let result = tokio::time::timeout(TIMEOUT, run).await.expect("it answers");
         result.map(|result| result.rows)
     }
 
@@ -110,7 +110,7 @@ impl Running {
                 tokio::time::sleep(Duration::from_millis(20)).await;
             }
         };
-        tokio::time::timeout(PATIENCE, wait)
+        tokio::time::timeout(TIMEOUT, wait)
             .await
             .expect("it is materialized");
     }

@@ -35,7 +35,7 @@ pub const SECRET: &str = "secret";
 
 /// How many of 1,000 requests meet which trouble.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Trouble {
+pub struct FaultRates {
     /// Refused with 503 SlowDown.
     pub throttled: u32,
     /// Refused with 500.
@@ -100,7 +100,7 @@ impl S3Server {
     }
 
     /// To the same objects, with trouble of its own. Two servers over one directory would take each other's temporary files.
-    pub fn another_way(&self, seed: u64, listener: TcpListener) -> io::Result<S3Server> {
+    pub fn another_endpoint(&self, seed: u64, listener: TcpListener) -> io::Result<S3Server> {
         let Front {
             service, conditional, ..
         } = self.front.clone();
@@ -115,7 +115,7 @@ impl S3Server {
     ) -> io::Result<S3Server> {
         let front = Front {
             service,
-            trouble: Arc::new(Mutex::new((Trouble::default(), StdRng::seed_from_u64(seed)))),
+            faults: Arc::new(Mutex::new((FaultRates::default(), StdRng::seed_from_u64(seed)))),
             failing: Arc::default(),
             requests: Arc::default(),
             conditional,
@@ -129,8 +129,8 @@ impl S3Server {
     }
 
     /// From the next request on.
-    pub fn make(&self, trouble: Trouble) {
-        self.front.trouble.lock().expect("nobody panics with it").0 = trouble;
+    pub fn make(&self, faults: FaultRates) {
+        self.front.faults.lock().expect("nobody panics with it").0 = faults;
     }
 
     /// From now on requests fail that have this text in their method, path and query.
@@ -207,7 +207,7 @@ async fn accept(listener: TcpListener, front: Front) {
 #[derive(Clone)]
 struct Front {
     service: S3Service,
-    trouble: Arc<Mutex<(Trouble, StdRng)>>,
+    faults: Arc<Mutex<(FaultRates, StdRng)>>,
     failing: Arc<Mutex<Option<String>>>,
     requests: Arc<Mutex<Vec<String>>>,
     conditional: Arc<tokio::sync::Mutex<()>>,
@@ -279,19 +279,19 @@ impl Front {
         if failing.is_some_and(|text| line.contains(&text)) {
             return Fate::Failed;
         }
-        let mut guard = self.trouble.lock().expect("nobody panics with it");
-        let (trouble, random) = &mut *guard;
+        let mut guard = self.faults.lock().expect("nobody panics with it");
+        let (faults, random) = &mut *guard;
         let mut dice = random.random_range(0..1000u32);
         for (share, fate) in [
-            (trouble.throttled, Fate::Throttled),
-            (trouble.failed, Fate::Failed),
-            (trouble.slow, Fate::Slow),
-            (trouble.hung, Fate::Hung),
-            (trouble.garbage, Fate::Garbage),
-            (trouble.lost_request, Fate::LostRequest),
-            (trouble.lost_reply, Fate::LostReply),
-            (trouble.no_bucket, Fate::NoBucket),
-            (trouble.foreign, Fate::Foreign),
+            (faults.throttled, Fate::Throttled),
+            (faults.failed, Fate::Failed),
+            (faults.slow, Fate::Slow),
+            (faults.hung, Fate::Hung),
+            (faults.garbage, Fate::Garbage),
+            (faults.lost_request, Fate::LostRequest),
+            (faults.lost_reply, Fate::LostReply),
+            (faults.no_bucket, Fate::NoBucket),
+            (faults.foreign, Fate::Foreign),
         ] {
             if dice < share {
                 return fate;
@@ -303,7 +303,7 @@ impl Front {
 
     /// Flips a byte in each 512 or so of the body.
     fn garble(&self, answer: Response<Bytes>) -> Response<Bytes> {
-        let mut guard = self.trouble.lock().expect("nobody panics with it");
+        let mut guard = self.faults.lock().expect("nobody panics with it");
         answer.map(|body| {
             let mut bytes = body.to_vec();
             for _ in 0..bytes.len().div_ceil(512) {

@@ -8,7 +8,7 @@
 use super::nodes::Nodes;
 use crate::cache::{ObjectKey, Target, Wake};
 use orion_api::NodeId;
-use orion_api::admin::{Group, TroubleKind};
+use orion_api::admin::{Group, ProblemKind};
 use std::collections::HashMap;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
@@ -27,7 +27,7 @@ pub(super) struct HealthSnapshot(Vec<NodeHealth>);
 struct NodeHealth {
     leader: Option<NodeId>,
     reached: Vec<Option<bool>>,
-    problems: Vec<TroubleKind>,
+    problems: Vec<ProblemKind>,
     databases: u64,
     is_draining: bool,
 }

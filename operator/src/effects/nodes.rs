@@ -11,7 +11,7 @@ use crate::plan::{Membership, RaftMember, Seen, authoritative_answer};
 use futures::future::join_all;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
-use orion_api::admin::{Group, GroupPlacement, MOVE_FORMAT, RaftState, Role as WireRole, Trouble};
+use orion_api::admin::{Group, GroupPlacement, MOVE_FORMAT, Problem, RaftState, Role as WireRole};
 use orion_api::client::Client;
 use orion_api::{DatabaseName, GroupName, Kind, NodeId};
 use orion_crds::ReplicationGroup;
@@ -51,7 +51,7 @@ pub(super) struct NodeReports {
     /// A client of the node that leads.
     pub(super) leader: Option<Client>,
     /// Of those that answer.
-    pub(super) problems: BTreeMap<MemberName, Vec<Trouble>>,
+    pub(super) problems: BTreeMap<MemberName, Vec<Problem>>,
     /// Keys that they check tokens with; not of those that do not say it.
     pub(super) keys: BTreeMap<MemberName, Vec<String>>,
     /// Releases that they run.

@@ -7,7 +7,7 @@ use super::observed::{Certificates, Credentials, PodProblemKind};
 use super::status::Report;
 use super::view::{Entry, Fate};
 use k8s_openapi::jiff::Timestamp;
-use orion_api::admin::TroubleKind;
+use orion_api::admin::ProblemKind;
 use orion_crds::condition::Status;
 use orion_crds::group::{Issuer, condition, reason};
 use orion_plan::Finding;
@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 
 /// The first that says one of these, in its own words: a node of itself, or the kubelet and the scheduler of
 /// a pod that is not ready.
-fn first_report(report: &Report<'_>, nodes: &[TroubleKind], pods: &[PodProblemKind]) -> Option<String> {
+fn first_report(report: &Report<'_>, nodes: &[ProblemKind], pods: &[PodProblemKind]) -> Option<String> {
     let of_node = |entry: &Entry<'_>| {
         let mut problems = report.observed.answers.get(entry.name)?.iter();
         let problem = problems.find(|problem| nodes.contains(&problem.kind))?;
@@ -37,20 +37,20 @@ fn first_report(report: &Report<'_>, nodes: &[TroubleKind], pods: &[PodProblemKi
 }
 
 fn store_denies(report: &Report<'_>) -> Option<String> {
-    let (node, pod) = (TroubleKind::ObjectStoreDenied, PodProblemKind::ObjectStoreDenied);
+    let (node, pod) = (ProblemKind::ObjectStoreDenied, PodProblemKind::ObjectStoreDenied);
     first_report(report, &[node], &[pod])
 }
 
 fn store_is_away(report: &Report<'_>) -> Option<String> {
     let (node, pod) = (
-        TroubleKind::ObjectStoreUnavailable,
+        ProblemKind::ObjectStoreUnavailable,
         PodProblemKind::ObjectStoreUnavailable,
     );
     first_report(report, &[node], &[pod])
 }
 
 fn group_exists_in_store(report: &Report<'_>) -> Option<String> {
-    let (node, pod) = (TroubleKind::GroupElsewhere, PodProblemKind::GroupElsewhere);
+    let (node, pod) = (ProblemKind::GroupElsewhere, PodProblemKind::GroupElsewhere);
     let why = first_report(report, &[node], &[pod])?;
     Some(format!(
         "{why}; if that group lost its disks, set bootstrap.policy: Recover to restore it"
@@ -237,8 +237,8 @@ pub(super) fn disks(report: &Report<'_>) -> Finding {
     let finding =
         |status, reason, message: String| Finding::new(condition::DISK_PRESSURE, status, reason, message);
     let of = |kind, reason| Some((reason, first_report(report, &[kind], &[])?));
-    match of(TroubleKind::DiskFull, reason::DISK_FULL)
-        .or_else(|| of(TroubleKind::DiskHangs, reason::DISK_HANGS))
+    match of(ProblemKind::DiskFull, reason::DISK_FULL)
+        .or_else(|| of(ProblemKind::DiskHangs, reason::DISK_HANGS))
     {
         Some((reason, why)) => finding(Status::True, reason, why),
         None if report.observed.answers.is_empty() => nobody(condition::DISK_PRESSURE),

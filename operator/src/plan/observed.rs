@@ -7,7 +7,7 @@ use super::keys::KeysSeen;
 use super::recovery::RecoverySeen;
 use crate::names::MemberName;
 use orion_api::NodeId;
-use orion_api::admin::Trouble;
+use orion_api::admin::Problem;
 use orion_crds::ReplicationGroup;
 use orion_crds::group::Role;
 use orion_plan::Seen;
@@ -23,7 +23,7 @@ pub struct Observed {
     /// What Raft's leader, or else the newest answer, says.
     pub membership: Seen<Membership>,
     /// What each node that answers says to be wrong with it; nothing where all is well.
-    pub answers: BTreeMap<MemberName, Vec<Trouble>>,
+    pub answers: BTreeMap<MemberName, Vec<Problem>>,
     /// Whether the Secrets that the spec names hold what they must.
     pub credentials: Credentials,
     /// The peers' certificates.

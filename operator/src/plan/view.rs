@@ -4,7 +4,7 @@
 use super::observed::{MemberSeen, Membership, Observed, PodSeen, RaftMember};
 use crate::names::{self, MemberName};
 use orion_api::NodeId;
-use orion_api::admin::{Trouble, TroubleKind};
+use orion_api::admin::{Problem, ProblemKind};
 use orion_crds::group::{Member, MemberSet, MemberState, Role};
 use orion_plan::Seen;
 use std::collections::BTreeSet;
@@ -20,7 +20,7 @@ pub(super) struct Entry<'a> {
     pub(super) node: Option<(NodeId, &'a RaftMember)>,
     pub(super) fate: Fate,
     /// What its node says to be wrong with it.
-    pub(super) problems: &'a [Trouble],
+    pub(super) problems: &'a [Problem],
 }
 
 /// What is to become of a member.
@@ -228,9 +228,9 @@ fn may_have_left(entry: &Entry<'_>) -> bool {
 }
 
 /// The object store does not answer, or refuses the node.
-pub(super) fn is_of_store(problem: &Trouble) -> bool {
+pub(super) fn is_of_store(problem: &Problem) -> bool {
     matches!(
         problem.kind,
-        TroubleKind::ObjectStoreUnavailable | TroubleKind::ObjectStoreDenied
+        ProblemKind::ObjectStoreUnavailable | ProblemKind::ObjectStoreDenied
     )
 }

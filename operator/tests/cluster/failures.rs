@@ -7,7 +7,7 @@ use k8s_openapi::api::admissionregistration::v1::ValidatingWebhookConfiguration;
 use k8s_openapi::api::core::v1::{Pod, ResourceQuota, Secret, Service};
 use kube::api::{DeleteParams, ListParams, Patch, PatchParams, PostParams};
 use kube::{Api, ResourceExt};
-use orion_api::admin::{DatabaseState, Trouble, TroubleKind};
+use orion_api::admin::{DatabaseState, Problem, ProblemKind};
 use orion_api::exit;
 use orion_crds::condition::Status;
 use orion_crds::database::Phase;
@@ -102,8 +102,8 @@ async fn credentials_that_the_bucket_refuses_are_said_and_mended() {
     a_group_is_blocked(ends, type_, reason, "access denied").await;
 }
 
-fn problem(kind: TroubleKind, message: &str) -> Vec<Trouble> {
-    vec![Trouble {
+fn problem(kind: ProblemKind, message: &str) -> Vec<Problem> {
+    vec![Problem {
         kind,
         message: message.into(),
     }]
@@ -116,7 +116,7 @@ async fn a_prefix_that_another_group_has_is_said() {
     {
         let mut cluster = stage.cluster.lock().expect("no panic");
         cluster.mishap = Some(Mishap::Stays);
-        cluster.problems = problem(TroubleKind::GroupElsewhere, "begun by node 17");
+        cluster.problems = problem(ProblemKind::GroupElsewhere, "begun by node 17");
     }
     stage.make_group(3).await;
     let reason = reason::GROUP_EXISTS;
@@ -147,25 +147,25 @@ async fn what_nodes_say_of_a_group_that_serves_is_said_and_mended() {
     let say = |problems| stage.cluster.lock().expect("no panic").problems = problems;
     let cases = [
         (
-            TroubleKind::ObjectStoreUnavailable,
+            ProblemKind::ObjectStoreUnavailable,
             condition::OBJECT_STORE_REACHABLE,
             (Status::False, Status::True),
             reason::OBJECT_STORE_UNAVAILABLE,
         ),
         (
-            TroubleKind::ObjectStoreDenied,
+            ProblemKind::ObjectStoreDenied,
             condition::CREDENTIALS_VALID,
             (Status::False, Status::True),
             reason::OBJECT_STORE_DENIED,
         ),
         (
-            TroubleKind::DiskFull,
+            ProblemKind::DiskFull,
             condition::DISK_PRESSURE,
             (Status::True, Status::False),
             reason::DISK_FULL,
         ),
         (
-            TroubleKind::DiskHangs,
+            ProblemKind::DiskHangs,
             condition::DISK_PRESSURE,
             (Status::True, Status::False),
             reason::DISK_HANGS,
@@ -495,7 +495,7 @@ async fn an_api_server_that_is_away_costs_no_pod_and_its_watches_begin_anew() {
     let failed = operator.ended("error");
     // It goes on looking, by what it knew, and finds nobody to write to.
     stage.cluster.lock().expect("no panic").problems =
-        problem(TroubleKind::ObjectStoreUnavailable, "no answer");
+        problem(ProblemKind::ObjectStoreUnavailable, "no answer");
     until("it notices that nobody answers", || async {
         let now = operator.ended("error");
         if now > failed + 1 { Ok(()) } else { Err(now) }

@@ -6,8 +6,8 @@ use axum::routing::{delete, get, post, put};
 use axum::{Json, Router};
 use orion_api::admin::{
     ChangeDatabase, ChangeLeader, ChangeMembers, CreateDatabase, Database, DatabaseList, DatabaseState,
-    Group, ListDatabases, MOVE_FORMAT, Member, Precondition, RaftState, Role, TOKEN_KEYS_FORMAT, TokenKeys,
-    Trouble,
+    Group, ListDatabases, MOVE_FORMAT, Member, Precondition, Problem, RaftState, Role, TOKEN_KEYS_FORMAT,
+    TokenKeys,
 };
 use orion_api::hrana::ReadPolicy;
 use orion_api::{Code, DatabaseId, Epoch, LogIndex, NodeId, Version};
@@ -48,7 +48,7 @@ pub struct Shared {
     /// The group was ended.
     pub has_ended: bool,
     /// What every node says to be wrong with it. Meanwhile no database is made or dropped.
-    pub problems: Vec<Trouble>,
+    pub problems: Vec<Problem>,
     /// Machines that pods are bound to; none: they run without.
     pub machines: Vec<String>,
     /// Those of them that do not run any more.

@@ -6,7 +6,7 @@ use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::api::{DeleteParams, DynamicObject, Patch, PatchParams, PostParams};
 use kube::{Api, Client, ResourceExt};
-use orion_api::admin::{Trouble, TroubleKind};
+use orion_api::admin::{Problem, ProblemKind};
 use orion_apiserver::{ApiServer, Controllers};
 use orion_crds::condition::{Status, find};
 use orion_crds::group::{ReplicationGroupStatus, condition};
@@ -290,8 +290,8 @@ impl Stage {
 
     /// From now on all nodes say that the object store is away, or nothing.
     pub fn set_store_away(&self, is_away: bool) {
-        let problem = is_away.then(|| Trouble {
-            kind: TroubleKind::ObjectStoreUnavailable,
+        let problem = is_away.then(|| Problem {
+            kind: ProblemKind::ObjectStoreUnavailable,
             message: "no answer".into(),
         });
         self.cluster.lock().expect("no panic").problems = problem.into_iter().collect();

@@ -2,7 +2,7 @@
 
 use crate::world::{BROKEN, Disk, Node, STRANGE, World, member, voters};
 use orion_api::NodeId;
-use orion_api::admin::{Trouble, TroubleKind};
+use orion_api::admin::{Problem, ProblemKind};
 use orion_crds::group::{DeletionPolicy, MemberState, Phase, Role, reason};
 use orion_operator::names::{self, MemberName};
 use orion_operator::plan::{Action, Observed, Restart, Seen, configured, voters_now};
@@ -106,8 +106,8 @@ fn a_roll_waits_if_only_the_new_template_cannot_reach_the_store() {
             seen.pod.as_mut().expect("a pod").template = Some("older".into());
         }
         for problems in observed.answers.values_mut().take(without_store) {
-            problems.push(Trouble {
-                kind: TroubleKind::ObjectStoreUnavailable,
+            problems.push(Problem {
+                kind: ProblemKind::ObjectStoreUnavailable,
                 message: "no answer".into(),
             });
         }
@@ -143,8 +143,8 @@ fn a_roll_hands_over_to_the_voter_without_problems() {
         let mut observed = world.observed();
         let leader = observed.members.get_mut(&member("a", 0)).expect("it is there");
         leader.pod.as_mut().expect("a pod").template = Some("older".into());
-        let problem = Trouble {
-            kind: TroubleKind::DiskFull,
+        let problem = Problem {
+            kind: ProblemKind::DiskFull,
             message: "no room".into(),
         };
         observed.answers.insert(member("a", full), vec![problem]);
@@ -1067,8 +1067,8 @@ fn the_requested_pod_does_not_lead_while_it_has_a_problem() {
     let mut observed = world.observed();
     let leads = |action: &Action| matches!(action, Action::ChangeLeader { .. });
     assert!(world.plan_of(&observed).actions.iter().any(leads));
-    let problem = Trouble {
-        kind: TroubleKind::ObjectStoreDenied,
+    let problem = Problem {
+        kind: ProblemKind::ObjectStoreDenied,
         message: "refused".into(),
     };
     observed.answers.insert(member("a", 2), vec![problem]);

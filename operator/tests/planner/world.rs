@@ -5,7 +5,7 @@
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use orion_api::NodeId;
-use orion_api::admin::Trouble;
+use orion_api::admin::Problem;
 use orion_crds::group::{OnScaleDown, ReplicationGroupSpec, Role};
 use orion_crds::{Quantity, ReplicationGroup};
 use orion_operator::names::{self, MemberName};
@@ -307,7 +307,7 @@ impl World {
     }
 
     /// Who answers, and has nothing to complain of.
-    fn answers(&self) -> BTreeMap<MemberName, Vec<Trouble>> {
+    fn answers(&self) -> BTreeMap<MemberName, Vec<Problem>> {
         let runs = self
             .pods
             .keys()

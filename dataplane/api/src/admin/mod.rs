@@ -3,6 +3,7 @@
 //! idempotent and answers with the object. Fields are only ever added; readers ignore what they do not know.
 
 mod database;
+mod deprecated;
 mod import;
 mod metrics;
 mod moves;
@@ -15,6 +16,8 @@ pub use database::{
     ChangeDatabase, CreateDatabase, Database, DatabaseChecksum, DatabaseList, DatabaseState,
     IDEMPOTENCY_KEY_BYTES_MAX, Limits, LimitsChange, ListDatabases, POLICY_FORMAT, Precondition,
 };
+#[allow(deprecated, reason = "re-exports the former names")]
+pub use deprecated::{Trouble, TroubleKind};
 pub use import::{IMPORT_FORMAT, IMPORT_PART_BYTES, Import, ImportPart, ImportPhase, StartImport};
 pub use metrics::{BlobMetrics, IdempotencyMetrics, Metrics, PlacementMetrics, RaftMetrics, StorageMetrics};
 pub use moves::{
@@ -29,7 +32,7 @@ pub use placement::{
 pub use token_keys::{TOKEN_KEYS_FORMAT, TOKEN_KEYS_MAX, TokenKeys};
 pub use topology::{
     ChangeFormatLevel, ChangeLeader, ChangeMembers, END_FORMAT, Group, GroupList, Member, Node, NodeList,
-    RaftState, Role, Trouble, TroubleKind,
+    Problem, ProblemKind, RaftState, Role,
 };
 
 /// Path that all routes begin with.

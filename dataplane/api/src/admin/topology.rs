@@ -52,7 +52,7 @@ pub struct Group {
     pub databases: u64,
     /// What keeps this member from doing its part; nothing where all is well.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub troubles: Vec<Trouble>,
+    pub troubles: Vec<Problem>,
     /// Public keys (Ed25519, url-safe base64) with which this member checks tokens now; absent where nobody needs a token.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub token_keys: Option<Vec<String>>,
@@ -72,9 +72,10 @@ pub const END_FORMAT: u32 = 3;
 
 /// Something that a person, or the operator, has to mend.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-pub struct Trouble {
+#[schema(as = Trouble)]
+pub struct Problem {
     /// For programs.
-    pub kind: TroubleKind,
+    pub kind: ProblemKind,
     /// For people.
     pub message: String,
 }
@@ -82,7 +83,8 @@ pub struct Trouble {
 /// What is wrong.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
-pub enum TroubleKind {
+#[schema(as = TroubleKind)]
+pub enum ProblemKind {
     /// The object store does not answer.
     ObjectStoreUnavailable,
     /// The object store refuses the credentials.

@@ -18,7 +18,7 @@ const DATABASES: u32 = 60;
 /// A hundred pages of 4 KiB: more than one block of the base.
 const ROWS: u32 = 3000;
 /// Longer than the materialization of all of them.
-const PATIENCE: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Reads of cold databases.
 pub(super) fn measure(suite: &Suite) -> anyhow::Result<Vec<Line>> {
@@ -34,7 +34,7 @@ pub(super) fn measure(suite: &Suite) -> anyhow::Result<Vec<Line>> {
         }
         anyhow::Ok(())
     })?;
-    server.until_metric("orion_overlay_bytes", PATIENCE, |bytes| bytes == 0.0)?;
+    server.until_metric("orion_overlay_bytes", TIMEOUT, |bytes| bytes == 0.0)?;
     server.crash_and_restart()?;
     let asked = server.object_store_requests()?;
     let mut times = runtime.block_on(async {

@@ -38,13 +38,13 @@ const IDLE: &str = "requests to the object store, 10,000 databases idle";
 /// How long nothing was asked before it is idle, and how long that is measured.
 const QUIET: Duration = Duration::from_secs(5);
 const IDLE_FOR: Duration = Duration::from_secs(30);
-const PATIENCE: Duration = Duration::from_secs(300);
+const TIMEOUT: Duration = Duration::from_secs(300);
 
 /// After what was written has been materialized: at once, which only another start can be told.
 fn idle(server: &mut Child) -> anyhow::Result<Line> {
     server.configure("materialize:\n  age_seconds: 1\n")?;
     server.crash_and_restart()?;
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     let mut before = server.object_store_requests()?;
     loop {
         std::thread::sleep(QUIET);
@@ -52,11 +52,7 @@ fn idle(server: &mut Child) -> anyhow::Result<Line> {
         if now == before {
             break;
         }
-        anyhow::ensure!(
-            Instant::now() < deadline,
-            "never idle in {} s",
-            PATIENCE.as_secs()
-        );
+        anyhow::ensure!(Instant::now() < deadline, "never idle in {} s", TIMEOUT.as_secs());
         before = now;
     }
     std::thread::sleep(IDLE_FOR);

@@ -22,7 +22,7 @@ const MOVES: usize = 9;
 const WRITERS: usize = 4;
 const DRAINED: usize = 1000;
 const POLL: Duration = Duration::from_millis(5);
-const PATIENCE: Duration = Duration::from_secs(600);
+const TIMEOUT: Duration = Duration::from_secs(600);
 
 /// A group, and a client of its server.
 #[derive(Clone)]
@@ -59,7 +59,7 @@ pub(super) fn measure(suite: &Suite) -> anyhow::Result<Vec<Line>> {
             drain(&home, &second).await?,
         ])
     };
-    runtime()?.block_on(async { tokio::time::timeout(PATIENCE, lines).await? })
+    runtime()?.block_on(async { tokio::time::timeout(TIMEOUT, lines).await? })
 }
 
 /// The longest time that an insert took during each move. The writers keep the source's URL.

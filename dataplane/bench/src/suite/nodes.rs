@@ -16,7 +16,7 @@ use crate::session::Session;
 use orion_core::port::free_address;
 
 /// How long anything may take.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 /// Between two looks; part of the error of measured times.
 const PAUSE: Duration = Duration::from_millis(5);
 
@@ -85,10 +85,10 @@ impl Nodes {
 
     /// Waits until the first node sees the group as wanted.
     pub(super) fn until(&self, what: &str, is_wanted: impl Fn(&Group) -> bool) -> anyhow::Result<()> {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         while !self.group(0).is_ok_and(|group| is_wanted(&group)) {
             if Instant::now() >= deadline {
-                bail!("not in {} s: {what}", PATIENCE.as_secs());
+                bail!("not in {} s: {what}", TIMEOUT.as_secs());
             }
             std::thread::sleep(PAUSE);
         }
@@ -97,7 +97,7 @@ impl Nodes {
 
     /// Waits until all nodes answer and one of them leads; which.
     pub(super) fn leader(&self) -> anyhow::Result<usize> {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         loop {
             let groups: Vec<Option<Group>> = (0..self.children.len())
                 .map(|node| self.group(node).ok())
@@ -111,7 +111,7 @@ impl Nodes {
                 .all(|group| group.as_ref().is_some_and(|group| group.leader.is_some()));
             match groups.iter().position(leads) {
                 Some(leader) if settled => return Ok(leader),
-                _ if Instant::now() >= deadline => bail!("nobody leads in {} s", PATIENCE.as_secs()),
+                _ if Instant::now() >= deadline => bail!("nobody leads in {} s", TIMEOUT.as_secs()),
                 _ => std::thread::sleep(PAUSE),
             }
         }
@@ -134,7 +134,7 @@ impl Nodes {
 
     /// Writes a row at a node until it is acknowledged.
     pub(super) fn write(&self, node: usize) -> anyhow::Result<()> {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         let mut session = Session::new(&self.children[node].target);
         loop {
             let insert = session.execute(None, "INSERT INTO bench_start VALUES (datetime())");

@@ -1,8 +1,8 @@
 //! Certificates and keys as PEM files, which are read again while the process runs: certificates end.
 
-mod ends;
+mod validity;
 
-use crate::causes;
+use crate::error_chain;
 use rustls::crypto::{CryptoProvider, aws_lc_rs};
 use rustls::pki_types::pem::{self, PemObject};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
@@ -13,7 +13,7 @@ use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
 /// How soon a change of the files is seen.
-const LOOK: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Why a file does not serve.
 #[derive(Debug, thiserror::Error)]
@@ -69,14 +69,14 @@ pub fn chain(path: &Path, pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, Fi
 
 /// How long the first one of a chain is still good, if it says so: zero when it is over.
 pub fn ends_in(chain: &[CertificateDer<'_>]) -> Option<Duration> {
-    let end = ends::not_after(chain.first()?)?;
+    let end = validity::not_after(chain.first()?)?;
     Some(Duration::from_secs(end.saturating_sub(UnixTime::now().as_secs())))
 }
 
 /// Refuses a file whose first certificate is not good now.
 pub fn check_time(path: &Path, pem: &[u8]) -> Result<(), FileError> {
     let (own, now) = (&chain(path, pem)?[0], UnixTime::now().as_secs());
-    match (ends::not_before(own), ends::not_after(own)) {
+    match (validity::not_before(own), validity::not_after(own)) {
         (_, Some(last)) if last < now => Err(FileError::Over(path.to_owned())),
         (Some(first), _) if now < first => Err(FileError::Early(path.to_owned())),
         _ => Ok(()),
@@ -97,14 +97,14 @@ fn of(path: &Path) -> impl FnOnce(pem::Error) -> FileError {
 /// do not serve is said once, as long as it stays the same.
 pub async fn follow<E: Error + Send + 'static>(
     whose: &'static str,
-    look: impl Fn() -> Result<bool, E> + Clone + Send + 'static,
+    reload: impl Fn() -> Result<bool, E> + Clone + Send + 'static,
     stop: CancellationToken,
 ) {
     let mut said = String::new();
-    let mut looks = tokio::time::interval(LOOK);
-    while stop.run_until_cancelled(looks.tick()).await.is_some() {
+    let mut checks = tokio::time::interval(POLL_INTERVAL);
+    while stop.run_until_cancelled(checks.tick()).await.is_some() {
         // Who stops waits for no file system that hangs.
-        let looking = tokio::task::spawn_blocking(look.clone());
+        let looking = tokio::task::spawn_blocking(reload.clone());
         let Some(looked) = stop.run_until_cancelled(looking).await else {
             return;
         };
@@ -115,7 +115,7 @@ pub async fn follow<E: Error + Send + 'static>(
                 }
                 String::new()
             }
-            Ok(Err(error)) => causes::text(&error),
+            Ok(Err(error)) => error_chain::text(&error),
             // The runtime ends.
             Err(_) => return,
         };
@@ -137,7 +137,7 @@ mod tests {
             b"-----BEGIN PRIVATE KEY----- c2VjcmV0 -----END PRIVATE KEY-----",
         );
         assert_eq!(
-            crate::causes::text(&error.expect_err("no PEM")),
+            crate::error_chain::text(&error.expect_err("no PEM")),
             "tls.key is not the PEM that it should be"
         );
     }

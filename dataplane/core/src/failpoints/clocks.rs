@@ -14,7 +14,7 @@ static SLEPT_MS: AtomicU64 = AtomicU64::new(0);
 static WALL_MS: AtomicI64 = AtomicI64::new(0);
 
 /// How often the file is looked at.
-const LOOKS: Duration = Duration::from_millis(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// What CLOCK_BOOTTIME is ahead, in nanoseconds.
 pub(crate) fn slept_nanos() -> u64 {
@@ -38,7 +38,7 @@ pub(super) fn follow() -> anyhow::Result<()> {
             // Unreadable: the test is over.
             while let Ok(clocks) = read(&path) {
                 set(clocks);
-                std::thread::sleep(LOOKS);
+                std::thread::sleep(POLL_INTERVAL);
             }
         })?;
     Ok(())

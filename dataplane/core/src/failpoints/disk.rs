@@ -6,7 +6,7 @@
 use std::time::{Duration, Instant};
 
 /// How often a write that waits looks at the file.
-const LOOKS: Duration = Duration::from_millis(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// Follows the file that the environment names, if it names one.
 pub(super) fn follow() -> anyhow::Result<()> {
@@ -17,7 +17,7 @@ pub(super) fn follow() -> anyhow::Result<()> {
         let began = Instant::now();
         let millis = || std::fs::read_to_string(&path).ok()?.trim().parse().ok();
         while millis().is_some_and(|millis| began.elapsed() < Duration::from_millis(millis)) {
-            std::thread::sleep(LOOKS);
+            std::thread::sleep(POLL_INTERVAL);
         }
     };
     fail::cfg_callback("log::before_write", wait).map_err(anyhow::Error::msg)

@@ -72,17 +72,20 @@ pub fn strikes(path: &Path) -> bool {
 /// A fault in one directory, until it is dropped. One at a time in a process.
 pub struct Fault {
     point: &'static str,
-    _alone: parking_lot::MutexGuard<'static, ()>,
+    _exclusive: parking_lot::MutexGuard<'static, ()>,
 }
 
 impl Fault {
     /// Orders `action` (`return`, `pause`) at `point` for files under `dir`.
     pub fn inject(point: &'static str, action: &str, dir: &Path) -> Fault {
-        static ALONE: Mutex<()> = Mutex::new(());
-        let alone = ALONE.lock();
+        static EXCLUSIVE: Mutex<()> = Mutex::new(());
+        let alone = EXCLUSIVE.lock();
         *ONLY_UNDER.lock() = Some(dir.to_owned());
         fail::cfg(point, action).expect("a valid action");
-        Fault { point, _alone: alone }
+        Fault {
+            point,
+            _exclusive: alone,
+        }
     }
 
     /// Another fault in its place, with no moment in between.

@@ -2,7 +2,7 @@
 //! the head.
 
 use super::Error;
-use super::brief::Stalls;
+use super::inline::Stalls;
 use super::overrun;
 use super::queue::Queue;
 use super::settings::Quotas;
@@ -10,7 +10,7 @@ use super::throttle::CpuMeter;
 use orion_api::Version;
 use orion_sqlite::sql::{self, Connection};
 use orion_sqlite::vfs::{Backend, Batch, ReadError, Refusal, View};
-use orion_storage::overlay::{Footprint, Patience, SnapshotView};
+use orion_storage::overlay::{Footprint, ReadMode, SnapshotView};
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -19,17 +19,17 @@ use std::time::{Duration, Instant};
 /// Backend of one connection.
 pub(super) struct ConnectionBackend {
     queue: Arc<Queue>,
-    has_turn: AtomicBool,
+    has_write_lock: AtomicBool,
     /// How long the throttle has slept in the current task, or since the connection took the write lock.
     slept_micros: AtomicU64,
     /// Present while a task runs on an SQL thread.
     meter: Mutex<Option<CpuMeter>>,
     /// Views must not wait for the object store.
-    is_brief: AtomicBool,
+    is_inline: AtomicBool,
     /// A write was refused because something came between where its transaction began and it.
     is_overtaken: AtomicBool,
     /// A commit found no room beside those of other databases.
-    is_crowded: AtomicBool,
+    is_overloaded: AtomicBool,
     began: Mutex<Began>,
     /// Why no transaction may begin.
     unconfirmed: Mutex<Option<String>>,
@@ -43,19 +43,19 @@ pub(super) enum Began {
     /// On a published version.
     Published(Version, Footprint),
     /// On the writer's newest step.
-    Head { generation: u64, step: u64 },
+    Head { generation: u64, commit_count: u64 },
 }
 
 impl ConnectionBackend {
     pub(super) fn new(queue: Arc<Queue>) -> Arc<ConnectionBackend> {
         Arc::new(ConnectionBackend {
             queue,
-            has_turn: AtomicBool::new(false),
+            has_write_lock: AtomicBool::new(false),
             slept_micros: AtomicU64::new(0),
             meter: Mutex::default(),
-            is_brief: AtomicBool::new(false),
+            is_inline: AtomicBool::new(false),
             is_overtaken: AtomicBool::new(false),
-            is_crowded: AtomicBool::new(false),
+            is_overloaded: AtomicBool::new(false),
             began: Mutex::new(Began::Nowhere),
             unconfirmed: Mutex::default(),
         })
@@ -72,16 +72,16 @@ impl ConnectionBackend {
     }
 
     /// Gives or takes the writer's turn. Only while nothing runs on the connection.
-    pub(super) fn set_turn(&self, has_turn: bool) {
-        self.has_turn.store(has_turn, Ordering::Release);
-        if !has_turn {
+    pub(super) fn set_write_lock(&self, has_write_lock: bool) {
+        self.has_write_lock.store(has_write_lock, Ordering::Release);
+        if !has_write_lock {
             self.slept_micros.store(0, Ordering::Relaxed);
         }
     }
 
     /// Says whether transactions that begin from now on may wait for the object store.
-    pub(super) fn set_brief(&self, is_brief: bool) {
-        self.is_brief.store(is_brief, Ordering::Relaxed);
+    pub(super) fn set_inline(&self, is_inline: bool) {
+        self.is_inline.store(is_inline, Ordering::Relaxed);
     }
 
     /// With a reason, the open transaction goes on and no other one begins. Answers the reason before.
@@ -116,24 +116,24 @@ impl ConnectionBackend {
     }
 
     /// Whether one was refused, since the last call, for want of room beside those of other databases.
-    pub(super) fn take_crowded(&self) -> bool {
-        self.is_crowded.swap(false, Ordering::Relaxed)
+    pub(super) fn take_overloaded(&self) -> bool {
+        self.is_overloaded.swap(false, Ordering::Relaxed)
     }
 
     fn refused(&self, why: Refusal) -> Refusal {
         match why {
             Refusal::Stale => self.is_overtaken.store(true, Ordering::Relaxed),
-            Refusal::Crowded => self.is_crowded.store(true, Ordering::Relaxed),
+            Refusal::Crowded => self.is_overloaded.store(true, Ordering::Relaxed),
             _ => {}
         }
         why
     }
 
-    fn patience(&self) -> Patience {
-        if self.is_brief.load(Ordering::Relaxed) {
-            Patience::None
+    fn read_mode(&self) -> ReadMode {
+        if self.is_inline.load(Ordering::Relaxed) {
+            ReadMode::NonBlocking
         } else {
-            Patience::ForBase
+            ReadMode::Blocking
         }
     }
 
@@ -151,7 +151,7 @@ impl ConnectionBackend {
 
     /// Like [`Self::spend`], for work that may have a time limit of its own.
     pub(super) fn spend_for<T>(&self, time: Option<Duration>, work: impl FnOnce() -> T) -> T {
-        if !self.holds_turn() {
+        if !self.holds_write_lock() {
             self.slept_micros.store(0, Ordering::Relaxed);
         }
         let time = time.unwrap_or_else(|| self.queue.statement_time());
@@ -179,13 +179,13 @@ impl ConnectionBackend {
             return;
         }
         let mut most = self.queue.statement_time() / 2;
-        if self.holds_turn() {
+        if self.holds_write_lock() {
             most = most.min(self.queue.options.writer_sleep_max());
         }
         let slept = Duration::from_micros(self.slept_micros.load(Ordering::Relaxed));
         let sleep = debt.min(most.saturating_sub(slept));
         // A sleeping thread must not occupy a place in the pool.
-        if !sleep.is_zero() && self.queue.threads.step_aside() {
+        if !sleep.is_zero() && self.queue.threads.detach_current_thread() {
             self.queue.counters.count_throttled(sleep);
             self.slept_micros
                 .fetch_add(sleep.as_micros() as u64, Ordering::Relaxed);
@@ -193,8 +193,8 @@ impl ConnectionBackend {
         }
     }
 
-    fn holds_turn(&self) -> bool {
-        self.has_turn.load(Ordering::Acquire)
+    fn holds_write_lock(&self) -> bool {
+        self.has_write_lock.load(Ordering::Acquire)
     }
 }
 
@@ -203,8 +203,8 @@ impl Backend for ConnectionBackend {
         if let Some(why) = &*self.unconfirmed.lock() {
             return Err(ReadError::Unconfirmed(why.clone()));
         }
-        if self.holds_turn() {
-            let (view, began) = self.queue.head_view(self.patience()).ok_or(ReadError::Gone)?;
+        if self.holds_write_lock() {
+            let (view, began) = self.queue.head_view(self.read_mode()).ok_or(ReadError::Gone)?;
             *self.began.lock() = began;
             return Ok(Arc::new(view));
         }
@@ -213,12 +213,12 @@ impl Backend for ConnectionBackend {
         Ok(Arc::new(SnapshotView {
             snapshot,
             pages: Arc::clone(&self.queue.group.pages),
-            patience: self.patience(),
+            read_mode: self.read_mode(),
         }))
     }
 
     fn reserve(&self, _view: &Arc<dyn View>) -> Result<(), Refusal> {
-        if !self.holds_turn() {
+        if !self.holds_write_lock() {
             return Err(Refusal::NoTurn);
         }
         let newest = self.queue.check_newest(*self.began.lock());
@@ -226,21 +226,21 @@ impl Backend for ConnectionBackend {
     }
 
     fn lacks_turn(&self) -> bool {
-        !self.holds_turn() && self.unconfirmed.lock().is_none()
+        !self.holds_write_lock() && self.unconfirmed.lock().is_none()
     }
 
     fn commit(&self, batch: Batch) -> Result<Arc<dyn View>, Refusal> {
         fail::fail_point!("queue::commit");
-        if !self.holds_turn() {
+        if !self.holds_write_lock() {
             return Err(Refusal::NoTurn);
         }
         let bytes = batch.pages.iter().map(|(_, image)| image.len() as u64);
         self.queue.throttle.charge_commit(bytes.sum());
         let mut began = self.began.lock();
-        let step = overrun::unless_dismissed(|| self.queue.step(*began, batch, self.patience()));
+        let added = overrun::unless_dismissed(|| self.queue.add_commit(*began, batch, self.read_mode()));
         // Nobody hears why.
-        let step = step.unwrap_or(Err(Refusal::ReadOnly));
-        let (view, now) = step.map_err(|why| self.refused(why))?;
+        let added = added.unwrap_or(Err(Refusal::ReadOnly));
+        let (view, now) = added.map_err(|why| self.refused(why))?;
         *began = now;
         Ok(Arc::new(view))
     }
@@ -248,7 +248,7 @@ impl Backend for ConnectionBackend {
     fn release(&self) {}
 
     fn goes_on(&self) {
-        if self.holds_turn() {
+        if self.holds_write_lock() {
             self.queue.goes_on();
         }
         self.throttle();

@@ -8,7 +8,7 @@ use super::counters::Counters;
 use super::handle::Database;
 use super::hints::Hints;
 use super::threads::SqlThreads;
-use super::{Elsewhere, Error, Options, Redirect};
+use super::{Error, ForwardTo, Options, Redirect};
 use futures::future::try_join_all;
 use orion_api::{Code, DatabaseId, Epoch};
 use orion_core::durable;
@@ -101,7 +101,7 @@ impl Databases {
                 ca: endpoint.ca.clone(),
             };
             return Error {
-                elsewhere: Some(Elsewhere::Moved(Arc::new(redirect))),
+                elsewhere: Some(ForwardTo::Moved(Arc::new(redirect))),
                 ..Error::moving()
             };
         }
@@ -215,7 +215,7 @@ impl Databases {
     }
 
     /// Lets go of old versions, and where connections are scarce of those that nobody used for `time`.
-    fn make_room(&self, time: Duration) {
+    fn release_resources(&self, time: Duration) {
         let are_scarce = |count: &AtomicUsize, most: usize| count.load(Ordering::Relaxed) > most / 4 * 3;
         let readers = are_scarce(&self.counters.readers, self.options.readers_node_max);
         let writers = are_scarce(&self.counters.writers, self.options.writers_node_max);
@@ -238,7 +238,10 @@ impl Databases {
         let mut ticks = tokio::time::interval(short);
         while stop.run_until_cancelled(ticks.tick()).await.is_some() {
             let databases = Arc::clone(&self);
-            if durable::aside(move || databases.make_room(short)).await.is_err() {
+            if durable::run_blocking(move || databases.release_resources(short))
+                .await
+                .is_err()
+            {
                 tracing::warn!("idle connections and old versions were not let go this time");
             }
             let idle: Vec<Arc<Database>> = {

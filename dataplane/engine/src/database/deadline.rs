@@ -72,7 +72,7 @@ mod tests {
     fn a_commit_has_its_time_from_the_last_part_that_arrived() {
         for last_arrival in [0, 1, 5, 20] {
             let mut deadline = OfCommit::new(0);
-            let passed = (1..100).find(|look| deadline.has_passed(last_arrival.min(*look)));
+            let passed = (1..100).find(|check| deadline.has_passed(last_arrival.min(*check)));
             assert_eq!(passed, Some(last_arrival.max(1) + u64::from(PARTS)));
         }
     }

@@ -3,7 +3,7 @@
 
 use orion_api::{Code, Kind};
 use orion_group::group::Group;
-pub use orion_raft::peer::{Elsewhere, Redirect};
+pub use orion_raft::peer::{ForwardTo, Redirect};
 use orion_sqlite::vfs::ReadError;
 
 /// An error with a code for clients and a kind for callers.
@@ -15,7 +15,7 @@ pub struct Error {
     /// Explains it.
     pub message: String,
     /// Nothing was done here, and another node may do it.
-    pub elsewhere: Option<Elsewhere>,
+    pub elsewhere: Option<ForwardTo>,
 }
 
 impl Error {
@@ -31,7 +31,7 @@ impl Error {
     /// Only the group's leader can do it, and nothing was done here.
     pub(super) fn not_leader(group: &Group, message: impl Into<String>) -> Error {
         Error {
-            elsewhere: Some(Elsewhere::Leader(group.name.clone())),
+            elsewhere: Some(ForwardTo::Leader(group.name.clone())),
             ..Error::new(Code::NotLeader, message)
         }
     }
@@ -40,7 +40,7 @@ impl Error {
     pub fn moving() -> Error {
         let message = "the database is being moved to another group; nothing was done, try again";
         Error {
-            elsewhere: Some(Elsewhere::Moving),
+            elsewhere: Some(ForwardTo::Moving),
             ..Error::new(Code::Fenced, message)
         }
     }

@@ -3,8 +3,8 @@
 //! ```text
 //! published snapshot  ←  flights (proposed, oldest first)  ←  fresh (not yet proposed)
 //! ```
-//! Each SQLite commit is a *step* and goes into `fresh`; per page the last image wins. Proposing turns
-//! `fresh` into a *flight*: one entry, one version. When the group applied it, it is part of the published
+//! Each SQLite commit is a *step* and goes into `pending`; per page the last image wins. Proposing turns
+//! `pending` into a *flight*: one entry, one version. When the group applied it, it is part of the published
 //! snapshot and the flight is let go. Whoever holds the writer's turn reads all three layers; everybody
 //! else reads the published snapshot.
 //!
@@ -24,7 +24,7 @@ use orion_api::Version;
 use orion_core::entry::Record;
 use orion_core::page::{Chain, Extent, Image, PageNo, PageSize, zeros};
 use orion_sqlite::vfs::{Batch, ReadError, View};
-use orion_storage::overlay::{Pages, Patience, Prior, Snapshot, remove_above};
+use orion_storage::overlay::{Pages, Prior, ReadMode, Snapshot, remove_above};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, OnceLock};
 
@@ -74,7 +74,7 @@ impl Layer {
 
 /// One entry on its way through Raft.
 #[derive(Debug)]
-pub(super) struct Flight {
+pub(super) struct InFlightProposal {
     /// The version that it makes.
     pub(super) version: Version,
     pub(super) layer: Layer,
@@ -90,7 +90,7 @@ struct Written {
     chain: Chain,
 }
 
-impl Flight {
+impl InFlightProposal {
     /// Its entry is made.
     ///
     /// INVARIANT: before another flight takes off: both are up to whoever drives the queue.
@@ -103,32 +103,32 @@ impl Flight {
 /// What a flight is on top of, as it was when it took off.
 pub(super) struct Below {
     /// Oldest first.
-    flights: Vec<Arc<Flight>>,
+    in_flight: Vec<Arc<InFlightProposal>>,
     base: Arc<Snapshot>,
 }
 
 impl Below {
     pub(super) fn version(&self) -> Version {
-        self.flights
+        self.in_flight
             .last()
-            .map_or(self.base.version, |flight| flight.version)
+            .map_or(self.base.version, |proposed| proposed.version)
     }
 
     pub(super) fn chain(&self) -> Chain {
-        let newest = self.flights.last().and_then(|flight| flight.entry.get());
+        let newest = self.in_flight.last().and_then(|proposed| proposed.entry.get());
         newest.map_or(self.base.chain, |entry| entry.chain)
     }
 
     /// What a page was before, if it is in memory, and how long its chain of differences is then.
     pub(super) fn prior(&self, no: PageNo, size: usize, pages: &Pages) -> Option<(Image, u8)> {
         let zeros = || Some((zeros(size), 0));
-        for flight in self.flights.iter().rev() {
-            let layer = &flight.layer;
+        for proposed in self.in_flight.iter().rev() {
+            let layer = &proposed.layer;
             if no.get() > layer.extent.page_count {
                 return zeros();
             }
             if let Some(image) = layer.images.get(&no) {
-                let depth = flight.entry.get().and_then(|entry| entry.depths.get(&no.get()));
+                let depth = proposed.entry.get().and_then(|entry| entry.depths.get(&no.get()));
                 return Some((image.clone(), depth.copied().unwrap_or(0)));
             }
             if no.get() > layer.limit {
@@ -145,10 +145,10 @@ impl Below {
 /// A flight and those who wait for it.
 #[derive(Debug)]
 pub(super) struct Waiting {
-    pub(super) flight: Arc<Flight>,
+    pub(super) proposed: Arc<InFlightProposal>,
     pub(super) answers: Answers,
     /// Set when Raft answered.
-    pub(super) landed: bool,
+    pub(super) completed: bool,
     /// Of a large one, until then.
     pub(super) charge: Option<Charge>,
 }
@@ -157,17 +157,17 @@ pub(super) struct Waiting {
 #[derive(Debug)]
 pub(super) struct Head {
     pub(super) base: Arc<Snapshot>,
-    pub(super) flights: VecDeque<Waiting>,
-    pub(super) fresh: Option<Layer>,
-    pub(super) fresh_bytes: u64,
+    pub(super) in_flight: VecDeque<Waiting>,
+    pub(super) pending: Option<Layer>,
+    pub(super) pending_bytes: u64,
     /// Once they were many.
-    pub(super) fresh_charge: Option<Charge>,
-    pub(super) fresh_records: Vec<Record>,
-    pub(super) fresh_answers: Answers,
-    /// Requests in `fresh`.
-    pub(super) fresh_requests: usize,
+    pub(super) pending_charge: Option<Charge>,
+    pub(super) pending_records: Vec<Record>,
+    pub(super) pending_answers: Answers,
+    /// Requests in `pending`.
+    pub(super) pending_requests: usize,
     /// Steps so far.
-    pub(super) step: u64,
+    pub(super) commit_count: u64,
     /// Discards so far, and times that another leader wrote.
     pub(super) generation: u64,
     /// A proposal was not applied: nothing goes on until all flights have landed.
@@ -176,24 +176,24 @@ pub(super) struct Head {
 
 /// See [`Head::mark`].
 pub(super) struct Mark {
-    pub(super) step: u64,
+    pub(super) commit_count: u64,
     version: Version,
-    fresh: Option<Layer>,
-    fresh_bytes: u64,
+    pending: Option<Layer>,
+    pending_bytes: u64,
 }
 
 impl Head {
     pub(super) fn new(base: Arc<Snapshot>) -> Head {
         Head {
             base,
-            flights: VecDeque::new(),
-            fresh: None,
-            fresh_bytes: 0,
-            fresh_charge: None,
-            fresh_records: Vec::new(),
-            fresh_answers: Answers::default(),
-            fresh_requests: 0,
-            step: 0,
+            in_flight: VecDeque::new(),
+            pending: None,
+            pending_bytes: 0,
+            pending_charge: None,
+            pending_records: Vec::new(),
+            pending_answers: Answers::default(),
+            pending_requests: 0,
+            commit_count: 0,
             generation: 0,
             failed: None,
         }
@@ -201,13 +201,13 @@ impl Head {
 
     /// Requests and streams that have run, and are not answered yet.
     pub(super) fn answers(&self) -> usize {
-        let of_flights = self.flights.iter().map(|waiting| waiting.answers.len());
-        self.fresh_answers.len() + of_flights.sum::<usize>()
+        let of_in_flight = self.in_flight.iter().map(|waiting| waiting.answers.len());
+        self.pending_answers.len() + of_in_flight.sum::<usize>()
     }
 
     /// True when the published snapshot is all there is.
     pub(super) fn is_clean(&self) -> bool {
-        self.fresh.is_none() && self.flights.is_empty() && self.fresh_records.is_empty()
+        self.pending.is_none() && self.in_flight.is_empty() && self.pending_records.is_empty()
     }
 
     /// True if it takes little time to make an entry of what is fresh and to let go of what `published` has replaced: no layer has
@@ -215,18 +215,18 @@ impl Head {
     ///
     /// INVARIANT: only then is that done on Raft's thread, which sends the heartbeats. Tested by `only_little_work_is_light`.
     pub(super) fn is_light(&self, bytes: u64, published: &Snapshot) -> bool {
-        let flying = self.flights.iter().map(|waiting| &waiting.flight.layer);
+        let flying = self.in_flight.iter().map(|waiting| &waiting.proposed.layer);
         let is_small = |layer: &Layer| layer.bytes_max() <= bytes && !layer.has_cut;
         self.failed.is_none()
-            && self.fresh_bytes <= bytes
+            && self.pending_bytes <= bytes
             && self.base.checkpoint == published.checkpoint
-            && flying.chain(&self.fresh).all(is_small)
+            && flying.chain(&self.pending).all(is_small)
     }
 
     /// Size and shape after the newest step.
     pub(super) fn extent(&self) -> Extent {
-        let flying = self.flights.back().map(|waiting| waiting.flight.layer.extent);
-        self.fresh
+        let flying = self.in_flight.back().map(|waiting| waiting.proposed.layer.extent);
+        self.pending
             .as_ref()
             .map(|layer| layer.extent)
             .or(flying)
@@ -235,39 +235,39 @@ impl Head {
 
     /// The version that the newest flight makes.
     pub(super) fn version(&self) -> Version {
-        self.flights
+        self.in_flight
             .back()
-            .map_or(self.base.version, |waiting| waiting.flight.version)
+            .map_or(self.base.version, |waiting| waiting.proposed.version)
     }
 
     /// Everything that is there now, as the holder of the turn sees it.
-    pub(super) fn view(&self, pages: &Arc<Pages>, patience: Patience) -> HeadView {
+    pub(super) fn view(&self, pages: &Arc<Pages>, read_mode: ReadMode) -> HeadView {
         HeadView {
-            fresh: self.fresh.clone(),
-            flights: self.shared_flights(),
+            pending: self.pending.clone(),
+            in_flight: self.shared_in_flight(),
             base: Arc::clone(&self.base),
             extent: self.extent(),
             pages: Arc::clone(pages),
-            patience,
+            read_mode,
         }
     }
 
-    /// Bytes of `fresh` after [`Head::step`].
+    /// Bytes of `pending` after [`Head::commit_count`].
     pub(super) fn bytes_with(&self, batch: &Batch) -> u64 {
-        let known = self.fresh.as_ref().map(|layer| &layer.images);
+        let known = self.pending.as_ref().map(|layer| &layer.images);
         let is_new = |no: &PageNo| known.is_none_or(|images| !images.contains_key(no));
         let added = batch.pages.iter().filter(|(no, _)| is_new(no)).count() as u64;
-        self.fresh_bytes + added * u64::from(batch.page_size.bytes())
+        self.pending_bytes + added * u64::from(batch.page_size.bytes())
     }
 
     /// Adds what one SQLite transaction changed.
-    pub(super) fn step(&mut self, batch: Batch) {
+    pub(super) fn add_commit(&mut self, batch: Batch) {
         let extent = Extent {
             page_count: batch.page_count,
             page_size: Some(batch.page_size),
         };
         let before = self.extent();
-        let layer = self.fresh.get_or_insert_with(|| Layer {
+        let layer = self.pending.get_or_insert_with(|| Layer {
             images: OrdMap::new(),
             limit: before.page_count,
             has_cut: false,
@@ -276,36 +276,36 @@ impl Head {
         if batch.page_count < layer.extent.page_count.max(before.page_count) {
             let removed = remove_above(&mut layer.images, batch.page_count);
             let cut = removed.len() as u64 * u64::from(batch.page_size.bytes());
-            self.fresh_bytes = self.fresh_bytes.saturating_sub(cut);
+            self.pending_bytes = self.pending_bytes.saturating_sub(cut);
             layer.has_cut = true;
         }
         layer.limit = layer.limit.min(batch.page_count);
         layer.extent = extent;
         for (no, image) in batch.pages {
             let before = layer.images.insert(no, image);
-            self.fresh_bytes += if before.is_some() {
+            self.pending_bytes += if before.is_some() {
                 0
             } else {
                 u64::from(batch.page_size.bytes())
             };
         }
-        self.step += 1;
+        self.commit_count += 1;
     }
 
     /// Adds a record that goes with the steps. It counts for the size of the entry: 256 merged requests may have 64 MiB
     /// of replies to keep.
     pub(super) fn remember(&mut self, record: Record) {
-        self.fresh_bytes += (record.key.len() + record.value.len()) as u64;
-        self.fresh_records.push(record);
+        self.pending_bytes += (record.key.len() + record.value.len()) as u64;
+        self.pending_records.push(record);
     }
 
     /// Where the steps are now, so that the holder of the turn can undo its own.
     pub(super) fn mark(&self) -> Mark {
         Mark {
-            step: self.step,
+            commit_count: self.commit_count,
             version: self.version(),
-            fresh: self.fresh.clone(),
-            fresh_bytes: self.fresh_bytes,
+            pending: self.pending.clone(),
+            pending_bytes: self.pending_bytes,
         }
     }
 
@@ -314,21 +314,21 @@ impl Head {
     pub(super) fn undo(&mut self, mark: Mark) {
         // What was there before them may have taken off since.
         let is_there = mark.version == self.version();
-        self.fresh = mark.fresh.filter(|_| is_there);
-        self.fresh_bytes = if is_there { mark.fresh_bytes } else { 0 };
-        if let Some(charge) = &mut self.fresh_charge {
-            charge.shrink_to(self.fresh_bytes);
+        self.pending = mark.pending.filter(|_| is_there);
+        self.pending_bytes = if is_there { mark.pending_bytes } else { 0 };
+        if let Some(charge) = &mut self.pending_charge {
+            charge.shrink_to(self.pending_bytes);
         }
     }
 
     /// A record that is on its way, if there is one.
     pub(super) fn record(&self, key: &[u8]) -> Option<Bytes> {
         let flying = self
-            .flights
+            .in_flight
             .iter()
             .rev()
-            .flat_map(|waiting| waiting.flight.records.iter().rev());
-        let mut newest = self.fresh_records.iter().rev().chain(flying);
+            .flat_map(|waiting| waiting.proposed.records.iter().rev());
+        let mut newest = self.pending_records.iter().rev().chain(flying);
         newest
             .find(|record| record.key == key)
             .map(|record| record.value.clone())
@@ -337,41 +337,41 @@ impl Head {
     /// Records that are on their way to a version above `published`.
     pub(super) fn records_above(&self, published: Version) -> u64 {
         let flying = self
-            .flights
+            .in_flight
             .iter()
-            .filter(|waiting| waiting.flight.version > published)
-            .map(|waiting| waiting.flight.records.len());
-        (flying.sum::<usize>() + self.fresh_records.len()) as u64
+            .filter(|waiting| waiting.proposed.version > published)
+            .map(|waiting| waiting.proposed.records.len());
+        (flying.sum::<usize>() + self.pending_records.len()) as u64
     }
 
-    /// `layer`, which was `fresh`, becomes a flight.
-    pub(super) fn take_off(&mut self, layer: Layer) -> (Arc<Flight>, Below) {
+    /// `layer`, which was `pending`, becomes a flight.
+    pub(super) fn propose_pending(&mut self, layer: Layer) -> (Arc<InFlightProposal>, Below) {
         let below = Below {
-            flights: self.shared_flights(),
+            in_flight: self.shared_in_flight(),
             base: Arc::clone(&self.base),
         };
-        let flight = Arc::new(Flight {
+        let proposed = Arc::new(InFlightProposal {
             version: self.version().next(),
             layer,
-            records: std::mem::take(&mut self.fresh_records),
+            records: std::mem::take(&mut self.pending_records),
             entry: OnceLock::new(),
         });
-        let answers = std::mem::take(&mut self.fresh_answers);
-        self.fresh_bytes = 0;
-        self.fresh_requests = 0;
-        self.flights.push_back(Waiting {
-            flight: Arc::clone(&flight),
+        let answers = std::mem::take(&mut self.pending_answers);
+        self.pending_bytes = 0;
+        self.pending_requests = 0;
+        self.in_flight.push_back(Waiting {
+            proposed: Arc::clone(&proposed),
             answers,
-            landed: false,
-            charge: self.fresh_charge.take(),
+            completed: false,
+            charge: self.pending_charge.take(),
         });
-        (flight, below)
+        (proposed, below)
     }
 
-    /// What lies between the base and `fresh`: in the air, or landed and not let go yet.
-    pub(super) fn shared_flights(&self) -> Vec<Arc<Flight>> {
-        let flights = self.flights.iter();
-        flights.map(|waiting| Arc::clone(&waiting.flight)).collect()
+    /// What lies between the base and `pending`: in the air, or landed and not let go yet.
+    pub(super) fn shared_in_flight(&self) -> Vec<Arc<InFlightProposal>> {
+        let in_flight = self.in_flight.iter();
+        in_flight.map(|waiting| Arc::clone(&waiting.proposed)).collect()
     }
 
     /// Layers that the published snapshot has reached are let go. True if it holds what another leader wrote meanwhile: whatever
@@ -380,11 +380,11 @@ impl Head {
         let is_overtaken = published.version > self.version();
         self.generation += u64::from(is_overtaken);
         while self
-            .flights
+            .in_flight
             .front()
-            .is_some_and(|waiting| waiting.landed && waiting.flight.version <= published.version)
+            .is_some_and(|waiting| waiting.completed && waiting.proposed.version <= published.version)
         {
-            self.flights.pop_front();
+            self.in_flight.pop_front();
         }
         // While a flight is in the air the base must be the version that it is on top of, or a later one
         // that holds it.
@@ -394,12 +394,12 @@ impl Head {
 
     /// Drops everything above the published snapshot.
     pub(super) fn discard(&mut self, published: Arc<Snapshot>) {
-        self.flights.clear();
-        self.fresh = None;
-        self.fresh_bytes = 0;
-        self.fresh_charge = None;
-        self.fresh_requests = 0;
-        self.fresh_records.clear();
+        self.in_flight.clear();
+        self.pending = None;
+        self.pending_bytes = 0;
+        self.pending_charge = None;
+        self.pending_requests = 0;
+        self.pending_records.clear();
         self.base = published;
         self.generation += 1;
         self.failed = None;
@@ -409,12 +409,12 @@ impl Head {
 /// The layers as they were when a transaction began.
 #[derive(Debug)]
 pub(super) struct HeadView {
-    fresh: Option<Layer>,
-    flights: Vec<Arc<Flight>>,
+    pending: Option<Layer>,
+    in_flight: Vec<Arc<InFlightProposal>>,
     base: Arc<Snapshot>,
     extent: Extent,
     pages: Arc<Pages>,
-    patience: Patience,
+    read_mode: ReadMode,
 }
 
 impl View for HeadView {
@@ -423,8 +423,8 @@ impl View for HeadView {
     }
 
     fn page(&self, no: PageNo) -> Result<Image, ReadError> {
-        let flying = self.flights.iter().rev().map(|flight| &flight.layer);
-        for layer in self.fresh.iter().chain(flying) {
+        let flying = self.in_flight.iter().rev().map(|proposed| &proposed.layer);
+        for layer in self.pending.iter().chain(flying) {
             if let Some(image) = layer.images.get(&no) {
                 return Ok(image.clone());
             }
@@ -435,7 +435,7 @@ impl View for HeadView {
         if no.get() > self.base.extent.page_count {
             return Ok(self.zeros());
         }
-        self.pages.read(&self.base, no, self.patience)
+        self.pages.read(&self.base, no, self.read_mode)
     }
 }
 
@@ -454,10 +454,10 @@ mod tests {
     const LIGHT: u64 = 16 << 10;
 
     /// A step that writes the first pages of so many.
-    fn step(head: &mut Head, written: u32, page_count: u32) {
+    fn add_commit(head: &mut Head, written: u32, page_count: u32) {
         let page_size = PageSize::new(4096).expect("a size");
         let pages = (1..=written).filter_map(PageNo::new);
-        head.step(Batch {
+        head.add_commit(Batch {
             pages: pages.map(|no| (no, zeros(page_size.len()))).collect(),
             page_count,
             page_size,
@@ -471,7 +471,7 @@ mod tests {
             let mut head = Head::new(Arc::clone(&base));
             steps
                 .iter()
-                .for_each(|(written, count)| step(&mut head, *written, *count));
+                .for_each(|(written, count)| add_commit(&mut head, *written, *count));
             head
         };
         assert!(after(&[(2, 100), (3, 100)]).is_light(LIGHT, &base));
@@ -482,9 +482,9 @@ mod tests {
         );
 
         let mut head = after(&[(100, 100)]);
-        let large = head.fresh.take().expect("a layer");
-        head.take_off(large);
-        step(&mut head, 1, 100);
+        let large = head.pending.take().expect("a layer");
+        head.propose_pending(large);
+        add_commit(&mut head, 1, 100);
         assert!(!head.is_light(LIGHT, &base), "a large flight to let go");
 
         let mut head = after(&[(1, 1)]);

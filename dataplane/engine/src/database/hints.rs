@@ -72,7 +72,7 @@ impl Hints {
     }
 
     /// Whether the unit is worth a try where its request is.
-    pub(super) fn is_brief(&self, unit: Unit) -> bool {
+    pub(super) fn is_inline(&self, unit: Unit) -> bool {
         let count_down = |left: i8| (left >= TRIED_ONCE).then(|| left - 1);
         self.long.get(&unit.of_database).is_none_or(|long| {
             let counted = long.fetch_update(Ordering::Relaxed, Ordering::Relaxed, count_down);
@@ -108,15 +108,15 @@ mod tests {
     fn a_long_unit_is_tried_again_after_a_while() {
         let hints = Hints::new();
         let (unit, other) = (named(1), named(2));
-        assert!(hints.is_brief(unit));
+        assert!(hints.is_inline(unit));
         hints.note_long(unit);
-        assert!(hints.is_brief(unit));
+        assert!(hints.is_inline(unit));
         hints.note_long(unit);
         for _ in 0..TRIES_AFTER {
-            assert!(!hints.is_brief(unit));
-            assert!(hints.is_brief(other), "it is of another database");
+            assert!(!hints.is_inline(unit));
+            assert!(hints.is_inline(other), "it is of another database");
         }
-        assert!(hints.is_brief(unit));
+        assert!(hints.is_inline(unit));
         assert!(!hints.writes(unit));
         hints.note_write(unit);
         assert!(hints.writes(other), "the text is the same");
@@ -126,7 +126,7 @@ mod tests {
     fn a_unit_that_is_long_now_and_then_is_always_tried() {
         let (hints, unit) = (Hints::new(), named(1));
         for _ in 0..3 {
-            assert!(hints.is_brief(unit) && hints.is_brief(unit));
+            assert!(hints.is_inline(unit) && hints.is_inline(unit));
             hints.note_long(unit);
         }
     }

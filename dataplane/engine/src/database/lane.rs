@@ -3,7 +3,7 @@
 //! LIMIT: the number of tasks that run, and of tasks that wait.
 
 use super::Error;
-use super::line::Line;
+use super::wait_queue::WaitQueue;
 use orion_api::Code;
 use parking_lot::Mutex;
 use std::sync::Arc;
@@ -26,7 +26,7 @@ impl std::fmt::Debug for Lane {
 
 #[derive(Default)]
 struct State {
-    tasks: Line<Task>,
+    tasks: WaitQueue<Task>,
     /// Tasks that run, plus the lane's places in the line for a thread.
     running: usize,
     /// Those of them that are stuck (`overrun.rs`).

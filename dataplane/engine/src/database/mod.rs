@@ -5,19 +5,19 @@
 
 mod answer;
 mod backend;
-mod brief;
-mod convoy;
+mod chunked_commit;
 mod counters;
 mod databases;
 mod deadline;
+mod deprecated;
 mod error;
 mod handle;
 mod head;
 mod hints;
 mod idempotency;
+mod inline;
 mod interrupt;
 mod lane;
-mod line;
 mod options;
 mod overrun;
 mod pins;
@@ -31,11 +31,13 @@ mod tests;
 mod threads;
 mod throttle;
 mod unpublished;
+mod wait_queue;
 mod work;
 
 pub use counters::{CodeLabel, Counters};
 pub use databases::Databases;
-pub use error::{Elsewhere, Error, Redirect};
+pub use deprecated::Elsewhere;
+pub use error::{Error, ForwardTo, Redirect};
 pub use handle::Database;
 pub use options::{Admission, IdempotencyKey, Purpose, Recheck, RequestOptions};
 pub use orion_sqlite::sql::Access;

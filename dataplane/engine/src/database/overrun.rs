@@ -3,9 +3,9 @@
 //! SQLite looks at its clock where its program jumps back, and the allocator does when it is called (`vfs/heap.rs`). Thousands of comparisons or
 //! LIKEs of one large value pass neither, and may take days. Nothing that SQLite offers ends them, so they are left to themselves:
 //!
-//! 1. What runs on an SQL thread is [`timed`]. Past its time the relief thread (`threads.rs`) [looks](Stopwatch::look) whether it still computes;
+//! 1. What runs on an SQL thread is [`timed`]. Past its time the relief thread (`threads.rs`) [looks](Stopwatch::check) whether it still computes;
 //!    to wait for the object store is no overrun.
-//! 2. After [`LOOKS`] such looks it is *stuck*. Whoever waits for it is told, and so is whoever would wait behind it (`lane.rs`).
+//! 2. After [`CHECKS`] such looks it is *stuck*. Whoever waits for it is told, and so is whoever would wait behind it (`lane.rs`).
 //! 3. Its thread is written off: it has the lowest priority, and another one takes its place for good.
 //!
 //! It keeps its place in its database's lane, its heap, and the writer's turn if it has that: only its own database pays.
@@ -19,7 +19,7 @@ use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
 
 /// The overrun is waited for in so many parts, so that a process that stood still is not taken for stuck.
-const LOOKS: u32 = 8;
+const CHECKS: u32 = 8;
 
 /// CPU time between two looks that is more than a thread needs to wait.
 const COMPUTES: Duration = Duration::from_millis(1);
@@ -48,12 +48,12 @@ struct Begun {
 #[derive(Debug)]
 struct Run {
     database: DatabaseId,
-    look_at: Instant,
-    between_looks: Duration,
+    check_at: Instant,
+    check_interval: Duration,
     /// The thread's CPU time at the last look.
     used: Option<Duration>,
     /// Those that found it computing.
-    looks: u32,
+    checks: u32,
     stuck: Option<Blockage>,
 }
 
@@ -62,12 +62,12 @@ pub(super) struct Timed(());
 
 /// What this thread does for `database` from now on is stuck if it computes for the `overrun` after its `time`.
 pub(super) fn timed(database: DatabaseId, time: Duration, overrun: Duration) -> Timed {
-    let run = Instant::now().checked_add(time).map(|look_at| Run {
+    let run = Instant::now().checked_add(time).map(|check_at| Run {
         database,
-        look_at,
-        between_looks: overrun / LOOKS,
+        check_at,
+        check_interval: overrun / CHECKS,
         used: None,
-        looks: 0,
+        checks: 0,
         stuck: None,
     });
     set_run(run);
@@ -137,11 +137,11 @@ impl Stopwatch {
     }
 
     /// The task's lane, if it is stuck. `used` is the thread's CPU time.
-    pub(super) fn look(&self, now: Instant, used: impl FnOnce() -> Option<Duration>) -> Option<Arc<Lane>> {
+    pub(super) fn check(&self, now: Instant, used: impl FnOnce() -> Option<Duration>) -> Option<Arc<Lane>> {
         // The thread may have lost its core in the middle of a commit, and the caller has the lock of all threads.
         let mut task = self.0.try_lock()?;
         let task = task.as_mut()?;
-        let run = task.run.as_mut().filter(|run| now >= run.look_at)?;
+        let run = task.run.as_mut().filter(|run| now >= run.check_at)?;
         if run.stuck.is_none() {
             if !run.overruns(now, used()?) {
                 return None;
@@ -169,9 +169,9 @@ impl Begun {
 impl Run {
     fn overruns(&mut self, now: Instant, used: Duration) -> bool {
         let before = self.used.replace(used);
-        self.looks += u32::from(before.is_some_and(|before| used >= before + COMPUTES));
-        self.look_at = now + self.between_looks;
-        self.looks >= LOOKS
+        self.checks += u32::from(before.is_some_and(|before| used >= before + COMPUTES));
+        self.check_at = now + self.check_interval;
+        self.checks >= CHECKS
     }
 }
 
@@ -182,16 +182,16 @@ mod tests {
     const SECOND: Duration = Duration::from_secs(1);
 
     /// At which of these looks a run of 30 s is found stuck: each has its second, and the thread's milliseconds of CPU until then.
-    fn stuck_at(looks: impl IntoIterator<Item = (u32, u64)> + Send + 'static) -> Option<u32> {
+    fn stuck_at(checks: impl IntoIterator<Item = (u32, u64)> + Send + 'static) -> Option<u32> {
         let find = move || {
             let (stopwatch, mut found) = (Arc::new(Stopwatch::default()), None);
             stopwatch.enlist();
             stopwatch.during(&Lane::new(1, 1), None, || {
-                let _timed = timed(DatabaseId::from_bytes([1; 16]), 30 * SECOND, LOOKS * SECOND);
+                let _timed = timed(DatabaseId::from_bytes([1; 16]), 30 * SECOND, CHECKS * SECOND);
                 let began = Instant::now();
-                found = looks.into_iter().find(|(second, used)| {
+                found = checks.into_iter().find(|(second, used)| {
                     let used = || Some(Duration::from_millis(*used));
-                    stopwatch.look(began + *second * SECOND, used).is_some()
+                    stopwatch.check(began + *second * SECOND, used).is_some()
                 });
             });
             found.map(|(second, _)| second)

@@ -109,7 +109,7 @@ pub(super) fn lodge(
 }
 
 impl Ticket {
-    fn turn(&self, from: u8, to: u8) -> bool {
+    fn transition(&self, from: u8, to: u8) -> bool {
         self.0
             .state
             .compare_exchange(from, to, Ordering::AcqRel, Ordering::Acquire)
@@ -117,7 +117,7 @@ impl Ticket {
     }
 
     fn start(&self) -> Started {
-        match self.turn(QUEUED, RUNNING) {
+        match self.transition(QUEUED, RUNNING) {
             true => Started::Running,
             false => Started::Abandoned,
         }
@@ -148,10 +148,10 @@ impl Ticket {
     }
 
     fn give_up(&self) -> GivenUp {
-        if self.turn(QUEUED, GIVEN_UP) {
+        if self.transition(QUEUED, GIVEN_UP) {
             return GivenUp::NotBegun;
         }
-        if self.turn(RUNNING, GIVEN_UP) {
+        if self.transition(RUNNING, GIVEN_UP) {
             self.0.running.interrupt();
             return GivenUp::Undone;
         }
@@ -216,7 +216,7 @@ pub(super) struct Request<W: Work> {
 pub(super) enum Reply<W> {
     Finished(Finished<W>),
     /// The overlay became full while it waited.
-    NoRoom(W),
+    OverlayFull(W),
 }
 
 impl<W: Work> Erased for Request<W> {
@@ -239,14 +239,14 @@ impl<W: Work> Erased for Request<W> {
     }
 
     fn keep(&self) -> bool {
-        self.ticket.turn(RUNNING, KEPT)
+        self.ticket.transition(RUNNING, KEPT)
     }
 
     fn begin_anew(&mut self) {
         self.ticket.0.was_long.store(true, Ordering::Relaxed);
         self.work.restart();
         // If it was given up meanwhile, it stays so.
-        self.ticket.turn(RUNNING, QUEUED);
+        self.ticket.transition(RUNNING, QUEUED);
     }
 
     fn record(&self) -> Option<Bytes> {
@@ -254,7 +254,7 @@ impl<W: Work> Erased for Request<W> {
     }
 
     fn hand_back(self: Box<Self>) {
-        drop(self.reply.send(Ok(Reply::NoRoom(self.work))));
+        drop(self.reply.send(Ok(Reply::OverlayFull(self.work))));
     }
 
     fn reply(self: Box<Self>, result: Result<Position, Error>, recorded: Option<Recorded>) {

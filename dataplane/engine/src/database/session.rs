@@ -6,7 +6,7 @@ use super::backend::ConnectionBackend;
 use super::counters::Counted;
 use super::handle::{Database, connect};
 use super::pins::Pin;
-use super::queue::Turn;
+use super::queue::WriteLockGuard;
 use orion_core::entry::Limits;
 use orion_sqlite::sql::{Connection, Loss};
 use parking_lot::Mutex;
@@ -30,7 +30,7 @@ impl IdleSessions {
 pub(super) struct Session {
     pub(super) connection: Connection,
     pub(super) backend: Arc<ConnectionBackend>,
-    pub(super) turn: Option<Turn>,
+    pub(super) write_lock: Option<WriteLockGuard>,
     /// Discards that the connection's cache knows of.
     generation: u64,
     /// When the open transaction began.
@@ -59,7 +59,7 @@ impl Session {
         Ok(Box::new(Session {
             connection,
             backend,
-            turn: None,
+            write_lock: None,
             generation,
             began: None,
             pin: None,
@@ -69,16 +69,16 @@ impl Session {
     }
 
     /// The database's other writes wait for it.
-    pub(super) fn holds_turn(&self) -> bool {
-        self.turn.is_some()
+    pub(super) fn holds_write_lock(&self) -> bool {
+        self.write_lock.is_some()
     }
 
     /// Keeps it for the next stream, or gives it back to be closed. The caller knows that all it has seen is applied.
     ///
     /// INVARIANT: a stream finds nothing of the one before. Tested by `a_stream_takes_over_a_connection_and_nothing_that_was_on_it`.
-    pub(super) fn rest(self: Box<Self>, database: &Database) -> Option<Box<Session>> {
+    pub(super) fn park(self: Box<Self>, database: &Database) -> Option<Box<Session>> {
         let connection = &self.connection;
-        let is_over = connection.is_autocommit() && self.turn.is_none();
+        let is_over = connection.is_autocommit() && self.write_lock.is_none();
         let is_shareable = is_over && connection.is_shareable();
         let mut idle = database.sessions.0.lock();
         if !is_shareable || idle.len() >= IDLE_MAX || database.counters.has_many_connections() {
@@ -88,9 +88,9 @@ impl Session {
         None
     }
 
-    pub(super) fn take_turn(&mut self, turn: Turn) {
-        self.backend.set_turn(true);
-        self.turn = Some(turn);
+    pub(super) fn take_write_lock(&mut self, write_lock: WriteLockGuard) {
+        self.backend.set_write_lock(true);
+        self.write_lock = Some(write_lock);
     }
 
     /// Nothing that was discarded may be in the cache: a later commit can carry the same change counter, and
@@ -109,8 +109,8 @@ impl Session {
     }
 
     pub(super) fn end_transaction(&mut self) {
-        self.backend.set_turn(false);
-        self.turn = None;
+        self.backend.set_write_lock(false);
+        self.write_lock = None;
         self.began = None;
         self.pin = None;
     }

@@ -16,7 +16,7 @@ use super::deadline::{self, OfCommit, PARTS};
 use super::handle::{Database, deadline_passed, stopped};
 use super::interrupt::interruptible;
 use super::lane::Lane;
-use super::queue::{Holder, Turn};
+use super::queue::{Holder, WriteLockGuard};
 use super::session::Session;
 use super::{Access, Error, Finished, Position, Progress, RequestOptions, Work, WorkResult};
 use orion_api::Code;
@@ -55,7 +55,7 @@ struct Slot {
     is_taken_away: bool,
     closed: bool,
     /// It committed and kept the turn: its next unit waits for room, as one that asks for the turn does.
-    needs_room: bool,
+    needs_capacity: bool,
     /// Units run so far: a watchdog acts only if none came since it was set.
     units: u64,
     /// Those that were answered. After any other the connection may have pages that are never applied.
@@ -114,9 +114,9 @@ impl Stream {
     }
 
     /// True while the database's other writes wait for it.
-    pub fn holds_turn(&self) -> bool {
+    pub fn holds_write_lock(&self) -> bool {
         let slot = self.slot.lock();
-        slot.session.as_deref().is_some_and(Session::holds_turn)
+        slot.session.as_deref().is_some_and(Session::holds_write_lock)
     }
 
     /// Ends the stream; an open transaction is rolled back.
@@ -138,15 +138,15 @@ impl Stream {
     }
 
     async fn run_uncounted<W: Work>(&self, work: W, options: &RequestOptions) -> WorkResult<W> {
-        let needs_room = {
+        let needs_capacity = {
             let slot = &mut *self.slot.lock();
             // Before any wait: it came in time for the watchdog.
             slot.units += 1;
-            slot.needs_room
+            slot.needs_capacity
         };
         drop(self.rolling_back.lock().await);
-        if needs_room {
-            self.database.wait_for_room().await?;
+        if needs_capacity {
+            self.database.wait_for_capacity().await?;
         }
         let (staleness, unconfirmed) = match self.wait_until_fresh(options).await {
             Ok(staleness) => (staleness, None),
@@ -182,9 +182,9 @@ impl Stream {
         }
         let (mut session, mut work, mut progress) = self.step(session, work).await?;
         while progress == Progress::NeedsTurn {
-            let turn = self.turn(options).await;
-            match turn {
-                Ok(turn) => session.take_turn(turn),
+            let write_lock = self.acquire_write_lock(options).await;
+            match write_lock {
+                Ok(write_lock) => session.take_write_lock(write_lock),
                 Err(error) if is_of_statement(&error, was_open) && work.lose_turn(&error) => {}
                 Err(error) => {
                     self.put_back(Some(session));
@@ -199,14 +199,14 @@ impl Stream {
     /// INVARIANT: no read time-out keeps the writer's turn, or an old version, for longer than its transaction may be idle. Tested by
     /// `a_wait_for_an_index_keeps_no_other_writer_out` and `a_wait_for_an_index_keeps_no_old_version_for_long`.
     async fn wait_until_fresh(&self, options: &RequestOptions) -> Result<Duration, Error> {
-        if self.is_autocommit() && !self.holds_turn() {
+        if self.is_autocommit() && !self.holds_write_lock() {
             return self.database.wait_for_policy(options).await;
         }
         let options = RequestOptions {
             read_timeout: options.read_timeout.min(self.database.options.transaction_idle),
             ..options.clone()
         };
-        if self.holds_turn() {
+        if self.holds_write_lock() {
             // What follows its transaction in this unit will not ask for the turn.
             self.database.wait_to_write(&options).await?;
         }
@@ -265,7 +265,7 @@ impl Stream {
         let database = Arc::clone(&self.database);
         let (_waiter, interruptible) = interruptible();
         let lane = lane_of(&self.database, session.as_deref());
-        let way = Way {
+        let way = SessionInTransit {
             session,
             database: Arc::clone(&self.database),
         };
@@ -282,7 +282,7 @@ impl Stream {
                 if let Some(error) = session.connection.in_doubt() {
                     return Err(Error::in_doubt(&error));
                 }
-                session.connection.take_wants_turn();
+                session.connection.take_needs_write_lock();
                 if session.connection.is_autocommit() {
                     session
                         .connection
@@ -302,7 +302,7 @@ impl Stream {
     }
 
     /// Waits for the writer's turn.
-    async fn turn(&self, options: &RequestOptions) -> Result<Turn, Error> {
+    async fn acquire_write_lock(&self, options: &RequestOptions) -> Result<WriteLockGuard, Error> {
         if options.access == Access::Read {
             return Err(Error::new(
                 Code::AuthForbidden,
@@ -311,14 +311,14 @@ impl Stream {
         }
         let confirmed = self.database.wait_to_write(options).await;
         confirmed.map_err(|error| self.bound(error))?;
-        self.database.wait_for_room().await?;
-        let granted = self.database.queue.turn();
+        self.database.wait_for_capacity().await?;
+        let granted = self.database.queue.acquire_write_lock();
         match deadline::within(self.database.options.commit_deadline, granted).await {
             Some(_) if self.database.entry.is_leaving() => Err(self.bound(Error::moving())),
-            Some(turn) => {
+            Some(write_lock) => {
                 // Those before it may have taken the room.
-                self.database.wait_for_room().await?;
-                turn
+                self.database.wait_for_capacity().await?;
+                write_lock
             }
             None => Err(Error::busy()),
         }
@@ -352,19 +352,19 @@ impl Stream {
         staleness: Duration,
     ) -> WorkResult<W> {
         let is_autocommit = session.connection.is_autocommit();
-        let had_turn = session.holds_turn();
+        let had_write_lock = session.holds_write_lock();
         let counters = &self.database.counters;
-        let units = if had_turn {
+        let units = if had_write_lock {
             &counters.units
         } else {
             &counters.reads
         };
         units.fetch_add(1, Ordering::Relaxed);
         let read = session.backend.read_version();
-        let needs_room = had_turn && !is_autocommit && self.database.queue.has_commits();
-        self.slot.lock().needs_room = needs_room;
+        let needs_capacity = had_write_lock && !is_autocommit && self.database.queue.has_commits();
+        self.slot.lock().needs_capacity = needs_capacity;
         let (sender, visible) = oneshot::channel();
-        if had_turn {
+        if had_write_lock {
             self.database
                 .queue
                 .answer_when_visible(Holder::Stream, Box::new(move |at| drop(sender.send(at))));
@@ -376,11 +376,11 @@ impl Stream {
         }
         let watched = Watched::of(&session);
         self.put_back(Some(session));
-        if had_turn && !is_autocommit {
+        if had_write_lock && !is_autocommit {
             // It keeps the turn, and what it committed before goes all the same.
             self.database.queue.wake();
         }
-        let seen = if had_turn {
+        let seen = if had_write_lock {
             let seen = self.visible(visible).await;
             // Only now its client can go on. One that leaves before ends the stream.
             self.watch(watched);
@@ -451,7 +451,7 @@ impl Watched {
                 .as_ref()
                 .map(|pin| pin.revoked.clone())
                 .unwrap_or_default(),
-            term: session.turn.as_ref().map(|turn| turn.term),
+            term: session.write_lock.as_ref().map(|write_lock| write_lock.term),
         })
     }
 
@@ -474,7 +474,7 @@ impl Drop for Stream {
             slot.closed = true;
             let is_answered = slot.answered == slot.units;
             match slot.session.take() {
-                Some(session) if is_answered => (session.rest(&self.database), true),
+                Some(session) if is_answered => (session.park(&self.database), true),
                 other => (other, is_answered),
             }
         };
@@ -501,18 +501,18 @@ fn is_of_statement(error: &Error, was_open: bool) -> bool {
 }
 
 /// A session on its way to an SQL thread. If its client leaves before it arrives, it is closed there nevertheless.
-struct Way {
+struct SessionInTransit {
     session: Option<Box<Session>>,
     database: Arc<Database>,
 }
 
-impl Way {
+impl SessionInTransit {
     fn arrive(mut self) -> Option<Box<Session>> {
         self.session.take()
     }
 }
 
-impl Drop for Way {
+impl Drop for SessionInTransit {
     fn drop(&mut self) {
         if let Some(session) = self.session.take() {
             roll_back(&self.database, session);
@@ -530,8 +530,8 @@ fn roll_back(database: &Arc<Database>, session: Box<Session>) {
 /// INVARIANT: who has the writer's turn is not in line behind other streams' reads, which may be slow, or rest. Tested by
 /// `a_transaction_that_writes_is_not_behind_streams_that_read`.
 fn lane_of<'a>(database: &'a Database, session: Option<&Session>) -> &'a Arc<Lane> {
-    match session.is_some_and(Session::holds_turn) {
-        true => &database.turn_lane,
+    match session.is_some_and(Session::holds_write_lock) {
+        true => &database.write_lock_lane,
         false => &database.stream_lane,
     }
 }

@@ -7,7 +7,7 @@
 //! There are more threads than cores, because a thread that waits for the object store, or runs a long
 //! query, must not hold up the others. But waking one costs about as much as a short query. So a task that
 //! finds as many threads awake as there are cores wakes no other one: those come to it in microseconds. If
-//! they do not, because they run something *long*, the relief thread notices within [`RELIEF`] and wakes others:
+//! they do not, because they run something *long*, the relief thread notices within [`WATCHDOG_DELAY`] and wakes others:
 //! a thread with a long task counts as asleep until the task is over, so that tasks that come later do not wait.
 //!
 //! A thread that waits for the object store uses no core, and the first use of a database there is ten requests in a row. Where all are taken, one more
@@ -22,7 +22,7 @@
 //!
 //! A thread whose statement is stuck (`overrun.rs`) is *written off*: it is none of these any more.
 //!
-//! LIMIT: threads that are set aside, beyond which a task goes on as any other; and so all threads, at those that were started, [`ASIDE_MAX`],
+//! LIMIT: threads that are set aside, beyond which a task goes on as any other; and so all threads, at those that were started, [`DETACHED_MAX`],
 //! [`WAITING_MAX`] and [`WRITTEN_OFF_MAX`].
 
 use super::lane::{Awaited, Dismissal, Lane, Task};
@@ -38,22 +38,22 @@ use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
 
 /// How long a task may wait while threads sleep.
-const RELIEF: Duration = Duration::from_millis(1);
+const WATCHDOG_DELAY: Duration = Duration::from_millis(1);
 
 /// CPU time after which a task gives way to all others.
 pub(super) const HEAVY: Duration = Duration::from_millis(20);
 
 /// How often it is looked for heavy tasks.
-const HEAVY_LOOK: Duration = Duration::from_millis(10);
+const HEAVY_CHECK_INTERVAL: Duration = Duration::from_millis(10);
 
 /// How long the relief thread stays up after the last task: waking it costs more than a look.
-const LINGER: Duration = Duration::from_secs(1);
+const WATCHDOG_IDLE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Of threads with a heavy task. Not SCHED_IDLE: beside short requests that fill all cores such a task would never end.
 const NICER: i32 = 10;
 
 /// Threads that are set aside at a time.
-const ASIDE_MAX: usize = 64;
+const DETACHED_MAX: usize = 64;
 
 /// Threads that are started in the place of those that wait for the object store. They stay, asleep. More than can wait for long, so that
 /// some are left for databases in memory.
@@ -84,12 +84,12 @@ impl std::fmt::Debug for SqlThreads {
 struct Shared {
     state: Mutex<State>,
     /// Calls the relief thread where it is to [watch](Watch) more closely.
-    relief: Condvar,
-    /// [`HEAVY_LOOK`].
-    look: Duration,
+    watchdog: Condvar,
+    /// [`HEAVY_CHECK_INTERVAL`].
+    check: Duration,
     busy: AtomicUsize,
     /// Tasks that were heavy, so far.
-    gave_way: AtomicU64,
+    throttled_tasks: AtomicU64,
     /// Threads that are not set aside, at least.
     count: usize,
     cores: usize,
@@ -107,11 +107,11 @@ struct State {
     awake: usize,
     watch: Watch,
     /// Every thread, by number.
-    crew: BTreeMap<usize, Member>,
+    workers: BTreeMap<usize, Worker>,
     /// Those that were in the crew, and are left to their statements.
     written_off: BTreeMap<usize, Pid>,
     /// How many threads of the crew are set aside.
-    aside: usize,
+    detached: usize,
     /// Number of the next thread.
     next: usize,
     /// Threads with a long task, without those set aside.
@@ -127,18 +127,18 @@ enum Watch {
     Asleep,
     /// For heavy tasks.
     Seldom,
-    /// Every [`RELIEF`]: a task waits.
+    /// Every [`WATCHDOG_DELAY`]: a task waits.
     #[default]
     Closely,
 }
 
 /// One thread.
 #[derive(Debug, Default)]
-struct Member {
+struct Worker {
     runs: Running,
     /// Once it is up.
     id: Option<Pid>,
-    standing: Standing,
+    standing: WorkerState,
     stopwatch: Arc<Stopwatch>,
     /// It does not give way for now, whatever it uses.
     is_urgent: bool,
@@ -146,11 +146,11 @@ struct Member {
 
 /// Whether a thread occupies a place in the pool during its current task.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-enum Standing {
+enum WorkerState {
     #[default]
     InPool,
     /// Another thread has taken its place, so it may sleep.
-    Aside,
+    Detached,
     /// It is aside and has a low priority. It ends with its task.
     Demoted,
 }
@@ -163,7 +163,7 @@ enum Running {
     Nothing,
     /// A task, since then.
     Since(Instant),
-    /// A task that takes longer than [`RELIEF`]; CPU time that the thread had used when this was seen.
+    /// A task that takes longer than [`WATCHDOG_DELAY`]; CPU time that the thread had used when this was seen.
     Long(Duration),
 }
 
@@ -174,21 +174,21 @@ impl SqlThreads {
         cores: usize,
         waiting: impl Fn() -> usize + Send + Sync + 'static,
     ) -> std::io::Result<Arc<SqlThreads>> {
-        SqlThreads::start_looking(HEAVY_LOOK, count, cores, waiting)
+        SqlThreads::start_looking(HEAVY_CHECK_INTERVAL, count, cores, waiting)
     }
 
     fn start_looking(
-        look: Duration,
+        check: Duration,
         count: usize,
         cores: usize,
         waiting: impl Fn() -> usize + Send + Sync + 'static,
     ) -> std::io::Result<Arc<SqlThreads>> {
         let shared = Arc::new(Shared {
             state: Mutex::default(),
-            relief: Condvar::new(),
-            look,
+            watchdog: Condvar::new(),
+            check,
             busy: AtomicUsize::new(0),
-            gave_way: AtomicU64::new(0),
+            throttled_tasks: AtomicU64::new(0),
             count,
             cores: cores.min(count),
             waiting: Box::new(waiting),
@@ -196,12 +196,12 @@ impl SqlThreads {
         {
             let state = &mut *shared.state.lock();
             for _ in 0..count {
-                Shared::hire(&shared, state)?;
+                Shared::spawn_worker(&shared, state)?;
             }
-            let relief = Arc::clone(&shared);
+            let watchdog = Arc::clone(&shared);
             let thread = std::thread::Builder::new()
                 .name("orion-sql-relief".to_owned())
-                .spawn(move || relief.relieve())?;
+                .spawn(move || watchdog.run_watchdog())?;
             state.joins.insert(usize::MAX, thread);
         }
         Ok(Arc::new(SqlThreads { shared }))
@@ -246,10 +246,10 @@ impl SqlThreads {
         let own = rustix::thread::gettid();
         let set = |is_urgent| {
             let state = &mut *self.shared.state.lock();
-            if let Some((_, member)) = state.member(own) {
-                member.is_urgent = is_urgent;
+            if let Some((_, worker)) = state.worker(own) {
+                worker.is_urgent = is_urgent;
                 // What it used is not held against it afterwards.
-                if let Running::Long(before) = &mut member.runs {
+                if let Running::Long(before) = &mut worker.runs {
                     *before = cpu_time(own).unwrap_or_default();
                 }
             }
@@ -261,10 +261,10 @@ impl SqlThreads {
     }
 
     /// If this is one of the threads, it is set aside for the rest of its task, with its priority as it is. Answers whether it is.
-    pub(super) fn step_aside(&self) -> bool {
+    pub(super) fn detach_current_thread(&self) -> bool {
         let state = &mut *self.shared.state.lock();
-        let number = state.member(rustix::thread::gettid()).map(|(number, _)| number);
-        number.is_some_and(|number| self.shared.set_aside(state, number).is_some())
+        let number = state.worker(rustix::thread::gettid()).map(|(number, _)| number);
+        number.is_some_and(|number| self.shared.detach(state, number).is_some())
     }
 
     /// Threads that run something.
@@ -273,14 +273,14 @@ impl SqlThreads {
     }
 
     /// Tasks that used so much CPU that they had to give way, so far.
-    pub fn gave_way(&self) -> u64 {
-        self.shared.gave_way.load(Ordering::Relaxed)
+    pub fn throttled_tasks(&self) -> u64 {
+        self.shared.throttled_tasks.load(Ordering::Relaxed)
     }
 
     /// Threads that are set aside.
     #[cfg(test)]
-    pub(super) fn aside(&self) -> usize {
-        self.shared.state.lock().aside
+    pub(super) fn detached(&self) -> usize {
+        self.shared.state.lock().detached
     }
 
     /// Threads that are left to a stuck statement.
@@ -303,27 +303,30 @@ impl SqlThreads {
                 bed.notify_one();
             }
         }
-        self.shared.relief.notify_all();
+        self.shared.watchdog.notify_all();
         let threads = std::mem::take(&mut self.shared.state.lock().joins);
-        let mut left_alone = 0;
+        let mut unthrottled = 0;
         for thread in threads.into_values() {
             while !thread.is_finished() && Instant::now() < until {
                 std::thread::sleep(Duration::from_millis(1));
             }
             if !thread.is_finished() {
-                left_alone += 1;
+                unthrottled += 1;
             } else if thread.join().is_err() {
                 tracing::error!("an SQL thread panicked");
             }
         }
-        if left_alone > 0 {
-            tracing::warn!(left_alone, "statements did not end; they are left alone");
+        if unthrottled > 0 {
+            tracing::warn!(
+                left_alone = unthrottled,
+                "statements did not end; they are left alone"
+            );
         }
     }
 }
 
 impl Shared {
-    /// INVARIANT: a task behind long ones waits for [`RELIEF`], not for the next look for heavy ones. Tested by
+    /// INVARIANT: a task behind long ones waits for [`WATCHDOG_DELAY`], not for the next look for heavy ones. Tested by
     /// `a_task_behind_long_ones_does_not_wait_for_the_next_look` and `a_task_that_needs_a_new_thread_does_not_wait_for_the_next_look`.
     fn make_ready(&self, lane: Arc<Lane>) {
         let state = &mut *self.state.lock();
@@ -337,12 +340,12 @@ impl Shared {
         };
         if state.watch < needed {
             state.watch = needed;
-            self.relief.notify_one();
+            self.watchdog.notify_one();
         }
     }
 
     /// Starts one more thread.
-    fn hire(shared: &Arc<Shared>, state: &mut State) -> std::io::Result<()> {
+    fn spawn_worker(shared: &Arc<Shared>, state: &mut State) -> std::io::Result<()> {
         let number = state.next;
         let runs = Arc::clone(shared);
         let thread = std::thread::Builder::new()
@@ -350,7 +353,7 @@ impl Shared {
             .stack_size(orion_sqlite::vfs::STACK_BYTES)
             .spawn(move || runs.run(number))?;
         state.joins.insert(number, thread);
-        state.crew.insert(number, Member::default());
+        state.workers.insert(number, Worker::default());
         state.next += 1;
         state.awake += 1;
         Ok(())
@@ -369,7 +372,7 @@ impl Shared {
 
     /// While tasks wait: notices which threads are at something long, and wakes others in their place. While
     /// tasks run: notices which are heavy, and makes them give way; and which are stuck.
-    fn relieve(self: Arc<Self>) {
+    fn run_watchdog(self: Arc<Self>) {
         let mut state = self.state.lock();
         let (mut last_busy, mut looked) = (Instant::now(), Instant::now());
         let mut was_called = false;
@@ -379,23 +382,23 @@ impl Shared {
             let is_busy = !state.ready.is_empty() || state.awake > 0 || self.busy.load(Ordering::Relaxed) > 0;
             if is_busy {
                 last_busy = now;
-            } else if now - last_busy >= LINGER {
+            } else if now - last_busy >= WATCHDOG_IDLE_TIMEOUT {
                 state.watch = Watch::Asleep;
-                self.relief.wait(&mut state);
+                self.watchdog.wait(&mut state);
                 last_busy = Instant::now();
                 continue;
             }
             // Also after a call for a task that has begun by now: else each short one might call again.
             let (watch, pause) = match was_called || !state.ready.is_empty() {
-                true => (Watch::Closely, RELIEF),
-                false => (Watch::Seldom, self.look),
+                true => (Watch::Closely, WATCHDOG_DELAY),
+                false => (Watch::Seldom, self.check),
             };
             state.watch = watch;
-            was_called = !self.relief.wait_for(&mut state, pause).timed_out();
+            was_called = !self.watchdog.wait_for(&mut state, pause).timed_out();
             state.note_long();
-            if looked.elapsed() >= self.look {
+            if looked.elapsed() >= self.check {
                 looked = Instant::now();
-                self.make_way(&mut state);
+                self.throttle_heavy_tasks(&mut state);
                 self.give_up_on_stuck(&mut state, looked);
             }
             let state = &mut *state;
@@ -413,44 +416,44 @@ impl Shared {
         let is_wanted = !state.ready.is_empty() && state.asleep.is_empty() && self.may_wake(state);
         if is_wanted
             && !state.stopped
-            && state.crew.len() - state.aside < self.count + (self.waiting)().min(WAITING_MAX)
-            && let Err(error) = Shared::hire(self, state)
+            && state.workers.len() - state.detached < self.count + (self.waiting)().min(WAITING_MAX)
+            && let Err(error) = Shared::spawn_worker(self, state)
         {
             tracing::debug!(%error, "cannot start a thread in place of one that waits for the object store");
         }
     }
 
     /// Lowers the priority of threads with heavy tasks, and puts others in their place.
-    fn make_way(self: &Arc<Self>, state: &mut State) {
-        let used_much = |(number, member): (&usize, &Member)| match (member.runs, member.id) {
+    fn throttle_heavy_tasks(self: &Arc<Self>, state: &mut State) {
+        let used_much = |(number, worker): (&usize, &Worker)| match (worker.runs, worker.id) {
             (Running::Long(before), Some(tid))
-                if member.standing != Standing::Demoted && !member.is_urgent =>
+                if worker.standing != WorkerState::Demoted && !worker.is_urgent =>
             {
                 let used = cpu_time(tid)?.saturating_sub(before);
                 (used >= HEAVY).then_some((*number, tid))
             }
             _ => None,
         };
-        let heavy: Vec<(usize, Pid)> = state.crew.iter().filter_map(used_much).collect();
+        let heavy: Vec<(usize, Pid)> = state.workers.iter().filter_map(used_much).collect();
         for (number, thread) in heavy {
-            let Some(member) = self.set_aside(state, number) else {
+            let Some(worker) = self.detach(state, number) else {
                 continue;
             };
-            member.standing = Standing::Demoted;
+            worker.standing = WorkerState::Demoted;
             if let Err(error) = be_nicer(thread) {
                 tracing::warn!(%error, "cannot lower the priority of a heavy query");
             }
-            self.gave_way.fetch_add(1, Ordering::Relaxed);
+            self.throttled_tasks.fetch_add(1, Ordering::Relaxed);
         }
     }
 
     /// Tells those who wait for what is stuck, or behind it, and writes its threads off.
     fn give_up_on_stuck(&self, state: &mut MutexGuard<'_, State>, now: Instant) {
-        let look = |(number, member): (&usize, &Member)| {
-            let lane = member.stopwatch.look(now, || cpu_time(member.id?))?;
+        let check = |(number, worker): (&usize, &Worker)| {
+            let lane = worker.stopwatch.check(now, || cpu_time(worker.id?))?;
             Some((*number, lane))
         };
-        let stuck: Vec<(usize, Arc<Lane>)> = state.crew.iter().filter_map(look).collect();
+        let stuck: Vec<(usize, Arc<Lane>)> = state.workers.iter().filter_map(check).collect();
         for (number, lane) in stuck {
             state.write_off(number);
             MutexGuard::unlocked(state, || lane.dismiss_if_blocked());
@@ -458,36 +461,36 @@ impl Shared {
     }
 
     /// Puts another thread in the place of this one, unless that was done. None if it cannot be.
-    fn set_aside<'s>(self: &Arc<Self>, state: &'s mut State, number: usize) -> Option<&'s mut Member> {
-        let member = state.crew.get(&number)?;
-        let runs = member.runs;
-        if member.standing == Standing::InPool {
-            if state.aside >= ASIDE_MAX {
+    fn detach<'s>(self: &Arc<Self>, state: &'s mut State, number: usize) -> Option<&'s mut Worker> {
+        let worker = state.workers.get(&number)?;
+        let runs = worker.runs;
+        if worker.standing == WorkerState::InPool {
+            if state.detached >= DETACHED_MAX {
                 return None;
             }
-            if state.crew.len() - state.aside <= self.count
-                && let Err(error) = Shared::hire(self, state)
+            if state.workers.len() - state.detached <= self.count
+                && let Err(error) = Shared::spawn_worker(self, state)
             {
                 tracing::warn!(%error, "cannot start a thread in place of one with a long query");
                 return None;
             }
-            state.crew.get_mut(&number)?.standing = Standing::Aside;
-            state.aside += 1;
+            state.workers.get_mut(&number)?.standing = WorkerState::Detached;
+            state.detached += 1;
             state.awake -= 1;
             state.long -= usize::from(matches!(runs, Running::Long(_)));
             if !state.ready.is_empty() && self.may_wake(state) {
                 Shared::call_one(state);
             }
         }
-        state.crew.get_mut(&number)
+        state.workers.get_mut(&number)
     }
 
     fn run(&self, thread: usize) {
         let stopwatch = Arc::<Stopwatch>::default();
         stopwatch.enlist();
-        if let Some(member) = self.state.lock().crew.get_mut(&thread) {
-            member.id = Some(rustix::thread::gettid());
-            member.stopwatch = Arc::clone(&stopwatch);
+        if let Some(worker) = self.state.lock().workers.get_mut(&thread) {
+            worker.id = Some(rustix::thread::gettid());
+            worker.stopwatch = Arc::clone(&stopwatch);
         }
         let bed = Arc::new(Condvar::new());
         while let Some(lane) = self.next(thread, &bed) {
@@ -518,8 +521,8 @@ impl Shared {
                 return None;
             }
             if let Some(lane) = state.ready.pop_front() {
-                if let Some(member) = state.crew.get_mut(&thread) {
-                    member.runs = Running::Since(Instant::now());
+                if let Some(worker) = state.workers.get_mut(&thread) {
+                    worker.runs = Running::Since(Instant::now());
                 }
                 return Some(lane);
             }
@@ -533,28 +536,28 @@ impl Shared {
 
 impl State {
     /// The thread with this id, and its number.
-    fn member(&mut self, id: Pid) -> Option<(usize, &mut Member)> {
-        let mut crew = self.crew.iter_mut().map(|(number, member)| (*number, member));
-        crew.find(|(_, member)| member.id == Some(id))
+    fn worker(&mut self, id: Pid) -> Option<(usize, &mut Worker)> {
+        let mut workers = self.workers.iter_mut().map(|(number, worker)| (*number, worker));
+        workers.find(|(_, worker)| worker.id == Some(id))
     }
 
     /// A thread's task is over. It is to end if it gave way, or was written off.
     fn finish(&mut self, thread: usize) -> ControlFlow<()> {
-        let Some(member) = self.crew.get_mut(&thread) else {
+        let Some(worker) = self.workers.get_mut(&thread) else {
             self.written_off.remove(&thread);
             return ControlFlow::Break(());
         };
-        let ran = std::mem::take(&mut member.runs);
-        member.is_urgent = false;
-        if member.standing == Standing::InPool {
+        let ran = std::mem::take(&mut worker.runs);
+        worker.is_urgent = false;
+        if worker.standing == WorkerState::InPool {
             self.long -= usize::from(matches!(ran, Running::Long(_)));
             return ControlFlow::Continue(());
         }
-        self.aside -= 1;
-        if std::mem::take(&mut member.standing) == Standing::Demoted {
+        self.detached -= 1;
+        if std::mem::take(&mut worker.standing) == WorkerState::Demoted {
             // Nobody waits for it: it ends by itself.
             self.joins.remove(&thread);
-            self.crew.remove(&thread);
+            self.workers.remove(&thread);
             return ControlFlow::Break(());
         }
         self.awake += 1;
@@ -566,12 +569,12 @@ impl State {
     /// INVARIANT: what is stuck takes no thread from other databases, nor a place of those that are set aside. Tested by
     /// `a_stuck_statement_leaves_other_databases_their_threads`.
     fn write_off(&mut self, thread: usize) {
-        let gives_way = |member: &&Member| member.standing == Standing::Demoted;
+        let is_throttled = |worker: &&Worker| worker.standing == WorkerState::Demoted;
         let id = self
-            .crew
+            .workers
             .get(&thread)
-            .filter(gives_way)
-            .and_then(|member| member.id);
+            .filter(is_throttled)
+            .and_then(|worker| worker.id);
         let Some(id) = id.filter(|_| self.written_off.len() < WRITTEN_OFF_MAX) else {
             return;
         };
@@ -584,12 +587,12 @@ impl State {
     }
 
     fn note_long(&mut self) {
-        for member in self.crew.values_mut() {
-            if let (Running::Since(at), Some(tid)) = (member.runs, member.id)
-                && at.elapsed() >= RELIEF
+        for worker in self.workers.values_mut() {
+            if let (Running::Since(at), Some(tid)) = (worker.runs, worker.id)
+                && at.elapsed() >= WATCHDOG_DELAY
             {
-                member.runs = Running::Long(cpu_time(tid).unwrap_or_default());
-                self.long += usize::from(member.standing == Standing::InPool);
+                worker.runs = Running::Long(cpu_time(tid).unwrap_or_default());
+                self.long += usize::from(worker.standing == WorkerState::InPool);
             }
         }
     }

@@ -5,12 +5,12 @@
 //! its peers and to the leader. A leader whose disk is full lets another one lead.
 
 use super::options::Cluster;
-use super::troubles::Unsettled;
+use super::problems::Unsettled;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use orion_api::NodeId;
-use orion_api::admin::{MOVE_FORMAT, Role, Topology, Trouble, TroubleKind};
-use orion_core::causes;
+use orion_api::admin::{MOVE_FORMAT, Problem, ProblemKind, Role, Topology};
+use orion_core::error_chain;
 use orion_group::group::{self, Group};
 use orion_raft::peer::wire::{Join, Joined, Known, KnownGroup};
 use orion_raft::peer::{self, Member, Peers};
@@ -63,7 +63,7 @@ enum Error {
     #[error(
         "the group of this name in the object store was begun by node {0}, which is none of those that answer here"
     )]
-    Elsewhere(NodeId),
+    FoundedByOtherNode(NodeId),
     #[error(
         "peers are in a group of this name, and this node's object store knows of none: either that group has ended (stop all of its members, and this node begins another one), or the node has another object store than they"
     )]
@@ -76,13 +76,13 @@ enum Error {
 
 impl Error {
     /// The same for as long as it lasts.
-    fn trouble(&self) -> Trouble {
+    fn problem(&self) -> Problem {
         let kind = match self {
-            Error::Elsewhere(_) => TroubleKind::GroupElsewhere,
-            _ => TroubleKind::NotInGroup,
+            Error::FoundedByOtherNode(_) => ProblemKind::GroupElsewhere,
+            _ => ProblemKind::NotInGroup,
         };
         let message = orion_storage::store::Error::lasting_text(self);
-        Trouble { kind, message }
+        Problem { kind, message }
     }
 }
 
@@ -95,13 +95,15 @@ impl Companion {
                 return;
             };
             if let Err(error) = &stepped {
-                let trouble = error.trouble();
-                self.unsettled.note(trouble.clone());
-                if said.as_ref() != Some(&trouble) {
-                    let text = causes::text(error);
+                let problem = error.problem();
+                self.unsettled.note(problem.clone());
+                if said.as_ref() != Some(&problem) {
+                    let text = error_chain::text(error);
                     // In the log only: the operator puts its own advice behind the trouble, and has little room.
                     let advice = match error {
-                        Error::Elsewhere(_) => "; if no disk of the group is left, see `orion recover`",
+                        Error::FoundedByOtherNode(_) => {
+                            "; if no disk of the group is left, see `orion recover`"
+                        }
                         _ => "",
                     };
                     match error {
@@ -112,7 +114,7 @@ impl Companion {
                             tracing::info!(group = %self.group.name, "not settled in the group yet: {text}{advice}")
                         }
                     }
-                    said = Some(trouble);
+                    said = Some(problem);
                 }
             } else {
                 self.unsettled.clear();
@@ -133,7 +135,7 @@ impl Companion {
     async fn pause(&self, is_settled: bool) {
         if !is_settled {
             tokio::time::sleep(PAUSE).await;
-        } else if !self.group.has_disk_room() {
+        } else if !self.group.has_disk_space() {
             tokio::time::sleep(WATCH_FULL).await;
         } else if tokio::time::timeout(WATCH, self.group.wait_for_refusal())
             .await
@@ -145,7 +147,7 @@ impl Companion {
     }
 
     async fn step(&self) -> Result<(), Error> {
-        self.group.make_way_if_full().await;
+        self.group.hand_over_if_disk_full().await;
         let settled = self.settle().await;
         // Not for long where somebody leads; a restarted member names the leader of its last vote either way.
         match settled {
@@ -163,7 +165,7 @@ impl Companion {
         let (known, refused) = self.greet().await;
         match (self.settle_among(known).await, refused) {
             // That one may be the founder, or lead: nobody is to begin anew, or look for a lost leader, because of a certificate.
-            (Err(Error::Elsewhere(_) | Error::NobodyLeads(_)), Some(refused)) => Err(refused.into()),
+            (Err(Error::FoundedByOtherNode(_) | Error::NobodyLeads(_)), Some(refused)) => Err(refused.into()),
             (settled, _) => settled,
         }
     }
@@ -290,12 +292,12 @@ impl Companion {
         };
         let mut answer = Err(match is_reached(founder) {
             true => Error::NobodyLeads(founder),
-            false => Error::Elsewhere(founder),
+            false => Error::FoundedByOtherNode(founder),
         });
         for (leader, address) in candidates {
             let joined = if leader == self.group.node {
                 // The leader that has moved notes it itself.
-                self.group.take_in(self.wish(founder)).await?
+                self.group.take_in(self.join_request(founder)).await?
             } else {
                 self.peers.links.learn_from_membership(leader, &address);
                 match self.ask(leader, founder).await {
@@ -319,7 +321,7 @@ impl Companion {
         group.name == self.group.name.as_str() && group.incarnation == self.group.incarnation.0
     }
 
-    fn wish(&self, founder: NodeId) -> Join {
+    fn join_request(&self, founder: NodeId) -> Join {
         Join {
             node: self.group.node.0,
             address: self.cluster.advertise.clone(),
@@ -340,7 +342,7 @@ impl Companion {
         let mut control = link.control.clone();
         let request = link.request(
             Some((&self.group.name, self.group.incarnation)),
-            self.wish(founder),
+            self.join_request(founder),
         );
         match tokio::time::timeout(ANSWER, control.join(request)).await {
             Err(_) => Err(Error::NotYet("no answer in time".into())),

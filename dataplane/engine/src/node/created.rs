@@ -3,7 +3,7 @@
 
 use super::{Hosted, LifecycleError, Node, Options};
 use orion_api::admin::{CreateGroup, GroupPlacement, MOVE_FORMAT, MemberSettings, Role};
-use orion_core::causes;
+use orion_core::error_chain;
 use orion_storage::owner::Incarnation;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -71,7 +71,7 @@ impl Node {
             match self.shared.host(&created.name, Some(&created)).await {
                 Ok(hosted) => self.add_hosted(hosted),
                 Err(error) => {
-                    let error = causes::text(&error);
+                    let error = error_chain::text(&error);
                     tracing::error!(group = %created.name, error, "the group did not start; retrying");
                     all_run = false;
                 }

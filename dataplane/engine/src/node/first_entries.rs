@@ -2,8 +2,8 @@
 //! change of members that an earlier leader began.
 
 use bytes::Bytes;
-use orion_core::causes;
 use orion_core::entry::{Kind, SetSigningKey};
+use orion_core::error_chain;
 use orion_group::group::{Error, Group};
 use std::sync::Arc;
 use std::time::Duration;
@@ -62,7 +62,7 @@ async fn after_each_change<W: Future<Output = Result<(), Error>>>(
             let change = group.members_changed();
             let done = work().await;
             if let Err(error) = &done {
-                tracing::info!(group = %group.name, error = causes::text(error), "{unmet}");
+                tracing::info!(group = %group.name, error = error_chain::text(error), "{unmet}");
             }
             tokio::select! {
                 biased;

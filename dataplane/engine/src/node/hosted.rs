@@ -2,10 +2,10 @@
 //! members what they are to be.
 
 use super::cluster::Companion;
-use super::ending::Archivers;
-use super::troubles::Unsettled;
-use super::witness::Witness;
-use super::{Cluster, Error, Options, created, first_entries, incarnation, twin};
+use super::group_deletion::Archivers;
+use super::lineage::LineageCheck;
+use super::problems::Unsettled;
+use super::{Cluster, Error, Options, created, duplicate_id, first_entries, incarnation};
 use futures::FutureExt;
 use orion_api::admin::{CreateGroup, GroupPlacement, Role};
 use orion_api::{DatabaseId, DatabaseName, GroupName, NodeId};
@@ -77,7 +77,7 @@ pub(super) struct Shared {
     /// Where Raft's tasks run.
     pub(super) raft: Handle,
     /// Where pages and log are brought into the object store.
-    pub(super) upkeep: Handle,
+    pub(super) maintenance: Handle,
     pub(super) groups: Arc<Groups>,
     pub(super) tasks: TaskTracker,
     pub(super) stop: CancellationToken,
@@ -92,13 +92,13 @@ impl Shared {
         created: Option<&CreateGroup>,
     ) -> Result<Arc<Hosted>, Error> {
         let options = &self.options;
-        let (group, mut witness) = self.start_group(name).await?;
+        let (group, mut lineage) = self.start_group(name).await?;
         let (stop, tasks) = (&self.stop, &self.tasks);
         self.groups.add(Arc::clone(&group));
         let unsettled = Arc::<Unsettled>::default();
         match (&options.cluster, &self.peers) {
             (Some(cluster), Some(peers)) => {
-                if let Some(address) = twin::find(&group, &peers.links, cluster).await {
+                if let Some(address) = duplicate_id::find(&group, &peers.links, cluster).await {
                     group.stop().await;
                     let node = self.node;
                     return Err(Error::Twin { node, address });
@@ -114,20 +114,21 @@ impl Shared {
                     unsettled: Arc::clone(&unsettled),
                 };
                 tasks.spawn(companion.run(stop.clone()));
-                let makes_way = Arc::clone(&group).make_way_without_store();
-                tasks.spawn(stop.clone().run_until_cancelled_owned(makes_way));
-                let makes_way = Arc::clone(&group).make_way_if_hung();
-                tasks.spawn(stop.clone().run_until_cancelled_owned(makes_way));
+                let hand_over_task = Arc::clone(&group).hand_over_if_store_unreachable();
+                tasks.spawn(stop.clone().run_until_cancelled_owned(hand_over_task));
+                let hand_over_task = Arc::clone(&group).hand_over_if_disk_hangs();
+                tasks.spawn(stop.clone().run_until_cancelled_owned(hand_over_task));
             }
             _ => group.wait_until_serving().await?,
         }
-        if let Err(error) = witness.hear(&group, &self.chains).await {
+        if let Err(error) = lineage.verify(&group, &self.chains).await {
             group.stop().await;
             return Err(error);
         }
-        let trusted = Arc::new(SetOnce::new_with(witness.has_answered().then_some(())));
+        let trusted = Arc::new(SetOnce::new_with(lineage.has_answered().then_some(())));
         if !trusted.initialized() {
-            let insists = witness.insist(Arc::clone(&group), self.chains.clone(), Arc::clone(&trusted));
+            let insists =
+                lineage.verify_until_answered(Arc::clone(&group), self.chains.clone(), Arc::clone(&trusted));
             tasks.spawn(stop.clone().run_until_cancelled_owned(insists));
         }
         tasks.spawn(first_entries::keep_secret(Arc::clone(&group), stop.clone()));
@@ -144,9 +145,9 @@ impl Shared {
             options.materialize(),
         );
         let materializes = vital(&group, "the materializer", scheduler.run(stop.clone()));
-        tasks.spawn_on(once(&trusted, stop, materializes), &self.upkeep);
+        tasks.spawn_on(once(&trusted, stop, materializes), &self.maintenance);
         let sweeps = materialize::keep_sweeping(Arc::clone(&group), self.chains.clone());
-        tasks.spawn_on(stop.clone().run_until_cancelled_owned(sweeps), &self.upkeep);
+        tasks.spawn_on(stop.clone().run_until_cancelled_owned(sweeps), &self.maintenance);
         let archived = Arc::<archive::Counters>::default();
         let archivers = Archivers {
             stop: stop.child_token(),
@@ -157,11 +158,11 @@ impl Shared {
             let archiver = Archiver::new(Arc::clone(&group), store, options, Arc::clone(&archived));
             let (stop, own) = (&archivers.stop, &archivers.tasks);
             let snapshots = archiver.snapshotter.clone().run(stop.clone());
-            let upkeep = archiver.upkeep.clone().run(stop.clone());
+            let maintenance = archiver.maintenance.clone().run(stop.clone());
             let archives = archiver.run_when(Arc::clone(&trusted), stop.clone());
-            for work in [snapshots.boxed(), upkeep.boxed(), archives.boxed()] {
+            for work in [snapshots.boxed(), maintenance.boxed(), archives.boxed()] {
                 let work = vital(&group, "the log archive", work);
-                tasks.spawn_on(own.track_future(work), &self.upkeep);
+                tasks.spawn_on(own.track_future(work), &self.maintenance);
             }
         }
         let hosted = Arc::new(Hosted {
@@ -216,7 +217,7 @@ impl Shared {
         }
     }
 
-    async fn start_group(&self, name: &GroupName) -> Result<(Arc<Group>, Witness), Error> {
+    async fn start_group(&self, name: &GroupName) -> Result<(Arc<Group>, LineageCheck), Error> {
         let open = || Some(self.disk.group(name.as_str()));
         let log = self.logs.lock().entry(name.clone()).or_insert_with(open).clone();
         let log =
@@ -230,7 +231,7 @@ impl Shared {
             is_new: self.is_new,
             is_begun: log.is_begun(),
         };
-        let (incarnation, witness) = start.incarnation().await?;
+        let (incarnation, lineage) = start.incarnation().await?;
         if self.peers.is_none() && incarnation == Incarnation(1) && !log.is_begun() {
             let founding = Founding::first(name.clone(), self.node);
             if let Founded::By(founder) = self.chains.begin(&founding).await? {
@@ -245,7 +246,7 @@ impl Shared {
             node: self.node,
             format_level: self.options.format_level,
             log,
-            committed_below: witness.committed_below(),
+            committed_below: lineage.committed_below(),
             clock: Clock::default(),
             dir: self.options.group_dir(name),
             pages: Arc::clone(&self.pages),
@@ -255,7 +256,7 @@ impl Shared {
         // Where Raft's tasks are to run.
         let started = self.raft.spawn(Group::start(start)).await;
         let group = started.unwrap_or_else(|error| Err(group::Error::Stopped(error.to_string())))?;
-        Ok((group, witness))
+        Ok((group, lineage))
     }
 }
 
@@ -311,7 +312,7 @@ impl Hosted {
 
     /// A last local snapshot, so that the next start has no log to replay.
     pub(super) async fn last_snapshot(&self) {
-        if !self.group.has_disk_room() {
+        if !self.group.has_disk_space() {
             return;
         }
         match tokio::time::timeout(LAST_SNAPSHOT, self.group.snapshot()).await {

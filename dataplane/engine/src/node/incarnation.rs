@@ -7,23 +7,23 @@
 //! `old_members_of_a_recovered_group_do_not_start`.
 
 use super::Error;
+use super::lineage::LineageCheck;
 use super::options::Options;
-use super::witness::Witness;
 use orion_api::admin::Role;
 use orion_api::{GroupName, NodeId};
-use orion_core::causes;
 use orion_core::durable::NumberFile;
+use orion_core::error_chain;
 use orion_group::archive;
 use orion_group::group;
 use orion_raft::raft::Place;
-use orion_storage::owner::{Chains, Founded, Founding, Incarnation, Life, Recovered};
+use orion_storage::owner::{Chains, Founded, Founding, GroupHistory, Incarnation, Recovered};
 use orion_storage::store::{SILENCE, Store};
 use std::io::ErrorKind;
 use std::path::Path;
 use std::time::Duration;
 
 /// How long a node that has a log waits for the object store to say whether its incarnation is over.
-pub(super) const LOOK: Duration = Duration::from_secs(2);
+pub(super) const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
 /// What the start of a group's member looks at.
 pub(super) struct Start<'a> {
@@ -40,7 +40,7 @@ pub(super) struct Start<'a> {
 
 impl Start<'_> {
     /// The incarnation that this node is in, or is to be in. A new one begins here if this node is the first to claim it.
-    pub(super) async fn incarnation(&self) -> Result<(Incarnation, Witness), Error> {
+    pub(super) async fn incarnation(&self) -> Result<(Incarnation, LineageCheck), Error> {
         let group = self.group;
         let dir = self.options.group_dir(group);
         let path = dir.join("incarnation");
@@ -54,8 +54,8 @@ impl Start<'_> {
                 _ => io("read", &path)(source),
             })?;
             let own = own.map_or(Incarnation(1), Incarnation);
-            let (over, witness) = tokio::join!(self.must_not_be_over(own), Witness::ask(self, own));
-            return over.map(|()| (own, witness));
+            let (over, lineage) = tokio::join!(self.must_not_be_over(own), LineageCheck::query(self, own));
+            return over.map(|()| (own, lineage));
         }
         // Nobody can ask a node that starts what is wrong: it says so by ending, and not only after all retries. Once: a store
         // that is only slow lets it start the second time.
@@ -64,20 +64,20 @@ impl Start<'_> {
         let life = life.map_err(|_| Error::StoreSilent(SILENCE))??;
         let own = life.incarnation();
         match &life {
-            Life::BeingRecovered(_) => return Err(Error::BeingRecovered(group.clone())),
-            Life::First => {}
-            Life::Again(recovered) => self.begin(recovered, &dir).await?,
+            GroupHistory::BeingRecovered(_) => return Err(Error::BeingRecovered(group.clone())),
+            GroupHistory::First => {}
+            GroupHistory::Again(recovered) => self.begin(recovered, &dir).await?,
         }
         // One that is there is of a start on another object store. Tested by `a_start_on_a_wrong_store_leaves_no_incarnation_behind`.
         if own != Incarnation(1) || path.exists() {
             file.write(own.0).map_err(io("write", &path))?;
         }
-        Ok((own, Witness::default()))
+        Ok((own, LineageCheck::default()))
     }
 
     async fn must_not_be_over(&self, own: Incarnation) -> Result<(), Error> {
         let group = self.group;
-        match tokio::time::timeout(LOOK, self.chains.taken(group, own)).await {
+        match tokio::time::timeout(POLL_INTERVAL, self.chains.taken(group, own)).await {
             Ok(Ok(None)) => {}
             Ok(Ok(Some(_))) => {
                 return Err(Error::Over {
@@ -86,7 +86,7 @@ impl Start<'_> {
                 });
             }
             Ok(Err(error)) => {
-                tracing::warn!(%group, error = causes::text(&error), "the object store does not say whether the group was recovered elsewhere")
+                tracing::warn!(%group, error = error_chain::text(&error), "the object store does not say whether the group was recovered elsewhere")
             }
             Err(_) => {
                 tracing::warn!(%group, "the object store does not say whether the group was recovered elsewhere")

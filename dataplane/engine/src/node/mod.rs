@@ -6,16 +6,18 @@
 
 mod cluster;
 mod created;
-mod ending;
+mod duplicate_id;
 mod error;
 mod first_entries;
-mod forgetting;
+mod group_deletion;
 mod hosted;
 mod identity;
 mod incarnation;
 mod lifecycle;
+mod lineage;
 mod options;
 mod placement;
+mod problems;
 #[cfg(test)]
 mod simulation;
 #[cfg(any(test, feature = "testing"))]
@@ -23,9 +25,7 @@ pub mod testing;
 #[cfg(test)]
 pub(crate) mod tests;
 mod threads;
-mod troubles;
-mod twin;
-mod witness;
+mod tombstones;
 
 use crate::database::{Databases, SqlThreads};
 use futures::stream::BoxStream;
@@ -126,11 +126,12 @@ impl Node {
         let pages = Pages::new(cache, bases, Handle::current(), options.base_timeout);
         let pages = Arc::new(pages.with_warming(options.base.waking_bytes > 0));
         let (stop_peers, answers_peers) = (CancellationToken::new(), TaskTracker::new());
-        let of_upkeep = Threads::of_upkeep().map_err(io("start the threads of upkeep for", dir))?;
-        let upkeep = of_upkeep.handle();
+        let for_maintenance =
+            Threads::for_maintenance().map_err(io("start the threads of upkeep for", dir))?;
+        let maintenance = for_maintenance.handle();
         let of_raft = Threads::of_raft().map_err(io("start Raft's threads for", dir))?;
         let raft = of_raft.handle();
-        let mut own_threads = vec![of_upkeep, of_raft];
+        let mut own_threads = vec![for_maintenance, of_raft];
         let peers = match &options.cluster {
             None => None,
             Some(cluster) => {
@@ -170,7 +171,7 @@ impl Node {
             pages,
             peers,
             raft,
-            upkeep,
+            maintenance,
             groups: Arc::clone(&groups),
             tasks,
             stop,
@@ -214,9 +215,12 @@ impl Node {
     /// Runs work for the object store on the maintenance threads, until the node stops.
     pub fn spawn_maintenance(&self, work: impl Future<Output = ()> + Send + 'static) {
         let Shared {
-            tasks, stop, upkeep, ..
+            tasks,
+            stop,
+            maintenance,
+            ..
         } = &self.shared;
-        tasks.spawn_on(stop.clone().run_until_cancelled_owned(work), upkeep);
+        tasks.spawn_on(stop.clone().run_until_cancelled_owned(work), maintenance);
     }
 
     /// What it was started with.
@@ -295,7 +299,7 @@ impl Node {
         // Who cannot write down a vote does not learn of a new leader, and would pass requests on to the old one.
         // One that leads on with a disk that hangs has found no better ones: somebody is to answer reads.
         let hangs = self.disk().hangs() && !self.groups.all().iter().any(|group| group.serves());
-        let follows = self.peers().is_some() && !self.disk().waits_for_room() && !hangs;
+        let follows = self.peers().is_some() && !self.disk().waits_for_space() && !hangs;
         let serves = group.serves() || (follows && group.leader().is_some() && group.retired().is_none());
         // INVARIANT: who restarts or replaces the next member when this one is ready can count on its log and its vote. Tested by
         // `a_node_with_a_new_disk_is_ready_only_when_it_votes` and `a_member_is_ready_only_with_what_it_has_missed`.
@@ -335,7 +339,7 @@ impl Node {
             if self.peers().is_none() {
                 hosted.last_snapshot().await;
             }
-            if !hosted.group.has_disk_room() {
+            if !hosted.group.has_disk_space() {
                 self.disk().stop_waiting();
             }
             hosted.group.stop().await;

@@ -40,10 +40,10 @@ impl Work for Script {
         let mut budget = Budget::lasting(Duration::from_secs(10), result_bytes.min(1 << 20));
         while let Some(sql) = self.statements.get(self.results.len()) {
             let result = connection.execute(sql, &Args::default(), true, &mut budget);
-            if result.is_err() && connection.take_wants_turn() {
+            if result.is_err() && connection.take_needs_write_lock() {
                 return Progress::NeedsTurn;
             }
-            if result.is_err() && connection.take_wants_patience() {
+            if result.is_err() && connection.take_needs_blocking() {
                 return Progress::NeedsPatience;
             }
             self.results.push(result);
@@ -94,7 +94,7 @@ pub async fn until_first_entries_are_written(node: &Node) {
         group.catalog.secret().is_known()
             && group.readable_format() == options.format_level
             && (!options.raise_format || group.catalog.format_level() == options.format_level)
-            && group.on_their_way() == 0
+            && group.proposals_in_flight() == 0
     })
     .await;
 }

@@ -6,7 +6,7 @@ use tokio::runtime::{Handle, Runtime};
 
 /// Share of a core that upkeep gets on a full machine, as a nice value (setpriority(2)): a tenth of what others get. It must go on,
 /// because writes wait where it does not keep up, and it must not take the cores from whoever writes little.
-const UPKEEP: i32 = 10;
+const MAINTENANCE_NICE: i32 = 10;
 
 /// A busy thread looks at timers and sockets after so many tasks. With tokio's 61, the parts of a large transaction kept heartbeats waiting
 /// for over 400 ms on a full machine.
@@ -30,10 +30,10 @@ impl Threads {
     }
 
     /// Those that bring pages and the log into the object store, with what SlateDB does there.
-    pub(super) fn of_upkeep() -> io::Result<Threads> {
+    pub(super) fn for_maintenance() -> io::Result<Threads> {
         let mut builder = cores::runtime("orion-upkeep", cores::count().clamp(1, 4));
         builder.on_thread_start(|| {
-            if let Err(error) = rustix::process::setpriority_process(None, UPKEEP) {
+            if let Err(error) = rustix::process::setpriority_process(None, MAINTENANCE_NICE) {
                 tracing::warn!(%error, "the priority of a thread that materializes cannot be lowered");
             }
         });

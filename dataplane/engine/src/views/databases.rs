@@ -20,7 +20,7 @@ pub(super) fn catalog(node: &Node) -> Vec<Vec<Value>> {
         let state = info.purged_at_ms.map_or(info.state().as_str(), |_| "purged");
         let updated = info.purged_at_ms.or(info.left_at_ms());
         let unmergeable = info.is_unmergeable.then_some(Database::UNMERGEABLE);
-        let error = info.is_stuck.then_some(Database::STUCK).or(unmergeable);
+        let error = info.is_stuck.then_some(Database::CORRUPT).or(unmergeable);
         vec![
             text(info.id),
             text(&info.name),

@@ -15,7 +15,7 @@
 //! `nothing_damaged_and_no_gap_is_bundled`.
 
 use super::Error;
-use super::object::{self, Life, Object};
+use super::object::{self, ArchiveId, Object};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use object_store::path::Path;
 use xxhash_rust::xxh3::xxh3_64;
@@ -28,16 +28,16 @@ const INDEX: usize = 8 + 4;
 const TRAILER: usize = 8 + 8;
 
 /// A bundle of these objects, each with its first index; `end` is the index behind their last entry.
-pub(super) fn encode(life: &Life, objects: &[(u64, Bytes)], end: u64) -> Result<Bytes, Error> {
+pub(super) fn encode(archive_id: &ArchiveId, objects: &[(u64, Bytes)], end: u64) -> Result<Bytes, Error> {
     let ends = objects.iter().skip(1).map(|(first, _)| *first).chain([end]);
     for ((first, object), end) in objects.iter().zip(ends) {
-        let last = match object::decode(life, *first, object)? {
+        let last = match object::decode(archive_id, *first, object)? {
             Object::Entries(entries) => entries.last(),
             Object::Seal(_) => None,
         };
         if last.is_none_or(|last| last.index + 1 != end) {
             let detail = format!("it does not end before {end}, where the next begins");
-            return Err(Error::damaged(&life.object(*first), &detail));
+            return Err(Error::damaged(&archive_id.object(*first), &detail));
         }
     }
     let bytes: usize = objects.iter().map(|(_, object)| INDEX + object.len()).sum();
@@ -92,7 +92,7 @@ pub(super) fn decode(path: &Path, bundle: &Bytes) -> Result<Vec<(u64, Bytes)>, E
 
 #[cfg(test)]
 mod tests {
-    use super::super::object::tests::life;
+    use super::super::object::tests::archive_id;
     use super::*;
     use openraft::EntryPayload;
     use openraft::entry::RaftEntry;
@@ -103,7 +103,7 @@ mod tests {
     fn object(first: u64, entries: u64) -> (u64, Bytes) {
         let entry = |index| Entry::new(log::log_id(1, 1, index), EntryPayload::Blank);
         let entries: Vec<Entry> = (first..first + entries).map(entry).collect();
-        (first, object::encode(&life(), &entries, first))
+        (first, object::encode(&archive_id(), &entries, first))
     }
 
     #[test]
@@ -112,7 +112,7 @@ mod tests {
             Path::from("a/1-9"),
             vec![object(1, 2), object(3, 5), object(8, 1)],
         );
-        let whole = encode(&life(), &objects, 9).expect("intact");
+        let whole = encode(&archive_id(), &objects, 9).expect("intact");
         assert_eq!(decode(&path, &whole).expect("intact"), objects);
         for bit in 0..whole.len() * 8 {
             let mut damaged = whole.to_vec();
@@ -126,7 +126,7 @@ mod tests {
 
     #[test]
     fn nothing_damaged_and_no_gap_is_bundled() {
-        let bundled = |objects: &[(u64, Bytes)], end| encode(&life(), objects, end).is_ok();
+        let bundled = |objects: &[(u64, Bytes)], end| encode(&archive_id(), objects, end).is_ok();
         let (one, two) = (object(1, 2), object(3, 4));
         assert!(bundled(&[one.clone(), two.clone()], 7));
         assert!(!bundled(&[one.clone(), two.clone()], 8), "there is more");
@@ -135,7 +135,7 @@ mod tests {
         let mut damaged = two.1.to_vec();
         damaged[two.1.len() / 2] ^= 1;
         assert!(!bundled(&[one.clone(), (3, damaged.into())], 7));
-        let seal = object::encode_seal(&life(), 3, Uuid::new_v4());
+        let seal = object::encode_seal(&archive_id(), 3, Uuid::new_v4());
         assert!(!bundled(&[one, (3, seal)], 4));
     }
 }

@@ -3,7 +3,7 @@
 //! INVARIANT: damage is believed when it was seen twice: one answer may be garbled on its way, and a chain ends for good where an
 //! object is damaged. Tested by `what_is_garbled_on_its_way_is_asked_for_again`.
 
-use super::object::{self, Life, OBJECT_BYTES, Object};
+use super::object::{self, ArchiveId, OBJECT_BYTES, Object};
 use super::{Error, bundle};
 use bytes::Bytes;
 use object_store::path::Path;
@@ -14,7 +14,7 @@ use std::cmp::Reverse;
 #[derive(Clone, Debug)]
 pub struct Chain {
     pub store: Store,
-    pub life: Life,
+    pub archive_id: ArchiveId,
 }
 
 /// One object of the store, by its name: an object of the chain, or a bundle of several.
@@ -36,9 +36,9 @@ impl Chain {
     ///
     /// What is merged while it is listed may be missing; what is newer than the snapshot before the newest never is.
     pub async fn parts(&self, from: u64) -> Result<Vec<Part>, Error> {
-        let root = self.life.path();
+        let root = self.archive_id.path();
         // What begins at `from` comes after this; 0 has nothing before it.
-        let after = from.checked_sub(1).map(|before| self.life.object(before));
+        let after = from.checked_sub(1).map(|before| self.archive_id.object(before));
         let depth = root.parts().count() + 1;
         let part = |path: &Path, bytes| {
             let name = path.filename().filter(|_| path.parts().count() == depth)?;
@@ -58,7 +58,7 @@ impl Chain {
     }
 
     async fn get_once(&self, first: u64) -> Result<Option<Object>, Error> {
-        match self.store.get(&self.life.object(first)).await? {
+        match self.store.get(&self.archive_id.object(first)).await? {
             Some(found) => self.decode(first, found).await.map(Some),
             None => Ok(None),
         }
@@ -85,7 +85,7 @@ impl Chain {
         let Some(found) = self.store.get(&path).await? else {
             return Ok(None);
         };
-        let life = self.life.clone();
+        let archive_id = self.archive_id.clone();
         let read = tokio::task::spawn_blocking(move || {
             let objects = match part.end {
                 None => Ok(vec![(part.first, found)]),
@@ -94,7 +94,7 @@ impl Chain {
             match objects {
                 Ok(objects) => objects
                     .iter()
-                    .map(|(first, object)| (*first, object::decode(&life, *first, object)))
+                    .map(|(first, object)| (*first, object::decode(&archive_id, *first, object)))
                     .collect(),
                 Err(error) => vec![(part.first, Err(error))],
             }
@@ -106,7 +106,7 @@ impl Chain {
     pub async fn put(&self, first: u64, content: Bytes) -> Result<Option<Object>, Error> {
         match self
             .store
-            .put_if_absent(&self.life.object(first), content)
+            .put_if_absent(&self.archive_id.object(first), content)
             .await?
         {
             PutOutcome::Created | PutOutcome::Ours => Ok(None),
@@ -116,16 +116,19 @@ impl Chain {
 
     /// Checksums of megabytes are not for a thread that serves connections.
     async fn decode(&self, first: u64, found: Bytes) -> Result<Object, Error> {
-        let life = self.life.clone();
-        let decoded = tokio::task::spawn_blocking(move || object::decode(&life, first, &found));
+        let archive_id = self.archive_id.clone();
+        let decoded = tokio::task::spawn_blocking(move || object::decode(&archive_id, first, &found));
         decoded.await.map_err(|_| Error::Stopped)?
     }
 
     /// Where a part is.
     pub(super) fn path(&self, part: Part) -> Path {
         match part.end {
-            None => self.life.object(part.first),
-            Some(end) => self.life.path().join(format!("{:020}-{end:020}", part.first)),
+            None => self.archive_id.object(part.first),
+            Some(end) => self
+                .archive_id
+                .path()
+                .join(format!("{:020}-{end:020}", part.first)),
         }
     }
 

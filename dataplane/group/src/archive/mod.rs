@@ -18,7 +18,7 @@
 //! 1. Where to go on: behind the newest object, which is listed once in a leader's life (the log says from where to look).
 //! 2. Once an interval: if anything was applied since, it becomes an object, put if absent.
 //! 3. From time to time a snapshot, made beside that ([`snapshotter`]). Then what is older than the retention and before a
-//!    snapshot goes, and what is left of the times before becomes fewer objects ([`upkeep`]).
+//!    snapshot goes, and what is left of the times before becomes fewer objects ([`maintenance`]).
 //! 4. If the log does not have the next entry any more (the store was away for longer than the log is kept for it), a
 //!    snapshot is put first, and the chain goes on behind that: from then on nothing is missing any more.
 //!
@@ -32,6 +32,7 @@
 
 mod bundle;
 mod chain;
+mod maintenance;
 mod moves;
 mod object;
 mod recover;
@@ -40,14 +41,13 @@ mod retention;
 mod seal;
 mod snapshots;
 mod snapshotter;
-mod upkeep;
 mod writer;
 
 use crate::materialize;
 #[cfg(any(test, feature = "testing"))]
 pub use chain::Chain;
 #[cfg(any(test, feature = "testing"))]
-pub use object::{Life, Object, encode, encode_seal};
+pub use object::{ArchiveId, Object, encode, encode_seal};
 use object_store::path::Path;
 use orion_api::{DatabaseId, DatabaseName, GroupName, Version};
 use orion_core::backend::ReadError;
@@ -167,7 +167,7 @@ pub enum Error {
     Unfinished(Path, #[source] Box<Error>),
     /// A database belongs to somebody else by now.
     #[error("database {} is owned by group {}, incarnation {}, epoch {}", .0.database, .0.group, .0.incarnation.0, .0.epoch)]
-    Elsewhere(Box<Owner>),
+    OwnedByOtherGroup(Box<Owner>),
     /// A task ended.
     #[error("the node is stopping")]
     Stopped,
@@ -228,7 +228,7 @@ pub async fn fetch_seed(store: &Store, recovered: &Recovered, file: &std::path::
         fetched => return fetched.map(drop),
     };
     let (group, incarnation) = (recovered.group.clone(), recovered.incarnation);
-    let all = snapshots::list(store, &object::Life { group, incarnation }).await?;
+    let all = snapshots::list(store, &object::ArchiveId { group, incarnation }).await?;
     // Not the seed of another attempt, which may have given up other databases. Tested by `the_seed_of_another_attempt_is_no_copy`.
     let Some(copy) = all
         .iter()
@@ -243,8 +243,8 @@ pub async fn fetch_seed(store: &Store, recovered: &Recovered, file: &std::path::
 /// The index behind everything that is archived of an incarnation. Two or three lists and a read.
 pub async fn reach(store: &Store, group: &GroupName, incarnation: Incarnation) -> Result<u64, Error> {
     let (store, group) = (store.clone(), group.clone());
-    let life = object::Life { group, incarnation };
-    chain::Chain { store, life }.reach().await
+    let archive_id = object::ArchiveId { group, incarnation };
+    chain::Chain { store, archive_id }.reach().await
 }
 
 #[cfg(test)]
@@ -256,16 +256,16 @@ mod tests {
     async fn the_seed_of_another_attempt_is_no_copy() {
         let (store, dir) = (Store::memory(), tempfile::tempdir().expect("a folder"));
         let (group, incarnation) = ("default".parse().expect("a name"), Incarnation(2));
-        let (life, file) = (object::Life { group, incarnation }, dir.path().join("seed"));
+        let (archive_id, file) = (object::ArchiveId { group, incarnation }, dir.path().join("seed"));
         let mut seeds = Vec::new();
         for (content, taken_at_ms) in [("earlier", 1), ("ours", 2), ("ours", 2), ("later", 3)] {
             std::fs::write(&file, content).expect("written");
             let seed = std::fs::File::open(&file).expect("it is there");
-            let stored = snapshots::upload(&store, &life, seed, 7, taken_at_ms).await;
+            let stored = snapshots::upload(&store, &archive_id, seed, 7, taken_at_ms).await;
             seeds.push(stored.expect("stored").folder);
         }
         let recovered = Recovered {
-            group: life.group,
+            group: archive_id.group,
             incarnation,
             operation: uuid::Uuid::new_v4(),
             seed: seeds[1].to_string(),

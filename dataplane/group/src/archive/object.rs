@@ -50,14 +50,14 @@ const GROUP: u32 = 0;
 
 /// Whose life of a log an object belongs to.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Life {
+pub struct ArchiveId {
     /// The group.
     pub group: GroupName,
     /// Which life of its log.
     pub incarnation: Incarnation,
 }
 
-impl Life {
+impl ArchiveId {
     /// Where its objects are.
     pub fn path(&self) -> Path {
         Path::from_iter([
@@ -157,7 +157,7 @@ struct BlockMessage {
 }
 
 /// An object of `entries`, which are consecutive and at least one.
-pub fn encode(life: &Life, entries: &[Entry], complete_until_ms: u64) -> Bytes {
+pub fn encode(archive_id: &ArchiveId, entries: &[Entry], complete_until_ms: u64) -> Bytes {
     let mut bytes = HEADER + FOOTER_PART;
     let mut parts: BTreeMap<Option<DatabaseId>, Part<'_>> = BTreeMap::new();
     for entry in entries {
@@ -170,8 +170,8 @@ pub fn encode(life: &Life, entries: &[Entry], complete_until_ms: u64) -> Bytes {
     let write = |(database, part): (_, Part<'_>)| part.write(database, &mut out);
     let blocks = parts.into_iter().map(write).collect();
     let footer = Footer {
-        group: life.group.to_string(),
-        incarnation: life.incarnation.0,
+        group: archive_id.group.to_string(),
+        incarnation: archive_id.incarnation.0,
         first_index: entries.first().map_or(0, RaftEntry::index),
         last: entries.last().map(|last| last.log_id().into()),
         complete_until_ms,
@@ -182,12 +182,12 @@ pub fn encode(life: &Life, entries: &[Entry], complete_until_ms: u64) -> Bytes {
 }
 
 /// The object at `index` that ends the chain.
-pub fn encode_seal(life: &Life, index: u64, operation: Uuid) -> Bytes {
+pub fn encode_seal(archive_id: &ArchiveId, index: u64, operation: Uuid) -> Bytes {
     let mut out = BytesMut::new();
     begin(&mut out);
     let footer = Footer {
-        group: life.group.to_string(),
-        incarnation: life.incarnation.0,
+        group: archive_id.group.to_string(),
+        incarnation: archive_id.incarnation.0,
         first_index: index,
         sealed_by: Bytes::copy_from_slice(operation.as_bytes()),
         ..Footer::default()
@@ -199,15 +199,15 @@ pub fn encode_seal(life: &Life, index: u64, operation: Uuid) -> Bytes {
 ///
 /// INVARIANT: what is handed out passed the checksum of the object, of its block and of itself, is what its name says, and
 /// has no gap. Tested by `any_flipped_bit_or_cut_is_found` and `a_footer_of_another_length_is_refused`.
-pub(crate) fn decode(life: &Life, first: u64, object: &Bytes) -> Result<Object, Error> {
-    let path = life.object(first);
+pub(crate) fn decode(archive_id: &ArchiveId, first: u64, object: &Bytes) -> Result<Object, Error> {
+    let path = archive_id.object(first);
     let damaged = |detail: &str| Error::Damaged {
         path: path.clone(),
         detail: detail.to_owned(),
     };
     let footer = footer(&path, object)?;
-    let is_meant = footer.group == life.group.as_str()
-        && footer.incarnation == life.incarnation.0
+    let is_meant = footer.group == archive_id.group.as_str()
+        && footer.incarnation == archive_id.incarnation.0
         && footer.first_index == first;
     if !is_meant {
         return Err(damaged("it is another object under this name"));
@@ -413,8 +413,8 @@ pub(super) mod tests {
     use orion_core::entry::{self, Proposal};
     use proptest::prelude::*;
 
-    pub(in crate::archive) fn life() -> Life {
-        Life {
+    pub(in crate::archive) fn archive_id() -> ArchiveId {
+        ArchiveId {
             group: "main".parse().expect("a name"),
             incarnation: Incarnation(2),
         }
@@ -479,8 +479,8 @@ pub(super) mod tests {
         #[test]
         fn entries_come_back_in_their_order(written in entries(), until in any::<u64>()) {
             let first = written[0].index();
-            let object = encode(&life(), &written, until);
-            let Object::Entries(read) = decode(&life(), first, &object).expect("own object") else {
+            let object = encode(&archive_id(), &written, until);
+            let Object::Entries(read) = decode(&archive_id(), first, &object).expect("own object") else {
                 panic!("no seal")
             };
             prop_assert_eq!(texts(&read.entries), texts(&written));
@@ -499,69 +499,72 @@ pub(super) mod tests {
         #[test]
         fn any_flipped_bit_or_cut_is_found(written in entries(), at in any::<prop::sample::Index>(), bit in 0u8..8) {
             let first = written[0].index();
-            let object = encode(&life(), &written, 5);
+            let object = encode(&archive_id(), &written, 5);
             let mut flipped = object.to_vec();
             let at = at.index(flipped.len());
             flipped[at] ^= 1 << bit;
             // Bytes 12 to 16 mean nothing yet, and are in the checksum all the same.
-            prop_assert!(decode(&life(), first, &flipped.into()).is_err(), "bit {} of byte {}", bit, at);
-            prop_assert!(decode(&life(), first, &object.slice(..at)).is_err(), "cut at {}", at);
+            prop_assert!(decode(&archive_id(), first, &flipped.into()).is_err(), "bit {} of byte {}", bit, at);
+            prop_assert!(decode(&archive_id(), first, &object.slice(..at)).is_err(), "cut at {}", at);
         }
 
         /// The checksum does not cover the length of the footer.
         #[test]
         fn a_footer_of_another_length_is_refused(written in entries(), other in any::<prop::sample::Index>()) {
             let first = written[0].index();
-            let object = encode(&life(), &written, 5);
+            let object = encode(&archive_id(), &written, 5);
             let length = object.len() - TRAILER;
             let own = u32::from_le_bytes(object[length..length + 4].try_into().expect("4 bytes"));
             let near = (own.saturating_sub(64)..own + 64).chain([other.index(object.len()) as u32]);
             for other in near.filter(|other| *other != own) {
                 let mut changed = object.to_vec();
                 changed[length..length + 4].copy_from_slice(&other.to_le_bytes());
-                prop_assert!(decode(&life(), first, &changed.into()).is_err(), "{} for {}", other, own);
+                prop_assert!(decode(&archive_id(), first, &changed.into()).is_err(), "{} for {}", other, own);
             }
         }
 
         #[test]
         fn garbage_never_panics(mut garbage in prop::collection::vec(any::<u8>(), 0..300)) {
-            let _ = decode(&life(), 1, &garbage.clone().into());
+            let _ = decode(&archive_id(), 1, &garbage.clone().into());
             garbage.splice(0..0, *MAGIC);
-            let _ = decode(&life(), 1, &garbage.into());
+            let _ = decode(&archive_id(), 1, &garbage.into());
         }
     }
 
     #[test]
     fn an_object_under_another_name_is_refused() {
-        let object = encode(&life(), &[entry(5, 0, Vec::new())], 0);
-        let other = Life {
+        let object = encode(&archive_id(), &[entry(5, 0, Vec::new())], 0);
+        let other = ArchiveId {
             incarnation: Incarnation(1),
-            ..life()
+            ..archive_id()
         };
-        assert!(decode(&life(), 5, &object).is_ok());
-        assert!(matches!(decode(&life(), 6, &object), Err(Error::Damaged { .. })));
+        assert!(decode(&archive_id(), 5, &object).is_ok());
+        assert!(matches!(
+            decode(&archive_id(), 6, &object),
+            Err(Error::Damaged { .. })
+        ));
         assert!(matches!(decode(&other, 5, &object), Err(Error::Damaged { .. })));
     }
 
     #[test]
     fn an_unknown_format_is_refused_by_its_number() {
-        let object = encode(&life(), &[entry(5, 0, Vec::new())], 0);
-        let refused = decode(&life(), 5, &of_format(2, &object));
+        let object = encode(&archive_id(), &[entry(5, 0, Vec::new())], 0);
+        let refused = decode(&archive_id(), 5, &of_format(2, &object));
         assert!(
             matches!(refused, Err(Error::Format { format: 2, .. })),
             "{refused:?}"
         );
         let mut flipped = object.to_vec();
         flipped[8] ^= 2;
-        let refused = decode(&life(), 5, &flipped.into());
+        let refused = decode(&archive_id(), 5, &flipped.into());
         assert!(matches!(refused, Err(Error::Damaged { .. })), "{refused:?}");
     }
 
     #[test]
     fn a_seal_says_whose_it_is() {
         let operation = Uuid::new_v4();
-        let seal = encode_seal(&life(), 9, operation);
-        let read = decode(&life(), 9, &seal).expect("own seal");
+        let seal = encode_seal(&archive_id(), 9, operation);
+        let read = decode(&archive_id(), 9, &seal).expect("own seal");
         assert!(matches!(read, Object::Seal(by) if by == operation), "{read:?}");
     }
 }

@@ -15,7 +15,7 @@
 //! Moves that were running are settled by the owner chain: see [`moves`].
 //!
 //! INVARIANT: a recovery changes and deletes nothing of incarnation n; its archive goes when the next one has been there for the
-//! retention ([`upkeep`](super::upkeep)). A member of it that still runs writes below other epochs' paths.
+//! retention ([`maintenance`](super::maintenance)). A member of it that still runs writes below other epochs' paths.
 //! INVARIANT: whatever two attempts do, at once or one long after the other, both write the same: the plan fixes the entries and the
 //! checkpoints, the owner chain what came of them, and one `recovered` counts. (Their writers fence each other: one may end with an
 //! error.) Tested by `what_was_planned_is_recovered_whatever_came_later`.
@@ -24,7 +24,7 @@
 //! CRASH: before 6 no incarnation can begin; the recovery is run again.
 
 use super::chain::Chain;
-use super::object::Life;
+use super::object::ArchiveId;
 use super::replayed::{self, End, Replayed};
 use super::{Error, Lost, moves, snapshots};
 use crate::group::Database;
@@ -32,12 +32,12 @@ use crate::materialize;
 use futures::future::OptionFuture;
 use futures::{StreamExt, TryStreamExt, stream};
 use orion_api::{DatabaseId, DatabaseName, Epoch, GroupName, Version};
-use orion_core::causes;
 use orion_core::clock::now_ms;
+use orion_core::error_chain;
 use orion_storage::base::{Bases, Checkpoint};
 use orion_storage::overlay::{Pages, Snapshot};
 use orion_storage::owner::{
-    self, Cause, Chains, Claim, Founding, Incarnation, Owner, Plan, Recovered, Taking, Wish,
+    self, Cause, Chains, Claim, Founding, Incarnation, Owner, Plan, Recovered, RecoveryRequest, Taking,
 };
 use orion_storage::store::Store;
 use std::collections::{BTreeSet, HashMap};
@@ -50,8 +50,8 @@ use tokio::sync::Semaphore;
 use uuid::Uuid;
 
 /// Looks before a loss is believed, and the pause between two.
-const LOOKS: usize = 3;
-const BETWEEN_LOOKS: Duration = Duration::from_millis(300);
+const CHECKS: usize = 3;
+const CHECK_INTERVAL: Duration = Duration::from_millis(300);
 
 /// How long an archive is looked at to see whether it grows: three times as long as a leader waits for more by default.
 const WATCHED: Duration = Duration::from_secs(3);
@@ -94,15 +94,15 @@ pub struct Outcome {
 
 impl Recovery {
     /// The newest incarnation that ever had a log, or is to get one.
-    pub async fn life(&self) -> Result<owner::Life, Error> {
+    pub async fn history(&self) -> Result<owner::GroupHistory, Error> {
         Ok(self.chains.life(&self.group).await?)
     }
 
     /// What the archive of an incarnation holds. Changes nothing.
     ///
     /// INVARIANT: a wrong object store does not look like a group that has lost everything. Tested by `a_look_into_another_store_fails`.
-    pub async fn look(&self, incarnation: Incarnation) -> Result<Replayed, Error> {
-        if incarnation == owner::Life::First.incarnation()
+    pub async fn inspect(&self, incarnation: Incarnation) -> Result<Replayed, Error> {
+        if incarnation == owner::GroupHistory::First.incarnation()
             && self.chains.founder(&self.group, incarnation).await?.is_none()
         {
             return Err(Error::NeverBegun(self.group.clone()));
@@ -127,22 +127,26 @@ impl Recovery {
     }
 
     /// The incarnation that is to be over when the wish of `id` is carried out: the one that was lost when it was said first.
-    pub async fn wish(&self, id: Uuid) -> Result<Incarnation, Error> {
+    pub async fn record_request(&self, id: Uuid) -> Result<Incarnation, Error> {
         let lost = self.last_begun().await?;
-        Ok(self.chains.wish(&self.group, Wish { id, lost }).await?.lost)
+        Ok(self
+            .chains
+            .record_request(&self.group, RecoveryRequest { id, lost })
+            .await?
+            .lost)
     }
 
     /// The incarnation that is meant by who says now that the group is lost.
     pub async fn last_begun(&self) -> Result<Incarnation, Error> {
-        let life = self.life().await?;
-        let newest = life.incarnation();
+        let history = self.history().await?;
+        let newest = history.incarnation();
         let is_begun = self.chains.founder(&self.group, newest).await?.is_some();
-        match life {
+        match history {
             // Lost only when it was there: such a one can begin, or be gone on with.
-            owner::Life::Again(_) | owner::Life::BeingRecovered(_) if !is_begun => {
+            owner::GroupHistory::Again(_) | owner::GroupHistory::BeingRecovered(_) if !is_begun => {
                 Ok(Incarnation(newest.0 - 1))
             }
-            owner::Life::First if !is_begun => Err(Error::NeverBegun(self.group.clone())),
+            owner::GroupHistory::First if !is_begun => Err(Error::NeverBegun(self.group.clone())),
             _ => Ok(newest),
         }
     }
@@ -153,16 +157,18 @@ impl Recovery {
     /// `a_wish_to_recover_is_carried_out_once`.
     pub async fn run(&self) -> Result<Outcome, Error> {
         let mut known = 0;
-        let taking = match self.life().await? {
-            owner::Life::BeingRecovered(taking) => taking,
-            owner::Life::Again(recovered) if self.lost.is_some_and(|lost| lost < recovered.incarnation) => {
+        let taking = match self.history().await? {
+            owner::GroupHistory::BeingRecovered(taking) => taking,
+            owner::GroupHistory::Again(recovered)
+                if self.lost.is_some_and(|lost| lost < recovered.incarnation) =>
+            {
                 return Ok(done(recovered));
             }
             newest => {
                 let old = newest.incarnation();
                 let Some(founder) = self.chains.founder(&self.group, old).await? else {
                     return match newest {
-                        owner::Life::Again(recovered) => Ok(done(recovered)),
+                        owner::GroupHistory::Again(recovered) => Ok(done(recovered)),
                         _ => Err(Error::NeverBegun(self.group.clone())),
                     };
                 };
@@ -174,7 +180,7 @@ impl Recovery {
                 };
                 self.chains.try_conditions(&founding).await?;
                 // Before anything is ended: without an archive there is nothing to begin from.
-                let replayed = self.look(old).await?;
+                let replayed = self.inspect(old).await?;
                 self.must_be_archived(&replayed)?;
                 self.choose_all(&replayed).await?;
                 known = replayed.next;
@@ -212,7 +218,7 @@ impl Recovery {
     fn chain(&self, incarnation: Incarnation) -> Chain {
         Chain {
             store: self.store.clone(),
-            life: Life {
+            archive_id: ArchiveId {
                 group: self.group.clone(),
                 incarnation,
             },
@@ -233,7 +239,8 @@ impl Recovery {
         // INVARIANT: a second attempt, to which nothing is `known`, believes a gap or damage only after several looks. Tested by
         // `a_second_attempt_does_not_end_the_archive_where_it_was_garbled`.
         let is_short = |seen: &Replayed| known == 0 && matches!(seen.end, End::Gap { .. } | End::Damaged(_));
-        let replayed = until_believed(|| self.look(old), |seen| seen.as_ref().is_ok_and(is_short)).await?;
+        let replayed =
+            until_confirmed(|| self.inspect(old), |seen| seen.as_ref().is_ok_and(is_short)).await?;
         self.must_be_archived(&replayed)?;
         must_reach(&replayed, known)?;
         if sealed > 0 && replayed.end == End::Newest {
@@ -307,8 +314,8 @@ impl Recovery {
             }
             Some(_) => {}
         }
-        let look = || self.look_for_base(database);
-        until_believed(look, |choice| matches!(choice, Ok(Choice::Lost(_)))).await
+        let check = || self.find_base(database);
+        until_confirmed(check, |choice| matches!(choice, Ok(Choice::Lost(_)))).await
     }
 
     /// Whether a database without a chain of owners was purged: a drop releases the name long before that.
@@ -318,7 +325,7 @@ impl Recovery {
         Ok(self.chains.was_released(&database.name, database.id).await?)
     }
 
-    async fn look_for_base(&self, database: &Database) -> Result<Choice, Error> {
+    async fn find_base(&self, database: &Database) -> Result<Choice, Error> {
         let snapshot = database.published.load_full();
         let named = snapshot.checkpoint.as_deref().copied();
         let lost = |version| Ok(Choice::Lost(lost(database, version)));
@@ -379,7 +386,7 @@ impl Recovery {
                     false => return Ok(database),
                 };
                 match carried {
-                    Err(Error::Elsewhere(owner)) if owner.group != self.group => {
+                    Err(Error::OwnedByOtherGroup(owner)) if owner.group != self.group => {
                         replayed.state.note_moved(&database, &owner.group)?;
                         Ok(database)
                     }
@@ -409,7 +416,7 @@ impl Recovery {
             }
             carried
         };
-        let carried = until_believed(carry, is_loss).await;
+        let carried = until_confirmed(carry, is_loss).await;
         let error = match carried {
             Err(error) if error.is_loss() => error,
             carried => return carried,
@@ -418,7 +425,7 @@ impl Recovery {
             let folder = Bases::path(database.id, database.epoch.next());
             return Err(Error::Unfinished(folder, Box::new(error)));
         }
-        tracing::warn!(database = %database.name, error = causes::text(&error), "its pages are lost");
+        tracing::warn!(database = %database.name, error = error_chain::text(&error), "its pages are lost");
         if !self.may_drop.contains(&database.name) {
             let version = database.published.load().version;
             return Err(Error::BasesLost(vec![lost(database, version)]));
@@ -454,7 +461,9 @@ impl Recovery {
     ) -> Result<Arc<Database>, Error> {
         let epoch = database.epoch.next();
         match self.chains.current(database.id).await? {
-            Some(owner) if owner.group != self.group => return Err(Error::Elsewhere(Box::new(owner))),
+            Some(owner) if owner.group != self.group => {
+                return Err(Error::OwnedByOtherGroup(Box::new(owner)));
+            }
             Some(owner) if owner.is_dropped() => return Ok(database.as_dropped(now_ms())),
             // Nothing of it is there any more.
             None if self.is_purged(database).await? => return Ok(database.as_dropped(0)),
@@ -465,7 +474,9 @@ impl Recovery {
             Some(owner) if owner.epoch == epoch && owner.operation == operation => {
                 return self.carried(database, &owner).await;
             }
-            Some(owner) if owner.epoch != database.epoch => return Err(Error::Elsewhere(Box::new(owner))),
+            Some(owner) if owner.epoch != database.epoch => {
+                return Err(Error::OwnedByOtherGroup(Box::new(owner)));
+            }
             Some(_) => {}
         }
         fail::fail_point!("recover::late", database.name.as_str() == "late", |_| Err(
@@ -494,7 +505,7 @@ impl Recovery {
                 Ok(database.as_dropped(now_ms()))
             }
             Claim::AlreadyOurs(owner) => self.carried(database, &owner).await,
-            Claim::Lost(owner) => Err(Error::Elsewhere(Box::new(owner))),
+            Claim::Lost(owner) => Err(Error::OwnedByOtherGroup(Box::new(owner))),
         }
     }
 
@@ -513,7 +524,9 @@ impl Recovery {
                 let carried = database.in_epoch(owner.epoch, Snapshot::empty(database.id, owner.epoch));
                 return Ok(carried.as_dropped(now_ms()));
             }
-            Claim::Lost(owner) if !owner.is_dropped() => return Err(Error::Elsewhere(Box::new(owner))),
+            Claim::Lost(owner) if !owner.is_dropped() => {
+                return Err(Error::OwnedByOtherGroup(Box::new(owner)));
+            }
             Claim::Won | Claim::AlreadyOurs(_) | Claim::Lost(_) => {}
         }
         fail::fail_point!(
@@ -614,10 +627,10 @@ impl Recovery {
         let index = replayed.next - 1;
         let file = self.dir.join("seed");
         replayed.state.write_seed(index, databases, &file)?;
-        let (life, taken_at_ms) = (self.chain(new).life, now_ms());
+        let (archive_id, taken_at_ms) = (self.chain(new).archive_id, now_ms());
         let upload = async || {
             let file = File::open(&file).map_err(Error::io("open the seed"))?;
-            snapshots::upload(&self.store, &life, file, index, taken_at_ms).await
+            snapshots::upload(&self.store, &archive_id, file, index, taken_at_ms).await
         };
         // INVARIANT: twice, as two snapshots are kept: nothing of its incarnation is of use without it. Tested by
         // `a_damaged_seed_loses_nothing`.
@@ -665,7 +678,7 @@ async fn for_each<T, F: Future<Output = Result<T, Error>>>(
     let (all, large) = (databases.len(), Semaphore::new(LARGE_AT_ONCE));
     let one = async |database: Arc<Database>| {
         let is_small = materialize::is_small(&database.published.load());
-        let _turn = OptionFuture::from((!is_small).then(|| large.acquire())).await;
+        let _permit = OptionFuture::from((!is_small).then(|| large.acquire())).await;
         work(database).await
     };
     let mut each = stream::iter(databases).map(one).buffered(AT_ONCE);
@@ -682,15 +695,18 @@ async fn for_each<T, F: Future<Output = Result<T, Error>>>(
 
 /// A loss is believed when it was seen several times: a member that still runs may have retired a checkpoint between two looks, a single
 /// answer may be damaged on its way, and SlateDB also calls it damage where another attempt was first to write a manifest.
-async fn until_believed<F: Future>(look: impl Fn() -> F, is_loss: impl Fn(&F::Output) -> bool) -> F::Output {
-    for _ in 1..LOOKS {
-        let seen = look().await;
+async fn until_confirmed<F: Future>(
+    check: impl Fn() -> F,
+    is_loss: impl Fn(&F::Output) -> bool,
+) -> F::Output {
+    for _ in 1..CHECKS {
+        let seen = check().await;
         if !is_loss(&seen) {
             return seen;
         }
-        tokio::time::sleep(BETWEEN_LOOKS).await;
+        tokio::time::sleep(CHECK_INTERVAL).await;
     }
-    look().await
+    check().await
 }
 
 /// INVARIANT: what was read of the archive once is recovered, or nothing is.
@@ -738,7 +754,7 @@ mod tests {
     #[tokio::test]
     async fn a_recovery_that_finds_less_than_before_is_refused() {
         let (store, dir) = (Store::memory(), tempfile::tempdir().expect("a folder"));
-        let Life { group, incarnation } = archived(&store, dir.path()).await.life;
+        let ArchiveId { group, incarnation } = archived(&store, dir.path()).await.archive_id;
         let recovery = Recovery {
             chains: Chains::new(store.clone()),
             pages: pages(&store),

@@ -8,7 +8,7 @@ use crate::group::{self, Replay};
 use futures::{StreamExt, stream};
 use openraft::entry::RaftEntry;
 use orion_api::DatabaseId;
-use orion_core::causes;
+use orion_core::error_chain;
 use orion_storage::overlay::Pages;
 use orion_storage::owner::Chains;
 use std::collections::HashMap;
@@ -91,11 +91,11 @@ pub(crate) async fn replay(
 /// INVARIANT: not the seed of an attempt that did not count, which may have given up databases that were served. Tested by
 /// `a_replay_begins_with_the_seed_that_counted`.
 async fn list(chain: &Chain, upto: u64) -> Result<Vec<Stored>, Error> {
-    let mut stored = snapshots::list(&chain.store, &chain.life).await?;
+    let mut stored = snapshots::list(&chain.store, &chain.archive_id).await?;
     stored.retain(|stored| stored.index < upto);
     let chains = Chains::new(chain.store.clone());
     if let Some(recovered) = chains
-        .recovered(&chain.life.group, chain.life.incarnation)
+        .recovered(&chain.archive_id.group, chain.archive_id.incarnation)
         .await?
     {
         let seed = Stored::seed_of(&recovered)?;
@@ -178,7 +178,7 @@ fn take(
         Ok(Object::Seal(operation)) => replayed.end = End::Seal(operation),
         Ok(Object::Entries(entries)) => apply(replayed, &entries)?,
         Err(error @ Error::Damaged { .. }) => {
-            let what = causes::text(&error);
+            let what = error_chain::text(&error);
             if first == replayed.next {
                 replayed.end = End::Damaged(what);
                 return Ok(ControlFlow::Break(()));
@@ -244,7 +244,7 @@ async fn begin(
             }
             Err(error @ (Error::Damaged { .. } | Error::Group(group::Error::CorruptSnapshot { .. }))) => {
                 tracing::warn!(
-                    error = causes::text(&error),
+                    error = error_chain::text(&error),
                     "a snapshot in the archive cannot be used; the one before is"
                 )
             }
@@ -272,7 +272,7 @@ async fn load(chain: &Chain, pages: &Arc<Pages>, stored: &Stored, file: &Path) -
 
 #[cfg(test)]
 pub(super) mod tests {
-    use super::super::object::tests::{life, of_format};
+    use super::super::object::tests::{archive_id, of_format};
     use super::*;
     use bytes::Bytes;
     use openraft::EntryPayload;
@@ -296,14 +296,14 @@ pub(super) mod tests {
     fn two(first: u64) -> Bytes {
         let entry = |index| Entry::new(log::log_id(1, 1, index), EntryPayload::Blank);
         let entries: Vec<Entry> = (first..first + 2).map(entry).collect();
-        object::encode(&life(), &entries, first + 2)
+        object::encode(&archive_id(), &entries, first + 2)
     }
 
     /// Entries 0 to 11, and a snapshot up to 4 that was taken at 5.
     pub(in crate::archive) async fn archived(store: &Store, dir: &Path) -> Chain {
         let chain = Chain {
             store: store.clone(),
-            life: life(),
+            archive_id: archive_id(),
         };
         for first in [0, 2, 4, 6, 8, 10] {
             let before = chain.put(first, two(first)).await.expect("put");
@@ -313,7 +313,7 @@ pub(super) mod tests {
         let state = Replay::new(pages(store));
         state.write_seed(4, &[], &file).expect("written");
         let file = std::fs::File::open(file).expect("there");
-        snapshots::upload(store, &chain.life, file, 4, 5)
+        snapshots::upload(store, &chain.archive_id, file, 4, 5)
             .await
             .expect("uploaded");
         chain
@@ -323,7 +323,7 @@ pub(super) mod tests {
     async fn what_is_garbled_on_its_way_is_asked_for_again() {
         let (store, dir) = (Store::memory(), tempfile::tempdir().expect("a folder"));
         let chain = archived(&store, dir.path()).await;
-        for path in store.list(&chain.life.path()).await.expect("listed") {
+        for path in store.list(&chain.archive_id.path()).await.expect("listed") {
             let garbled = Garbled {
                 next: Mutex::new(vec![path.clone()]),
                 ..Garbled::new(store.objects())
@@ -344,16 +344,17 @@ pub(super) mod tests {
     async fn a_replay_begins_with_the_seed_that_counted() {
         let (store, dir) = (Store::memory(), tempfile::tempdir().expect("a folder"));
         let chain = archived(&store, dir.path()).await;
-        let seed = snapshots::list(&store, &chain.life)
+        let seed = snapshots::list(&store, &chain.archive_id)
             .await
             .expect("listed")
             .remove(0);
         let file = std::fs::File::open(dir.path().join("state")).expect("there");
-        let later = snapshots::upload(&store, &chain.life, file, seed.index, seed.taken_at_ms + 1).await;
+        let later =
+            snapshots::upload(&store, &chain.archive_id, file, seed.index, seed.taken_at_ms + 1).await;
         later.expect("of another attempt");
         let recovered = Recovered {
-            group: chain.life.group.clone(),
-            incarnation: chain.life.incarnation,
+            group: chain.archive_id.group.clone(),
+            incarnation: chain.archive_id.incarnation,
             operation: Uuid::new_v4(),
             seed: seed.folder.to_string(),
             index: seed.index,

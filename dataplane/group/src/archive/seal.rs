@@ -15,7 +15,7 @@
 use super::chain::{Chain, Part};
 use super::object::{Object, encode_seal};
 use super::{Error, snapshots};
-use orion_core::causes;
+use orion_core::error_chain;
 use uuid::Uuid;
 
 impl Chain {
@@ -24,7 +24,7 @@ impl Chain {
         loop {
             let end = match self.end(0).await {
                 Err(error @ Error::Damaged { .. }) => {
-                    tracing::warn!(group = %self.life.group, "the log archive is not sealed: {}", causes::text(&error));
+                    tracing::warn!(group = %self.archive_id.group, "the log archive is not sealed: {}", error_chain::text(&error));
                     return Ok(0);
                 }
                 end => end?,
@@ -41,7 +41,7 @@ impl Chain {
 
     /// False if entries are there.
     async fn seal_at(&self, index: u64, operation: Uuid) -> Result<bool, Error> {
-        let seal = encode_seal(&self.life, index, operation);
+        let seal = encode_seal(&self.archive_id, index, operation);
         let found = self.put(index, seal).await?;
         Ok(!matches!(found, Some(Object::Entries(_))))
     }
@@ -58,7 +58,7 @@ impl Chain {
 
     /// The index behind the newest snapshot; 0 if there is none.
     async fn held(&self) -> Result<u64, Error> {
-        let snapshots = snapshots::list(&self.store, &self.life).await?;
+        let snapshots = snapshots::list(&self.store, &self.archive_id).await?;
         Ok(snapshots.last().map_or(0, |newest| newest.index + 1))
     }
 
@@ -74,7 +74,7 @@ impl Chain {
             Some(Object::Entries(entries)) => Ok(entries.last().map_or(first, |last| last.index + 1)),
             Some(Object::Seal(_)) => Ok(first),
             // Whoever deletes and merges leaves the newest alone.
-            None => Err(Error::damaged(&self.life.object(first), "it is gone")),
+            None => Err(Error::damaged(&self.archive_id.object(first), "it is gone")),
         }
     }
 }
@@ -97,7 +97,7 @@ mod tests {
         for (snapshot, seals) in [(None, vec![12]), (Some(20), vec![12, 21])] {
             if let Some(index) = snapshot {
                 let file = File::open(&file).expect("there");
-                let uploaded = snapshots::upload(&store, &chain.life, file, index, 9).await;
+                let uploaded = snapshots::upload(&store, &chain.archive_id, file, index, 9).await;
                 uploaded.expect("uploaded");
             }
             for _ in 0..2 {

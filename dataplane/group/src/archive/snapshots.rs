@@ -10,7 +10,7 @@
 //! CRASH: without a head there is no snapshot; its parts are garbage, which goes with the next that are let go.
 
 use super::Error;
-use super::object::Life;
+use super::object::ArchiveId;
 use bytes::{BufMut, Bytes, BytesMut};
 use object_store::path::Path;
 use orion_core::durable;
@@ -67,20 +67,20 @@ pub(crate) struct Head {
 }
 
 /// Where the snapshots of a life are.
-pub(crate) fn root(life: &Life) -> Path {
-    life.path().join("snapshots")
+pub(crate) fn root(archive_id: &ArchiveId) -> Path {
+    archive_id.path().join("snapshots")
 }
 
 /// Puts the local snapshot `file`, which holds everything up to `index`, into the archive.
 pub(crate) async fn upload(
     store: &Store,
-    life: &Life,
+    archive_id: &ArchiveId,
     file: File,
     index: u64,
     taken_at_ms: u64,
 ) -> Result<Stored, Error> {
     let operation = Uuid::new_v4().simple();
-    let folder = root(life).join(format!("{index:020}-{taken_at_ms:020}-{operation}"));
+    let folder = root(archive_id).join(format!("{index:020}-{taken_at_ms:020}-{operation}"));
     let len = file
         .metadata()
         .map_err(Error::io("read the local snapshot"))?
@@ -127,7 +127,7 @@ fn path_of(folder: &Path, part: u64) -> Path {
 
 /// With `sum` continued over it.
 async fn next_part(file: Arc<File>, range: Range<u64>, mut sum: Xxh3) -> std::io::Result<(Bytes, Xxh3)> {
-    let read = durable::aside(move || {
+    let read = durable::run_blocking(move || {
         let len = range.end - range.start;
         let mut part = vec![0; len as usize];
         file.read_exact_at(&mut part, range.start)?;
@@ -139,9 +139,9 @@ async fn next_part(file: Arc<File>, range: Range<u64>, mut sum: Xxh3) -> std::io
 }
 
 /// The snapshots that have a head, oldest first. One list.
-pub(crate) async fn list(store: &Store, life: &Life) -> Result<Vec<Stored>, Error> {
+pub(crate) async fn list(store: &Store, archive_id: &ArchiveId) -> Result<Vec<Stored>, Error> {
     let mut found: Vec<Stored> = store
-        .list(&root(life))
+        .list(&root(archive_id))
         .await?
         .into_iter()
         .filter_map(|path| head_of(&path))
@@ -219,8 +219,8 @@ pub(crate) async fn download(store: &Store, stored: &Stored, file: &std::path::P
 }
 
 /// Paths of everything below the snapshots that end before `index`.
-pub async fn older(store: &Store, life: &Life, index: u64) -> Result<Vec<Path>, Error> {
-    let all = store.list(&root(life)).await?.into_iter();
+pub async fn older(store: &Store, archive_id: &ArchiveId, index: u64) -> Result<Vec<Path>, Error> {
+    let all = store.list(&root(archive_id)).await?.into_iter();
     let is_older = |path: &Path| {
         let folder = path.as_ref().rsplit('/').nth(1);
         let of = folder.and_then(|name| name.split_once('-')?.0.parse::<u64>().ok());
@@ -264,7 +264,7 @@ fn decode(path: &Path, found: &Bytes) -> Result<Head, Error> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::object::tests::life;
+    use super::super::object::tests::archive_id;
     use super::*;
     use orion_testkit::garbled::Garbled;
 
@@ -274,10 +274,13 @@ mod tests {
         let (from, to) = (dir.path().join("from"), dir.path().join("to"));
         let content: Vec<u8> = (0..PART_BYTES + 12345).map(|at| (at / 7) as u8).collect();
         std::fs::write(&from, &content).expect("written");
-        let stored = upload(&store, &life(), File::open(&from).expect("there"), 77, 5)
+        let stored = upload(&store, &archive_id(), File::open(&from).expect("there"), 77, 5)
             .await
             .expect("uploaded");
-        assert_eq!(list(&store, &life()).await.expect("listed"), vec![stored.clone()]);
+        assert_eq!(
+            list(&store, &archive_id()).await.expect("listed"),
+            vec![stored.clone()]
+        );
         let head = download(&store, &stored, &to).await.expect("downloaded");
         assert_eq!((head.index, head.taken_at_ms, head.parts), (77, 5, 2));
         assert!(std::fs::read(&to).expect("there") == content);
@@ -296,8 +299,10 @@ mod tests {
         }));
         let file = tempfile::tempfile().expect("a file");
         file.set_len(PART_BYTES as u64 + 1).expect("two parts");
-        upload(&store, &life(), file, 77, 5).await.expect_err("refused");
-        assert_eq!(store.list(&root(&life())).await.expect("listed"), []);
+        upload(&store, &archive_id(), file, 77, 5)
+            .await
+            .expect_err("refused");
+        assert_eq!(store.list(&root(&archive_id())).await.expect("listed"), []);
     }
 
     #[test]

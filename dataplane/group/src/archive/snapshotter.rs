@@ -6,14 +6,14 @@
 //!
 //! INVARIANT: nothing depends on when a snapshot arrives. The checkpoints that it names may be given up before: the chain
 //! behind it names those that took their place. Nothing of the chain goes or is merged for a snapshot that is not there
-//! ([`upkeep`](super::upkeep)), and a group's log is let go by what is in the chain alone.
+//! ([`maintenance`](super::maintenance)), and a group's log is let go by what is in the chain alone.
 //! CRASH: an order ends with its task; whoever leads next looks how old the newest snapshot is.
 
 use super::chain::Chain;
 use super::{Counters, Error, snapshots};
 use crate::group::{self, Group};
-use orion_core::causes;
 use orion_core::clock::now_ms;
+use orion_core::error_chain;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
@@ -54,7 +54,7 @@ impl Snapshotter {
         {
             while let Some(Err(error)) = stop.run_until_cancelled(self.once()).await {
                 self.counters.failures.fetch_add(1, Relaxed);
-                tracing::warn!(group = %self.group.name, "the log archive goes on without a new snapshot, which is tried again: {}", causes::text(&error));
+                tracing::warn!(group = %self.group.name, "the log archive goes on without a new snapshot, which is tried again: {}", error_chain::text(&error));
                 let pause = match error {
                     Error::Group(group::Error::NotLeader) => UNCONFIRMED_RETRY_AFTER,
                     _ => RETRY_AFTER,
@@ -101,7 +101,14 @@ impl Snapshotter {
     async fn make_as_of(&self, taken_at_ms: u64) -> Result<u64, Error> {
         self.group.snapshot().await?;
         let (file, index) = self.group.snapshot_file()?;
-        snapshots::upload(&self.chain.store, &self.chain.life, file, index, taken_at_ms).await?;
+        snapshots::upload(
+            &self.chain.store,
+            &self.chain.archive_id,
+            file,
+            index,
+            taken_at_ms,
+        )
+        .await?;
         self.counters.snapshots.fetch_add(1, Relaxed);
         Ok(index + 1)
     }

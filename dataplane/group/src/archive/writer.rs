@@ -1,16 +1,16 @@
 //! The archiver: brings a group's committed entries into the archive while this node leads it. See the head of this module.
 
 use super::chain::Chain;
-use super::object::{self, Life, OBJECT_BYTES, Object};
+use super::maintenance::Maintenance;
+use super::object::{self, ArchiveId, OBJECT_BYTES, Object};
 use super::snapshotter::Snapshotter;
-use super::upkeep::Upkeep;
 use super::{Error, snapshots};
 use crate::group::Group;
 use openraft::EntryPayload;
 use openraft::entry::RaftEntry;
-use orion_core::causes;
 use orion_core::clock::now_ms;
 use orion_core::entry::{Archived, Kind, Proposal};
+use orion_core::error_chain;
 use orion_raft::raft::Entry;
 use orion_storage::store::Store;
 use parking_lot::Mutex;
@@ -102,7 +102,7 @@ pub struct Archiver {
     /// Makes snapshots, by a task of its own.
     pub snapshotter: Snapshotter,
     /// What is done after each snapshot, by a task of its own.
-    pub upkeep: Upkeep,
+    pub maintenance: Maintenance,
     lead: Option<Lead>,
     /// What was applied when this member, which does not lead, last saw something new, and when that was.
     follows: (u64, Instant),
@@ -136,14 +136,14 @@ impl Doubt {
 
 /// What was applied at the looks that the archive has not caught up with, and when those were.
 #[derive(Debug, Default)]
-struct Looks(VecDeque<(u64, Instant)>);
+struct AppliedHistory(VecDeque<(u64, Instant)>);
 
-impl Looks {
+impl AppliedHistory {
     /// LIMIT: a look for each object, of which the log keeps some dozens for the archive.
     const MAX: usize = 1024;
 
     fn note(&mut self, applied: u64, at: Instant) {
-        if self.0.len() < Looks::MAX {
+        if self.0.len() < AppliedHistory::MAX {
             self.0.push_back((applied, at));
         }
     }
@@ -165,7 +165,7 @@ struct Lead {
     next: u64,
     /// Everything that was applied by then is archived.
     complete: Instant,
-    looks: Looks,
+    checks: AppliedHistory,
     /// The newest snapshot: when it was taken or ordered, ms since 1970. Looked up at the first object.
     snapshot_at_ms: Option<u64>,
     /// Bytes archived since.
@@ -175,12 +175,12 @@ struct Lead {
 
 impl Archiver {
     pub fn new(group: Arc<Group>, store: Store, options: Options, counters: Arc<Counters>) -> Archiver {
-        let life = Life {
+        let archive_id = ArchiveId {
             group: group.name.clone(),
             incarnation: group.incarnation,
         };
-        let chain = Chain { store, life };
-        let upkeep = Upkeep {
+        let chain = Chain { store, archive_id };
+        let maintenance = Maintenance {
             chain: chain.clone(),
             retention: options.retention,
             counters: Arc::clone(&counters),
@@ -192,10 +192,10 @@ impl Archiver {
                 chain: chain.clone(),
                 counters: Arc::clone(&counters),
                 order: Arc::default(),
-                made: Arc::clone(&upkeep.due),
+                made: Arc::clone(&maintenance.due),
             },
             group,
-            upkeep,
+            maintenance,
             chain,
             options,
             counters,
@@ -244,34 +244,34 @@ impl Archiver {
     async fn run(mut self, stop: CancellationToken) {
         let mut ticks = tokio::time::interval(self.options.interval);
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-        self.group.assent.give_below(0);
+        self.group.fencing.give_below(0);
         loop {
             tokio::select! {
                 biased;
                 () = stop.cancelled() => break,
                 _ = ticks.tick() => {}
-                () = self.group.assent.wanted() => {}
+                () = self.group.fencing.wanted() => {}
             }
             let applied = self.group.applied_index().0;
             if self.tick().await {
-                self.group.assent.give_below(applied + 1);
+                self.group.fencing.give_below(applied + 1);
             } else {
-                self.group.assent.give_for_a_moment();
+                self.group.fencing.give_for_a_moment();
                 stop.run_until_cancelled(tokio::time::sleep(RETRY_AFTER)).await;
             }
         }
         // What it does not get done stays in the loss window, which the node looks at when it has stopped.
-        let _ = tokio::time::timeout(LAST, self.look(self.has_led())).await;
-        self.group.assent.give_below(u64::MAX);
+        let _ = tokio::time::timeout(LAST, self.poll_once(self.has_led())).await;
+        self.group.fencing.give_below(u64::MAX);
     }
 
     /// Looks once. False after a failure.
     pub async fn tick(&mut self) -> bool {
-        self.look(self.group.serves()).await
+        self.poll_once(self.group.serves()).await
     }
 
     /// The same as one that `leads`, or does not.
-    pub async fn look(&mut self, leads: bool) -> bool {
+    pub async fn poll_once(&mut self, leads: bool) -> bool {
         self.keep_window(leads);
         if self.group.catalog.has_ended() {
             // What there is goes.
@@ -304,7 +304,7 @@ impl Archiver {
                 self.counters.failures.fetch_add(1, Relaxed);
                 let what = orion_storage::store::Error::lasting_text(&error);
                 if self.said.as_ref() != Some(&what) {
-                    let text = causes::text(&error);
+                    let text = error_chain::text(&error);
                     tracing::warn!(group = %self.group.name, "the log archive lags, and is tried again: {text}");
                     self.said = Some(what);
                 }
@@ -352,7 +352,7 @@ impl Archiver {
         }
         // The leader archives the note after half as long, or at once.
         let waited = self.follows.1.elapsed();
-        if waited < 2 * self.options.quiet && !(waited >= self.options.tell && self.is_in_the_way()) {
+        if waited < 2 * self.options.quiet && !(waited >= self.options.tell && self.blocks_log_purge()) {
             return;
         }
         self.follows.1 = Instant::now();
@@ -360,13 +360,13 @@ impl Archiver {
             Ok(Some(end)) => self.group.note_archived(end),
             Ok(None) => {}
             Err(error) => {
-                tracing::debug!(group = %self.group.name, error = causes::text(&error), "how far the archive is cannot be seen");
+                tracing::debug!(group = %self.group.name, error = error_chain::text(&error), "how far the archive is cannot be seen");
             }
         }
     }
 
     /// Whether what is not known to be archived keeps much of the log of other groups.
-    fn is_in_the_way(&self) -> bool {
+    fn blocks_log_purge(&self) -> bool {
         self.group
             .keeps_log_of_others(self.group.archived_below().saturating_sub(1))
     }
@@ -390,7 +390,7 @@ impl Archiver {
             Ok(next) => next,
             // It counts as a gap: a snapshot is put, and all is well from there on.
             Err(error @ Error::Damaged { .. }) => {
-                tracing::error!(group = %self.group.name, error = causes::text(&error), "the newest object of the log archive is damaged");
+                tracing::error!(group = %self.group.name, error = error_chain::text(&error), "the newest object of the log archive is damaged");
                 self.snapshotter.make().await?
             }
             Err(error) => return Err(error),
@@ -400,7 +400,7 @@ impl Archiver {
             term,
             next,
             complete: now,
-            looks: Looks::default(),
+            checks: AppliedHistory::default(),
             snapshot_at_ms: None,
             bytes: 0,
             told: (known, now),
@@ -431,7 +431,7 @@ impl Archiver {
         };
         let last = entries.last().map_or(first, |last| last.index);
         let forked = |index| Error::Forked {
-            path: self.chain.life.object(first),
+            path: self.chain.archive_id.object(first),
             index,
         };
         // A leader that nobody can have replaced has applied whatever anybody may have archived.
@@ -473,8 +473,11 @@ impl Archiver {
             return Ok(true);
         }
         let last = entries.last().map_or(lead.next, RaftEntry::index);
-        let are_notes = entries.iter().all(is_note);
-        if last == applied && are_notes && lead.told.1.elapsed() < self.options.quiet && !self.is_in_the_way()
+        let are_markers = entries.iter().all(is_note);
+        if last == applied
+            && are_markers
+            && lead.told.1.elapsed() < self.options.quiet
+            && !self.blocks_log_purge()
         {
             // Nobody misses these; with them a group would never come to rest.
             self.complete(lead, now);
@@ -484,8 +487,8 @@ impl Archiver {
         let leads = lead.term.is_some() && self.group.certain_term() == lead.term;
         let until_ms = if last == applied && leads { until_ms } else { 0 };
         let is_own = entries.iter().any(|entry| is_unique(entry, lead.term));
-        let life = self.chain.life.clone();
-        let encoded = tokio::task::spawn_blocking(move || object::encode(&life, &entries, until_ms));
+        let archive_id = self.chain.archive_id.clone();
+        let encoded = tokio::task::spawn_blocking(move || object::encode(&archive_id, &entries, until_ms));
         let encoded = encoded.await.map_err(|_| Error::Stopped)?;
         let bytes = encoded.len() as u64;
         fail::fail_point!("archive::before_put");
@@ -497,19 +500,19 @@ impl Archiver {
                 self.counters.objects.fetch_add(1, Relaxed);
                 self.counters.bytes.fetch_add(bytes, Relaxed);
                 if is_own {
-                    self.group.assent.give_for_a_moment();
+                    self.group.fencing.give_for_a_moment();
                 }
                 last + 1
             }
         };
         self.group.note_archived(lead.next);
-        match are_notes {
+        match are_markers {
             // Members find it out by themselves: told again, they would have another note.
             true => lead.told = (lead.next, Instant::now()),
             false => lead.bytes += bytes,
         }
-        lead.looks.note(applied, now);
-        match lead.looks.passed(lead.next) {
+        lead.checks.note(applied, now);
+        match lead.checks.passed(lead.next) {
             _ if lead.next > applied => self.complete(lead, now),
             Some(at) => (lead.complete, *self.counters.lacking.lock()) = (at, Some(at)),
             None => {}
@@ -520,7 +523,7 @@ impl Archiver {
     fn complete(&mut self, lead: &mut Lead, when: Instant) {
         self.doubt
             .end(self.group.archived_below(), self.group.applied_index().0);
-        (lead.complete, lead.looks) = (when, Looks::default());
+        (lead.complete, lead.checks) = (when, AppliedHistory::default());
         *self.counters.lacking.lock() = None;
     }
 
@@ -538,7 +541,7 @@ impl Archiver {
         let newest = match lead.snapshot_at_ms {
             Some(at_ms) => at_ms,
             None => {
-                let all = snapshots::list(&self.chain.store, &self.chain.life).await?;
+                let all = snapshots::list(&self.chain.store, &self.chain.archive_id).await?;
                 // Without any the chain goes back to its beginning. Not this leader's time: leaders may change more often than one is due.
                 let made = || {
                     self.group
@@ -611,13 +614,13 @@ mod tests {
 
     #[test]
     fn a_steady_lag_is_a_steady_loss_window() {
-        let (mut looks, began) = (Looks::default(), Instant::now());
+        let (mut checks, began) = (AppliedHistory::default(), Instant::now());
         let at = |second| began + Duration::from_secs(second);
         // Ten entries a second, of which the archive lacks the last 25.
         for second in 3..2000 {
-            looks.note(10 * second, at(second));
+            checks.note(10 * second, at(second));
             assert_eq!(
-                looks.passed(10 * second - 24),
+                checks.passed(10 * second - 24),
                 (second >= 6).then(|| at(second - 3))
             );
         }

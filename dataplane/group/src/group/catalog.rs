@@ -32,13 +32,13 @@ pub struct Catalog {
     /// That limit.
     overlay_bytes_max: Option<u64>,
     /// Those of them that no materialization makes fewer.
-    pub(crate) stuck_bytes: AtomicU64,
+    pub(crate) corrupt_bytes: AtomicU64,
     /// Databases whose last merge by this leader found damage.
     pub unmergeable: Mutex<HashSet<DatabaseId>>,
     /// The last local snapshot that was tried had no room on the disk.
-    pub snapshot_lacks_room: AtomicBool,
+    pub snapshot_lacks_space: AtomicBool,
     /// Notes of pages that are in the base, of all databases.
-    notes: AtomicU64,
+    version_index_len: AtomicU64,
     pub(super) applied_index: AtomicU64,
     pub(super) applied_bytes: AtomicU64,
     pub(super) format_level: AtomicU32,
@@ -147,7 +147,7 @@ impl Catalog {
 
     /// Those of them that are to hold up their own database only. The larger of two sums, which may have the same bytes.
     pub(super) fn excused_bytes(&self) -> u64 {
-        self.stuck_bytes
+        self.corrupt_bytes
             .load(Ordering::Relaxed)
             .max(self.excess_bytes.load(Ordering::Relaxed))
     }
@@ -160,7 +160,7 @@ impl Catalog {
         [
             (&self.overlay_bytes, snapshot.overlay_bytes),
             (&self.excess_bytes, excess),
-            (&self.notes, snapshot.notes()),
+            (&self.version_index_len, snapshot.version_index_len()),
         ]
     }
 
@@ -183,19 +183,19 @@ impl Catalog {
     }
 
     /// Notes of pages that are in the base, of all databases.
-    pub fn notes(&self) -> u64 {
-        self.notes.load(Ordering::Relaxed)
+    pub fn version_index_len(&self) -> u64 {
+        self.version_index_len.load(Ordering::Relaxed)
     }
 
     /// Lets go of the notes of the databases that have the most, until at most `most` are left. No member
     /// can tell from another's answers whether it did.
-    pub(super) fn shed_notes(&self, most: u64) {
+    pub(super) fn trim_version_index(&self, most: u64) {
         let mut databases = self.all();
-        databases.sort_by_cached_key(|database| database.published.load().notes());
-        while self.notes() > most
+        databases.sort_by_cached_key(|database| database.published.load().version_index_len());
+        while self.version_index_len() > most
             && let Some(database) = databases.pop()
         {
-            self.publish(&database, database.published.load().without_notes());
+            self.publish(&database, database.published.load().without_version_index());
         }
     }
 
@@ -209,11 +209,11 @@ impl Catalog {
     /// Asks the materializer for a database at once, because writes wait for it.
     pub fn ask_for_materialization(&self, id: DatabaseId) {
         self.urgent.lock().insert(id);
-        self.ask_for_room();
+        self.request_materialization();
     }
 
     /// Asks it for whichever make the most room.
-    pub fn ask_for_room(&self) {
+    pub fn request_materialization(&self) {
         self.urgent_changed.notify_one();
     }
 
@@ -288,7 +288,7 @@ impl Catalog {
         self.mark(database.id, false);
         let last = database.published.load_full();
         let kept = match last.changed_since {
-            None => last.without_notes(),
+            None => last.without_version_index(),
             // A recovery's overlay, which the new owner has made obsolete.
             Some(_) => Snapshot::empty(database.id, database.epoch),
         };
@@ -316,7 +316,7 @@ impl Catalog {
         let mut listed = self.listed.write();
         listed.clear();
         self.dirty.lock().clear();
-        for sum in [&self.overlay_bytes, &self.excess_bytes, &self.notes] {
+        for sum in [&self.overlay_bytes, &self.excess_bytes, &self.version_index_len] {
             sum.store(0, Ordering::Relaxed);
         }
         for arrived in arrived {
@@ -342,8 +342,8 @@ impl Catalog {
             insert(&mut databases, &mut names, &mut listed, database);
         }
         // What the snapshot does not know is gone for good: whoever has it open must see that.
-        for gone in known.into_values() {
-            *gone.state.write() = State::Dropped { at_ms: 0 };
+        for stopped in known.into_values() {
+            *stopped.state.write() = State::Dropped { at_ms: 0 };
         }
     }
 }

@@ -67,7 +67,7 @@ pub struct Database {
     /// nothing that may still vanish.
     pub published: ArcSwap<Snapshot>,
     /// What it has in the object store is damaged or gone: nothing can be added to that. As the leader found it.
-    pub is_stuck: AtomicBool,
+    pub is_corrupt: AtomicBool,
     /// The most that its base had since it last shrank by half.
     pub(crate) most_pages: AtomicU32,
     /// The index behind the newest entry that says what the object store has of it; 0 where a snapshot has that entry.
@@ -92,8 +92,8 @@ pub(crate) struct Origin {
 }
 
 impl Database {
-    /// What is said of one that [is stuck](Database::is_stuck).
-    pub const STUCK: &str = "what the object store has of this database is damaged or gone, so that nothing can be added to it; the node's log says what";
+    /// What is said of one that [is stuck](Database::is_corrupt).
+    pub const CORRUPT: &str = "what the object store has of this database is damaged or gone, so that nothing can be added to it; the node's log says what";
 
     /// What is said of one that is [unmergeable](super::Catalog::unmergeable).
     pub const UNMERGEABLE: &str = "this database's tables in the object store cannot be merged: one may be damaged, and then writes will come to be refused; the node's log says more";
@@ -114,7 +114,7 @@ impl Database {
             token_keys: ArcSwapOption::empty(),
             policy: ArcSwapOption::empty(),
             published: ArcSwap::from_pointee(Snapshot::empty(id, epoch)),
-            is_stuck: AtomicBool::new(false),
+            is_corrupt: AtomicBool::new(false),
             most_pages: AtomicU32::new(0),
             stored_below: 0.into(),
             parts: Mutex::default(),

@@ -27,7 +27,7 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 
 /// So long may a quorum be silent before what waits is given up: whoever can reach another leader finds it.
-const PATIENCE: Duration = Duration::from_secs(1);
+const TIMEOUT: Duration = Duration::from_secs(1);
 
 /// So often may one be refused because of others. Two that are refused for good could else wait for each other in turn.
 const REFUSALS_MAX: u8 = 8;
@@ -99,12 +99,12 @@ impl Deferred {
         let deferred = Arc::clone(self);
         send(
             proposal,
-            Box::new(move |result| deferred.landed(attempt, returns, result)),
+            Box::new(move |result| deferred.completed(attempt, returns, result)),
         )
     }
 
     /// `returns` is how often something had come back when this was proposed.
-    fn landed(&self, mut attempt: Attempt, returns: u64, result: Option<WriteResult>) {
+    fn completed(&self, mut attempt: Attempt, returns: u64, result: Option<WriteResult>) {
         let comes_back = match &result {
             Some(Err(ClientWriteError::ForwardToLeader(to))) => to.reason == ForwardReason::LeaseExpired,
             // Perhaps because of what came back since: see the head.
@@ -144,7 +144,7 @@ impl Deferred {
                 return;
             }
             for attempt in waiting.into_values() {
-                let is_late = attempt.since.is_some_and(|since| since.elapsed() >= PATIENCE);
+                let is_late = attempt.since.is_some_and(|since| since.elapsed() >= TIMEOUT);
                 if !is_heard || is_late {
                     (attempt.on_outcome)(Outcome::NotLeader);
                     continue;
@@ -152,12 +152,12 @@ impl Deferred {
                 let deferred = Arc::clone(self);
                 let proposal = attempt.proposal.clone();
                 // Dropped where Raft's queue is full.
-                let landed = Callback::new(move |result| match result {
+                let completed = Callback::new(move |result| match result {
                     // Also what came back from this very pass may be missing.
-                    Some(result) => deferred.landed(attempt, before, result),
+                    Some(result) => deferred.completed(attempt, before, result),
                     None => (attempt.on_outcome)(Outcome::NotLeader),
                 });
-                let _ = send(proposal, Box::new(move |result| landed.complete(result)));
+                let _ = send(proposal, Box::new(move |result| completed.complete(result)));
             }
         }
     }
@@ -188,7 +188,7 @@ impl State {
 
 impl Group {
     /// Proposes what waits as soon as a quorum answers, until the group stops.
-    pub(super) fn hand_on_deferred(self: &Arc<Group>, deferred: Arc<Deferred>) {
+    pub(super) fn retry_deferred(self: &Arc<Group>, deferred: Arc<Deferred>) {
         let (group, leadership) = (Arc::downgrade(self), Arc::clone(&self.leadership));
         tokio::spawn(async move {
             let hand_on = async {

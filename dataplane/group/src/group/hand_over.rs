@@ -17,12 +17,12 @@ const HAND_OVER: Duration = Duration::from_secs(2);
 const CHANGE: Duration = Duration::from_secs(5);
 
 /// How long what was proposed has to be applied.
-const LAND: Duration = Duration::from_millis(500);
+const DRAIN_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// For leading next, what counts most first.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Fitness {
-    has_disk_room: bool,
+    has_disk_space: bool,
     /// It has what was applied when the hand-over was asked for. One that lags might not take over in time.
     keeps_up: bool,
     /// None without the object store. A member that has just started has nothing cached.
@@ -50,17 +50,17 @@ impl Group {
     }
 
     /// Whether a write is to be refused because the disk is full; if so, [`Group::wait_for_refusal`] ends.
-    pub fn refuses_for_room(&self) -> bool {
-        let is_full = !self.has_disk_room();
+    pub fn refuses_for_full_disk(&self) -> bool {
+        let is_full = !self.has_disk_space();
         if is_full {
-            self.refused_for_room.notify_one();
+            self.refused_for_full_disk.notify_one();
         }
         is_full
     }
 
     /// Until a write is refused because the disk is full, or was since the last call.
     pub async fn wait_for_refusal(&self) {
-        self.refused_for_room.notified().await;
+        self.refused_for_full_disk.notified().await;
     }
 
     /// A full disk stops no heartbeat, so nobody would replace this leader, which refuses all writes. Tested by
@@ -68,11 +68,11 @@ impl Group {
     ///
     /// Only where a majority has room: an election needs votes on disks, and among full ones it could cost the leader that
     /// still answers strong reads.
-    pub async fn make_way_if_full(self: &Arc<Group>) {
-        if !self.serves() || self.has_disk_room() {
+    pub async fn hand_over_if_disk_full(self: &Arc<Group>) {
+        if !self.serves() || self.has_disk_space() {
             return;
         }
-        if is_majority(&self.metrics(), self.reachable_with_room().len()) && self.hand_over().await {
+        if is_majority(&self.metrics(), self.reachable_with_space().len()) && self.hand_over().await {
             tracing::warn!(group = %self.name, "the disk is full: another node leads now");
         }
     }
@@ -100,7 +100,7 @@ impl Group {
             .max_by_key(|(id, matched)| {
                 let node = NodeId(*id);
                 matched.map(|matched| Fitness {
-                    has_disk_room: !self.is_peer_full(node),
+                    has_disk_space: !self.is_peer_full(node),
                     keeps_up: matched.index >= applied.0,
                     cached_bytes: with_store.get(&node).copied(),
                     matched: matched.index,
@@ -111,7 +111,7 @@ impl Group {
         };
         // Nothing new is proposed; what was proposed gets its outcome here, so that nobody hears of an unknown one.
         self.leadership.give_away();
-        self.wait_until_landed().await;
+        self.wait_until_applied().await;
         if let Err(error) = self.raft.trigger().transfer_leader(successor).await {
             tracing::warn!(group = %self.name, %error, "leadership was not handed over");
             self.take_back().await;
@@ -163,9 +163,9 @@ impl Group {
         }
     }
 
-    async fn wait_until_landed(&self) {
-        let landed = self.wait_applied(|| self.log.proposals().load(Ordering::Relaxed) == 0);
-        if tokio::time::timeout(LAND, landed).await.is_err() {
+    async fn wait_until_applied(&self) {
+        let applied = self.wait_applied(|| self.log.proposals().load(Ordering::Relaxed) == 0);
+        if tokio::time::timeout(DRAIN_TIMEOUT, applied).await.is_err() {
             tracing::warn!(group = %self.name, "leadership is handed over while commits are under way");
         }
     }

@@ -1,7 +1,7 @@
 //! The handle to a group: start, propose, lead, snapshot, stop.
 
-use super::assent::Assent;
 use super::deferred::{Deferred, outcome};
+use super::fencing::FencingCheck;
 use super::leadership::{Changes, Leadership};
 use super::read_index::ReadIndexes;
 use super::{Catalog, Change, ChangeLock, Error, Machine, Options, snapshot_file};
@@ -10,13 +10,13 @@ use openraft::storage::RaftLogStorage;
 use openraft::{Raft, SnapshotPolicy};
 use orion_api::admin::Role;
 use orion_api::{DatabaseId, GroupName, LogIndex, NodeId, Version};
-use orion_core::alone;
 use orion_core::clock::Clock;
+use orion_core::contention;
 use orion_core::entry::{Kind, MoveStep, Proposal};
 use orion_raft::log::{GroupLog, LocalLog};
 use orion_raft::peer::{Member, Network, Peers, Retired};
 use orion_raft::raft::{
-    Applied, Callback, FORGOTTEN_VOTE, LEASE, Lease, Place, Solitary, Tasks, Types, WriteResult,
+    Applied, Callback, FORGOTTEN_VOTE, LEASE, Lease, Place, SingleNodeNetwork, Tasks, Types, WriteResult,
 };
 use orion_storage::overlay::Pages;
 use orion_storage::owner::Incarnation;
@@ -29,10 +29,10 @@ use tokio::sync::{Notify, oneshot, watch};
 use tokio::time::Instant;
 
 /// A wait for a client is woken so often by what is applied. Then it looks by the clock: after an eighth of the time that it has waited.
-const QUICK_LOOKS: u32 = 16;
+const QUICK_CHECKS: u32 = 16;
 
 /// And that is this at most.
-const LOOKS_APART_MAX: Duration = Duration::from_millis(100);
+const CHECK_INTERVAL_MAX: Duration = Duration::from_millis(100);
 
 /// What became of a proposal.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -94,8 +94,8 @@ pub struct Group {
     /// The newest format level that this node reads.
     pub reads_format: u32,
     /// Of the archiver, to materializations.
-    pub assent: Assent,
-    /// Databases whose bases this node may have written to after their purge, and until when (`materialize/leftovers.rs`).
+    pub fencing: FencingCheck,
+    /// Databases whose bases this node may have written to after their purge, and until when (`materialize/orphans.rs`).
     pub(crate) written_late: parking_lot::Mutex<HashMap<DatabaseId, Instant>>,
     /// Where its local snapshot lies.
     pub(super) snapshot_path: PathBuf,
@@ -118,7 +118,7 @@ pub struct Group {
     pub(super) awaited: parking_lot::Mutex<Option<Instant>>,
     pub(super) calls: Arc<super::contact::Calls>,
     /// Told of each write that is refused because the disk is full.
-    pub(super) refused_for_room: Notify,
+    pub(super) refused_for_full_disk: Notify,
     has_led_until_stop: AtomicBool,
     /// Held while the membership is changed, or leadership handed over.
     pub(super) changing_members: ChangeLock,
@@ -128,7 +128,7 @@ pub struct Group {
     pub(super) committed_below: u64,
     /// Bytes applied when the newest local snapshot was taken.
     pub(super) snapshot_bytes: AtomicU64,
-    /// When one was last made small for another member (`newcomers.rs`).
+    /// When one was last made small for another member (`catch_up.rs`).
     pub(super) made_small: parking_lot::Mutex<Option<Instant>>,
 }
 
@@ -186,7 +186,7 @@ impl Group {
         let tasks = Tasks::new();
         let raft = match &peers {
             None => {
-                let raft = Raft::new(node.0, config, Solitary, log.clone(), machine);
+                let raft = Raft::new(node.0, config, SingleNodeNetwork, log.clone(), machine);
                 tasks.scope(raft).await
             }
             Some(peers) => {
@@ -219,7 +219,7 @@ impl Group {
         let is_known = raft.is_initialized().await.map_err(|error| stopped(&error))?;
         // INVARIANT: who joins and has a vote but no membership yet is not the only voter. Tested by `who_lacks_what_is_archived_starts_and_votes_only_for_who_has_it`.
         let others = !raft.voter_ids().eq([node.0]);
-        let is_behind = lacks(state.last_log_id.map(|id| id.index), committed_below);
+        let is_behind = lags_behind(state.last_log_id.map(|id| id.index), committed_below);
         let votes_from = Instant::now()
             + if is_known && others {
                 FORGOTTEN_VOTE
@@ -242,13 +242,13 @@ impl Group {
             leadership,
             read_indexes: ReadIndexes::default(),
             awaited: parking_lot::Mutex::default(),
-            refused_for_room: Notify::new(),
+            refused_for_full_disk: Notify::new(),
             has_led_until_stop: AtomicBool::new(false),
             changing_members: ChangeLock::default(),
             calls: Arc::default(),
             votes_from,
             committed_below,
-            assent: Assent::new(),
+            fencing: FencingCheck::new(),
             written_late: parking_lot::Mutex::default(),
             snapshot_bytes: AtomicU64::new(0),
             made_small: parking_lot::Mutex::default(),
@@ -260,7 +260,7 @@ impl Group {
             peers.register(&group.name, Arc::clone(&group) as Arc<dyn Member>);
         }
         if let Some(deferred) = &group.deferred {
-            group.hand_on_deferred(Arc::clone(deferred));
+            group.retry_deferred(Arc::clone(deferred));
         }
         match (is_known, others) {
             (true, false) if is_behind => {
@@ -317,7 +317,7 @@ impl Group {
         tokio::spawn(async move {
             tokio::time::sleep_until(from).await;
             let caught_up = wait.metrics(
-                |metrics| !lacks(metrics.last_log_index, below),
+                |metrics| !lags_behind(metrics.last_log_index, below),
                 "what is archived",
             );
             if caught_up.await.is_err() {
@@ -331,7 +331,7 @@ impl Group {
 
     /// The log still lacks what the archive had at the start.
     pub fn is_behind(&self) -> bool {
-        lacks(self.metrics().last_log_index, self.committed_below)
+        lags_behind(self.metrics().last_log_index, self.committed_below)
     }
 
     /// Never asks to lead from now on: it is about to end. It still votes.
@@ -405,7 +405,7 @@ impl Group {
     }
 
     /// False while the log's disk is full: proposals are refused.
-    pub fn has_disk_room(&self) -> bool {
+    pub fn has_disk_space(&self) -> bool {
         self.log.is_writable()
     }
 
@@ -419,7 +419,7 @@ impl Group {
         if !self.serves() {
             return Err(NotProposed::NotLeader);
         }
-        if !makes_room(&proposal) && self.refuses_for_room() {
+        if !frees_space(&proposal) && self.refuses_for_full_disk() {
             return Err(NotProposed::DiskFull);
         }
         match &self.deferred {
@@ -432,7 +432,7 @@ impl Group {
 
     /// Proposals without an outcome.
     #[cfg(any(test, feature = "testing"))]
-    pub fn on_their_way(&self) -> usize {
+    pub fn proposals_in_flight(&self) -> usize {
         self.log.proposals().load(Ordering::Relaxed)
     }
 
@@ -486,14 +486,14 @@ impl Group {
     /// The same, for a request that waits for the outcome: where nobody else asks anything, its thread runs Raft's tasks, and the
     /// group's only voter has the outcome when this returns. Others would wait for the disk with it, and Raft takes several proposals
     /// at once where it is let.
-    pub fn propose_and_help(
+    pub fn propose_inline(
         &self,
         proposal: Proposal,
         on_outcome: impl FnOnce(Outcome) + Send + 'static,
     ) -> Result<(), NotProposed> {
         let propose = || self.propose(proposal, on_outcome);
-        match alone::is_alone() {
-            true => self.tasks.help(propose),
+        match contention::is_uncontended() {
+            true => self.tasks.run_inline(propose),
             false => propose(),
         }
     }
@@ -551,11 +551,11 @@ impl Group {
     ///
     /// INVARIANT: then it looks less often, or each commit of others would wake them all. Tested by `who_waits_for_long_is_not_woken_by_each_commit`.
     pub async fn wait_applied_for_client(&self, condition: impl Fn() -> bool) {
-        let (began, looks) = (Instant::now(), AtomicU32::new(0));
-        let is_over = || condition() || looks.fetch_add(1, Ordering::Relaxed) >= QUICK_LOOKS;
+        let (began, checks) = (Instant::now(), AtomicU32::new(0));
+        let is_over = || condition() || checks.fetch_add(1, Ordering::Relaxed) >= QUICK_CHECKS;
         self.wait_applied(is_over).await;
         while !condition() {
-            tokio::time::sleep((began.elapsed() / 8).min(LOOKS_APART_MAX)).await;
+            tokio::time::sleep((began.elapsed() / 8).min(CHECK_INTERVAL_MAX)).await;
         }
     }
 
@@ -581,13 +581,13 @@ impl Group {
 }
 
 /// Whether a log that ends at index `newest` lacks an entry before index `below`.
-pub(super) fn lacks(newest: Option<u64>, below: u64) -> bool {
+pub(super) fn lags_behind(newest: Option<u64>, below: u64) -> bool {
     newest.map_or(0, |index| index + 1) < below
 }
 
 /// What lets overlay, local snapshots, log and object store become smaller, in a few bytes: on a full disk it goes into
 /// the log's reserve. Refused, it would be missing for ever, and no room would ever come.
-fn makes_room(proposal: &Proposal) -> bool {
+fn frees_space(proposal: &Proposal) -> bool {
     match &proposal.command.kind {
         Some(
             Kind::Materialized(_) | Kind::Unpin(_) | Kind::Drop(_) | Kind::Purged(_) | Kind::Archived(_),

@@ -16,7 +16,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::sleep;
 
-const LOOK: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// So long after they were sent an entry, members whose disks hang have said so.
 const TRIAL: Duration = HANG.saturating_add(Duration::from_secs(2));
@@ -27,25 +27,25 @@ impl Group {
     }
 
     /// Runs for ever.
-    pub async fn make_way_if_hung(self: Arc<Group>) {
+    pub async fn hand_over_if_disk_hangs(self: Arc<Group>) {
         loop {
-            sleep(LOOK).await;
-            let is_in_doubt = self.serves() && self.log.hangs_for() > LOOK;
-            if is_in_doubt && self.hangs_alone().await && self.hand_over().await {
+            sleep(POLL_INTERVAL).await;
+            let is_in_doubt = self.serves() && self.log.hangs_for() > POLL_INTERVAL;
+            if is_in_doubt && self.only_this_disk_hangs().await && self.hand_over().await {
                 tracing::warn!(group = %self.name, "the disk hangs: another node leads now");
             }
         }
     }
 
     /// Whether, after a [`TRIAL`], this disk hangs and those of a majority do not. One has shown it; one that lags cannot.
-    pub async fn hangs_alone(&self) -> bool {
+    pub async fn only_this_disk_hangs(&self) -> bool {
         let wrote = self.those_that_write(TRIAL).await;
         if !self.disk_hangs() {
             return false;
         }
         // One that has begun to hang since has not said so yet.
-        let write = self.those_that_write(LOOK).await;
-        let mut able = self.reachable_with_room();
+        let write = self.those_that_write(POLL_INTERVAL).await;
+        let mut able = self.reachable_with_space();
         able.retain(|node| write.contains(node) || !wrote.contains(node));
         able.iter().any(|node| write.contains(node)) && is_majority(&self.metrics(), able.len())
     }

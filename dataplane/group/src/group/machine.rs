@@ -15,12 +15,14 @@ use openraft::storage::{EntryResponder, RaftStateMachine};
 use openraft::type_config::alias::{SnapshotMetaOf, SnapshotOf};
 use openraft::{EntryPayload, OptionalSend, RaftSnapshotBuilder};
 use orion_api::{DatabaseId, Epoch, Version};
-use orion_core::alone;
 use orion_core::background_io::Urgent;
+use orion_core::contention;
 use orion_core::durable;
 use orion_core::entry::{self, Commit, Kind, Proposal};
 use orion_core::page::Chain;
-use orion_raft::raft::{Applied, Entry, LogId, Refused, SnapshotFile, StoredMembership, Types, end_help};
+use orion_raft::raft::{
+    Applied, Entry, LogId, Refused, SnapshotFile, StoredMembership, Types, end_inline_run,
+};
 use orion_storage::base::Checkpoint;
 use orion_storage::overlay::{Pages, Snapshot};
 use std::io;
@@ -31,7 +33,7 @@ use tokio::task::JoinHandle;
 
 /// LIMIT: notes of a group's materialized pages, of about 30 bytes each. Else every page that was ever written
 /// would cost memory. Tested by `notes_of_materialized_pages_are_bounded_over_all_databases`, for which they are few.
-const GROUP_NOTES_MAX: u64 = if cfg!(test) { 200 } else { 500_000 };
+const GROUP_VERSION_INDEX_MAX: u64 = if cfg!(test) { 200 } else { 500_000 };
 
 /// Bytes of pages that take a millisecond or two to copy and sum.
 const LARGE_BYTES: u64 = 4 << 20;
@@ -85,7 +87,7 @@ impl Machine {
         if let Some(Ok(Ok(Err(damage)))) = checked.and_then(FutureExt::now_or_never) {
             return Err(damage);
         }
-        let check = || tokio::spawn(durable::aside(move || file.check()));
+        let check = || tokio::spawn(durable::run_blocking(move || file.check()));
         asked.check.get_or_insert_with(check);
         Ok(meta)
     }
@@ -127,7 +129,7 @@ impl Machine {
         let applied = match &entry.payload {
             EntryPayload::Blank => {
                 // A new term: what a writer of an earlier one left of a transaction will never be committed.
-                aside_if(self.catalog.is_large(), || self.catalog.drop_parts());
+                block_in_place_if(self.catalog.is_large(), || self.catalog.drop_parts());
                 Applied::Nothing
             }
             EntryPayload::Membership(membership) => {
@@ -301,7 +303,7 @@ impl Machine {
             }
             Ok(version)
         };
-        aside_if(is_large, publish)
+        block_in_place_if(is_large, publish)
     }
 
     fn pages_part(&self, pages: &entry::Pages) -> Result<(), Refused> {
@@ -350,7 +352,7 @@ impl Machine {
             let empty = Snapshot::empty(database.id, database.epoch);
             self.catalog.publish(&database, empty);
         };
-        aside_if(is_large, publish);
+        block_in_place_if(is_large, publish);
         Ok(())
     }
 
@@ -406,13 +408,15 @@ impl Machine {
             self.pages
                 .keep_materialized(&before, &next, materialized.records_expired_ms);
             self.catalog.publish(&database, next);
-            database.is_stuck.store(false, Ordering::Relaxed);
+            database.is_corrupt.store(false, Ordering::Relaxed);
             self.pages.forget_replaced(&before);
             self.pages.discard(before);
         };
-        aside_if(is_large, publish);
-        if self.catalog.notes() > GROUP_NOTES_MAX {
-            aside_if(true, || self.catalog.shed_notes(GROUP_NOTES_MAX / 4 * 3));
+        block_in_place_if(is_large, publish);
+        if self.catalog.version_index_len() > GROUP_VERSION_INDEX_MAX {
+            block_in_place_if(true, || {
+                self.catalog.trim_version_index(GROUP_VERSION_INDEX_MAX / 4 * 3)
+            });
         }
         Ok(())
     }
@@ -445,11 +449,11 @@ impl Machine {
 ///
 /// INVARIANT: nothing holds up heartbeats for a good part of the lease: 65,000 pages of one transaction would, and cost the
 /// group its leader. Tested by `the_largest_transaction_costs_no_leader_and_stops_no_other_database`.
-fn aside_if<T>(is_large: bool, work: impl FnOnce() -> T) -> T {
+fn block_in_place_if<T>(is_large: bool, work: impl FnOnce() -> T) -> T {
     if is_large {
-        end_help();
+        end_inline_run();
     }
-    alone::aside_if(is_large, work)
+    contention::block_in_place_if(is_large, work)
 }
 
 fn database_id(bytes: &[u8]) -> Result<DatabaseId, Refused> {
@@ -492,7 +496,7 @@ impl RaftStateMachine<Types> for Machine {
             has_ended: self.catalog.has_ended(),
             objects: self.catalog.objects.all(),
             moves: self.catalog.moves.all(),
-            databases: aside_if(self.catalog.is_large(), || {
+            databases: block_in_place_if(self.catalog.is_large(), || {
                 self.catalog.all().iter().map(Captured::database).collect()
             }),
             path: self.path.clone(),
@@ -507,10 +511,10 @@ impl RaftStateMachine<Types> for Machine {
         snapshot: SnapshotFile,
     ) -> io::Result<()> {
         let path = self.path.clone();
-        let loaded = durable::aside(move || snapshot.adopt(&path)).await?;
+        let loaded = durable::run_blocking(move || snapshot.adopt(&path)).await?;
         let loaded = loaded.map_err(io::Error::other)?;
         self.check_level(loaded.format_level).map_err(io::Error::other)?;
-        aside_if(self.catalog.is_large(), || self.take_over(meta, loaded));
+        block_in_place_if(self.catalog.is_large(), || self.take_over(meta, loaded));
         Ok(())
     }
 
@@ -549,12 +553,12 @@ impl RaftSnapshotBuilder<Types> for Builder {
     type SnapshotData = SnapshotFile;
 
     async fn build_snapshot(&mut self) -> io::Result<SnapshotOf<Types, SnapshotFile>> {
-        let captured = aside_if(self.catalog.is_large(), || self.captured.clone());
-        let written = durable::aside(move || captured.write()).await?;
-        let lacks_room = written.as_ref().is_err_and(|error| error.is_for_lack_of_room());
+        let captured = block_in_place_if(self.catalog.is_large(), || self.captured.clone());
+        let written = durable::run_blocking(move || captured.write()).await?;
+        let lacks_space = written.as_ref().is_err_and(|error| error.is_disk_full());
         self.catalog
-            .snapshot_lacks_room
-            .store(lacks_room, Ordering::Relaxed);
+            .snapshot_lacks_space
+            .store(lacks_space, Ordering::Relaxed);
         match written {
             Ok(snapshot) => Ok(SnapshotOf::<Types, SnapshotFile> {
                 meta: SnapshotMetaOf::<Types> {
@@ -566,7 +570,7 @@ impl RaftSnapshotBuilder<Types> for Builder {
             // To Raft a snapshot that failed is the end of the group. One that holds nothing is older than any and
             // changes nothing; the next that is asked for may be smaller, because what was materialized meanwhile
             // is not in it.
-            Err(error) if lacks_room => {
+            Err(error) if lacks_space => {
                 tracing::warn!(%error, "no room for a local snapshot; it will be tried again");
                 Ok(SnapshotOf::<Types, SnapshotFile> {
                     meta: SnapshotMetaOf::<Types>::default(),

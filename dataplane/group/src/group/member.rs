@@ -1,6 +1,6 @@
 //! What this member answers the others.
 
-use super::handle::lacks;
+use super::handle::lags_behind;
 use super::{Error, Group};
 use crate::group::snapshot_file::ReadSnapshot;
 use async_trait::async_trait;
@@ -11,10 +11,10 @@ use openraft::raft::{
     VoteRequest, VoteResponse,
 };
 use openraft::type_config::alias::SnapshotOf;
-use orion_core::causes;
 use orion_core::durable;
+use orion_core::error_chain;
 use orion_raft::peer::wire::{Join, Joined, KnownGroup, KnownMember, ReadAt, ReadIndex, Stored};
-use orion_raft::peer::{Gone, Member};
+use orion_raft::peer::{Member, MemberStopped};
 use orion_raft::raft::{SnapshotFile, Types, Vote};
 use orion_storage::owner::Incarnation;
 use std::error::Error as StdError;
@@ -25,8 +25,8 @@ use tokio::time::Instant;
 /// So long after a read had to wait for an entry, this member is told of each commit at once.
 const EAGER: Duration = Duration::from_secs(1);
 
-fn gone(error: &(dyn StdError + 'static)) -> Gone {
-    Gone(causes::text(error))
+fn stopped(error: &(dyn StdError + 'static)) -> MemberStopped {
+    MemberStopped(error_chain::text(error))
 }
 
 #[async_trait]
@@ -56,17 +56,19 @@ impl Member for Group {
     fn append(
         &self,
         requests: BoxStream<'static, AppendEntriesRequest<Types>>,
-    ) -> BoxStream<'static, Result<AppendResult<Types>, Gone>> {
+    ) -> BoxStream<'static, Result<AppendResult<Types>, MemberStopped>> {
         let calls = Arc::clone(&self.calls);
         let requests = requests.inspect(move |request| {
             calls.note(request.leader_commit.map(|id| id.index));
         });
         let answers = self.raft.stream_append(requests);
-        answers.map(|answer| answer.map_err(|error| gone(&error))).boxed()
+        answers
+            .map(|answer| answer.map_err(|error| stopped(&error)))
+            .boxed()
     }
 
     fn is_full(&self) -> bool {
-        !self.has_disk_room() || self.disk_hangs()
+        !self.has_disk_space() || self.disk_hangs()
     }
 
     fn retire(&self, why: String) {
@@ -77,7 +79,7 @@ impl Member for Group {
         self.calls.note(committed);
     }
 
-    fn is_patient(&self) -> bool {
+    fn tolerates_delay(&self) -> bool {
         self.awaited.lock().is_none_or(|at| at.elapsed() > EAGER)
     }
 
@@ -86,66 +88,83 @@ impl Member for Group {
     /// `a_disk_that_stalls_costs_no_lease`.
     ///
     /// LIMIT: it waits for a snapshot that is being installed. No write could count on this member meanwhile either.
-    async fn heartbeat(&self, request: AppendEntriesRequest<Types>) -> Result<AppendResult<Types>, Gone> {
+    async fn heartbeat(
+        &self,
+        request: AppendEntriesRequest<Types>,
+    ) -> Result<AppendResult<Types>, MemberStopped> {
         let arrived = Instant::now();
         let answer = self.raft.append_entries(request).await;
         if let Ok(Ok(_)) = answer {
             self.log.election().note_leader(arrived);
         }
-        answer.map_err(|error| gone(&error))
+        answer.map_err(|error| stopped(&error))
     }
 
     /// INVARIANT: a voter that was started again votes for nobody as long as a leader may count on a vote that it gave
     /// before. openraft sees to that where it finds the vote, which a disk from a backup lacks. A leader that asks for its own
     /// replacement counts on nothing. Tested by `a_voter_that_was_started_again_waits`.
-    async fn vote(&self, request: VoteRequest<Types>, pre: bool) -> Result<VoteResponse<Types>, Gone> {
+    async fn vote(
+        &self,
+        request: VoteRequest<Types>,
+        pre: bool,
+    ) -> Result<VoteResponse<Types>, MemberStopped> {
         if Instant::now() < self.votes_from && request.leadership_transfer_from.is_none() {
-            return Err(Gone("this voter was started again and does not vote yet".into()));
+            return Err(MemberStopped(
+                "this voter was started again and does not vote yet".into(),
+            ));
         }
         // INVARIANT: nobody is voted for who lacks what the archive has. A disk from a backup has forgotten what it acknowledged, and would
         // make a majority with a member that never had it. Tested by `who_lacks_what_is_archived_starts_and_votes_only_for_who_has_it`.
-        if lacks(request.last_log_id.map(|id| id.index), self.committed_below) {
-            return Err(Gone("the candidate lacks entries that the archive has".into()));
+        if lags_behind(request.last_log_id.map(|id| id.index), self.committed_below) {
+            return Err(MemberStopped(
+                "the candidate lacks entries that the archive has".into(),
+            ));
         }
         let voted = match pre {
             true => self.raft.pre_vote(request).await,
             false => self.raft.vote(request).await,
         };
         // Only now: a pre-vote may have waited behind the write of a vote.
-        if pre && self.log.election().is_under_way() {
-            return Err(Gone("an election is under way".into()));
+        if pre && self.log.election().is_in_progress() {
+            return Err(MemberStopped("an election is under way".into()));
         }
-        voted.map_err(|error| gone(&error))
+        voted.map_err(|error| stopped(&error))
     }
 
     async fn transfer(
         &self,
         request: TransferLeaderRequest<Types>,
-    ) -> Result<TransferLeaderResponse<Types>, Gone> {
+    ) -> Result<TransferLeaderResponse<Types>, MemberStopped> {
         let transferred = self.raft.handle_transfer_leader(request).await;
-        transferred.map_err(|error| gone(&error))
+        transferred.map_err(|error| stopped(&error))
     }
 
     async fn shrink_snapshot(&self) -> bool {
-        self.receive_again().await
+        self.prepare_catch_up_again().await
     }
 
     /// INVARIANT: Raft gets no damaged one: it would take it for a disk that fails, and end. Tested by
     /// `a_flipped_bit_in_a_local_snapshot_is_corruption_and_never_another_state`.
-    async fn install(&self, vote: Vote, file: SnapshotFile) -> Result<SnapshotResponse<Types>, Gone> {
+    async fn install(
+        &self,
+        vote: Vote,
+        file: SnapshotFile,
+    ) -> Result<SnapshotResponse<Types>, MemberStopped> {
         let arrived = file.clone();
-        let checked = durable::aside(move || arrived.check()).await;
+        let checked = durable::run_blocking(move || arrived.check()).await;
         checked
-            .map_err(|error| gone(&error))?
-            .map_err(|error| gone(&error))?;
-        let meta = file.meta().map_err(|error| gone(&error))?;
+            .map_err(|error| stopped(&error))?
+            .map_err(|error| stopped(&error))?;
+        let meta = file.meta().map_err(|error| stopped(&error))?;
         let snapshot = SnapshotOf::<Types, SnapshotFile> { meta, snapshot: file };
         let installed = self.raft.install_full_snapshot(vote, snapshot).await;
-        installed.map_err(|error| gone(&error))
+        installed.map_err(|error| stopped(&error))
     }
 
-    async fn read_index(&self, question: ReadIndex) -> Result<ReadAt, Gone> {
-        self.read_at(question).await.map_err(|error: Error| gone(&error))
+    async fn read_index(&self, question: ReadIndex) -> Result<ReadAt, MemberStopped> {
+        self.read_at(question)
+            .await
+            .map_err(|error: Error| stopped(&error))
     }
 
     async fn try_store(&self) -> Stored {
@@ -155,7 +174,7 @@ impl Member for Group {
         }
     }
 
-    async fn join(&self, join: Join) -> Result<Joined, Gone> {
-        self.take_in(join).await.map_err(|error| gone(&error))
+    async fn join(&self, join: Join) -> Result<Joined, MemberStopped> {
+        self.take_in(join).await.map_err(|error| stopped(&error))
     }
 }

@@ -16,7 +16,7 @@ use openraft::errors::{ClientWriteError, RaftError};
 use openraft::{ChangeMembers, RaftMetrics};
 use orion_api::NodeId;
 use orion_api::admin::Role;
-use orion_core::lapse::{self, Lapse};
+use orion_core::injected_bug::{self, InjectedBug};
 use orion_raft::peer::wire::{Join, Joined};
 use orion_raft::raft::{Place, Types};
 use std::collections::{BTreeMap, BTreeSet};
@@ -36,7 +36,7 @@ type Change = ChangeMembers<u64, Place>;
 pub(super) type Metrics = RaftMetrics<Types>;
 
 /// What a wish for roles comes to.
-struct Wish {
+struct TargetMembership {
     /// Of those whose role changes.
     places: BTreeMap<u64, Place>,
     /// Who votes then, if those are others than now.
@@ -115,7 +115,7 @@ impl Group {
             self.check_address(&join, &before).await?;
         }
         if had.is_none() {
-            self.receive_newcomer().await;
+            self.prepare_catch_up().await;
         }
         let _one = self.changing_members.begin().await;
         let metrics = self.whole_members().await?;
@@ -241,7 +241,7 @@ impl Group {
     ///
     /// INVARIANT: not for who has left before its turn. Without a quorum his attempts would pile up, and all be made when it is back, however
     /// old. Tested by `a_change_of_members_whose_client_left_before_its_turn_is_not_made`.
-    async fn in_turn<F: Future<Output = Result<(), Error>> + Send>(
+    async fn with_change_lock<F: Future<Output = Result<(), Error>> + Send>(
         self: &Arc<Group>,
         change: impl FnOnce(Arc<Group>, Metrics) -> F + Send + 'static,
     ) -> Result<(), Error> {
@@ -310,7 +310,7 @@ impl Group {
     /// agree to everything. Tested by `a_change_of_members_that_nobody_waits_for_goes_to_its_end`.
     pub async fn set_roles(self: &Arc<Group>, roles: &BTreeMap<NodeId, Role>) -> Result<(), Error> {
         let roles = roles.clone();
-        self.in_turn(async move |group, metrics| group.set_all_roles(&roles, &metrics).await)
+        self.with_change_lock(async move |group, metrics| group.set_all_roles(&roles, &metrics).await)
             .await
     }
 
@@ -319,7 +319,7 @@ impl Group {
         roles: &BTreeMap<NodeId, Role>,
         metrics: &Metrics,
     ) -> Result<(), Error> {
-        let Wish { places, voters } = self.judge(roles, metrics).await?;
+        let TargetMembership { places, voters } = self.judge(roles, metrics).await?;
         match places.is_empty() {
             // It may be so only for a leader that was replaced.
             true => self.barrier().await?,
@@ -334,11 +334,15 @@ impl Group {
     /// As the leader: refuses what [`Group::set_roles`] would refuse now. Goes to its end, because it ends a change that was left half-way.
     pub async fn check_roles(self: &Arc<Group>, roles: &BTreeMap<NodeId, Role>) -> Result<(), Error> {
         let roles = roles.clone();
-        self.in_turn(async move |group, metrics| group.judge(&roles, &metrics).await.map(drop))
+        self.with_change_lock(async move |group, metrics| group.judge(&roles, &metrics).await.map(drop))
             .await
     }
 
-    async fn judge(&self, roles: &BTreeMap<NodeId, Role>, metrics: &Metrics) -> Result<Wish, Error> {
+    async fn judge(
+        &self,
+        roles: &BTreeMap<NodeId, Role>,
+        metrics: &Metrics,
+    ) -> Result<TargetMembership, Error> {
         let membership = metrics.membership_config.membership();
         let now = voters(metrics);
         let mut places = BTreeMap::new();
@@ -359,14 +363,14 @@ impl Group {
             }
         }
         if wanted == now {
-            return Ok(Wish { places, voters: None });
+            return Ok(TargetMembership { places, voters: None });
         }
         check_addresses(metrics, &now, &wanted)?;
         self.check_can_decide(wanted.clone()).await?;
         for member in wanted.difference(&now) {
             self.check_can_vote(*member, metrics).await?;
         }
-        Ok(Wish {
+        Ok(TargetMembership {
             places,
             voters: Some(wanted),
         })
@@ -451,7 +455,7 @@ impl Group {
     /// learner, or was elected before it knew that it may not be, lead on for ever, without a lease.
     pub async fn end_change(self: &Arc<Group>) -> Result<(), Error> {
         let one = self.changing_members.begin().await;
-        if !self.serves() || lapse::made(Lapse::ChangeIsLeftHalfWay) {
+        if !self.serves() || injected_bug::is_active(InjectedBug::ChangeIsLeftHalfWay) {
             return Ok(());
         }
         self.end_half().await?;
@@ -472,7 +476,7 @@ impl Group {
     /// As the leader: a member leaves for good. That it is not there is as good. Goes to its end, as
     /// [`Group::set_roles`] does.
     pub async fn remove_member(self: &Arc<Group>, node: NodeId) -> Result<(), Error> {
-        self.in_turn(async move |group, metrics| group.remove(node, &metrics).await)
+        self.with_change_lock(async move |group, metrics| group.remove(node, &metrics).await)
             .await
     }
 

@@ -6,12 +6,13 @@
 //! INVARIANT: what a node applies was committed; what it answers was applied.
 
 mod archived;
-mod assent;
 mod catalog;
+mod catch_up;
 mod change;
 mod contact;
 mod database;
 mod deferred;
+mod fencing;
 mod format_level;
 mod groups;
 mod hand_over;
@@ -23,7 +24,6 @@ mod machine;
 mod member;
 mod membership;
 pub mod moves;
-mod newcomers;
 mod objects;
 mod parts;
 mod priorities;
@@ -117,7 +117,7 @@ pub enum Error {
 
 impl Error {
     /// The disk is full. What was tried left nothing behind and can be tried again.
-    fn is_for_lack_of_room(&self) -> bool {
+    fn is_disk_full(&self) -> bool {
         use std::io::ErrorKind::{QuotaExceeded, StorageFull};
         match self {
             Error::Io { source, .. } => matches!(source.kind(), StorageFull | QuotaExceeded),

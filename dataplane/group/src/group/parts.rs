@@ -1,4 +1,4 @@
-//! The parts of a large transaction, which the state machine keeps until its commit. `database/convoy.rs` sends them.
+//! The parts of a large transaction, which the state machine keeps until its commit. `database/chunked_commit.rs` sends them.
 
 use orion_core::entry::{self, PageChange};
 

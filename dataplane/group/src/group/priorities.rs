@@ -21,7 +21,7 @@ impl Group {
             let matched = progress.get(&node.0).and_then(Option::as_ref);
             matched.is_some_and(|matched| matched.index >= since)
         };
-        let mut candidates = self.reachable_with_room();
+        let mut candidates = self.reachable_with_space();
         candidates.retain(|node| priority(node) < priority(&self.node) && has_caught_up(node));
         let able = self.those_that_can_store(candidates, STORE_PROBE).await;
         if let Some(best) = able.into_keys().min_by_key(priority)

@@ -150,7 +150,7 @@ impl Database {
             token_keys: arc_swap::ArcSwapOption::from(self.token_keys.load_full()),
             policy: arc_swap::ArcSwapOption::from(self.policy.load_full()),
             published: arc_swap::ArcSwap::from_pointee(snapshot),
-            is_stuck: AtomicBool::new(false),
+            is_corrupt: AtomicBool::new(false),
             most_pages: 0.into(),
             stored_below: 0.into(),
             parts: parking_lot::Mutex::default(),

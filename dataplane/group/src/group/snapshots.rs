@@ -125,15 +125,15 @@ impl Group {
             // Each time: what a member lacked, or the archive, it may have by now.
             self.let_log_go(before, newest, &mut purges).await;
             // On a full disk the log's oldest segments may be all the room that there is.
-            let lacks_room = !self.log.is_writable();
+            let lacks_space = !self.log.is_writable();
             // One that is larger than the log that it makes superfluous would write more than it saves.
             let least = options.snapshot_log_bytes;
             let enough =
                 (2 * self.catalog.overlay_bytes()).clamp(least, least.saturating_mul(LARGE_OVERLAYS));
-            if since < enough && !(since > 0 && (is_old || lacks_room || self.keeps_log_of_others(newest))) {
+            if since < enough && !(since > 0 && (is_old || lacks_space || self.keeps_log_of_others(newest))) {
                 continue;
             }
-            if !lacks_room && !attempts.is_time(self.catalog.overlay_bytes()) {
+            if !lacks_space && !attempts.is_time(self.catalog.overlay_bytes()) {
                 continue;
             }
             // While Raft writes one, it takes no notice: that one may have begun before, so it is asked again.

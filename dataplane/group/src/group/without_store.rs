@@ -18,10 +18,10 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{MissedTickBehavior, interval, timeout};
 
-const LOOK: Duration = Duration::from_secs(3);
+const POLL_INTERVAL: Duration = Duration::from_secs(3);
 
 /// Looks in a row that must find somebody better off: a store that fails now and then costs no leader.
-const LOOKS: u32 = 3;
+const CHECKS: u32 = 3;
 
 /// How long a write may take that is to show that the store works.
 const WRITE: Duration = Duration::from_secs(2);
@@ -34,20 +34,20 @@ type CachedBytes = BTreeMap<NodeId, u64>;
 
 impl Group {
     /// Runs for ever. It makes no request while the store answers.
-    pub async fn make_way_without_store(self: Arc<Group>) {
-        let mut looks = interval(LOOK);
-        looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    pub async fn hand_over_if_store_unreachable(self: Arc<Group>) {
+        let mut checks = interval(POLL_INTERVAL);
+        checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let store = self.pages.bases.store().metrics();
         let mut in_a_row = 0;
         loop {
-            looks.tick().await;
-            let is_in_doubt = in_a_row > 0 || store.trouble().is_some();
+            checks.tick().await;
+            let is_in_doubt = in_a_row > 0 || store.problem().is_some();
             let able = match is_in_doubt && self.serves() {
                 true => self.better_off().await,
                 false => Vec::new(),
             };
             in_a_row = if able.is_empty() { 0 } else { in_a_row + 1 };
-            if in_a_row < LOOKS {
+            if in_a_row < CHECKS {
                 continue;
             }
             in_a_row = 0;
@@ -59,7 +59,7 @@ impl Group {
 
     /// The voters that can write to the store now, if this node cannot.
     pub async fn better_off(&self) -> Vec<NodeId> {
-        let others = self.others_with_room();
+        let others = self.others_with_space();
         if others.is_empty() || self.can_store().await {
             return Vec::new();
         }
@@ -72,7 +72,7 @@ impl Group {
     /// Of those that `may` lead next, where there is a choice. One without the store could serve no cold database, until it made way itself.
     /// Tested by `a_leader_that_stops_or_leaves_hands_over_to_who_has_the_store`.
     pub(super) async fn successors_with_store(&self, may: impl Fn(NodeId) -> bool) -> CachedBytes {
-        let mut others = self.reachable_with_room();
+        let mut others = self.reachable_with_space();
         others.retain(|node| may(*node));
         match others.len() > 1 {
             true => self.those_that_can_store(others, WRITE_BEFORE_HAND_OVER).await,
@@ -81,14 +81,14 @@ impl Group {
     }
 
     /// Of the other voters.
-    pub(super) fn reachable_with_room(&self) -> Vec<NodeId> {
-        let (mut others, reachable) = (self.others_with_room(), self.reachable());
+    pub(super) fn reachable_with_space(&self) -> Vec<NodeId> {
+        let (mut others, reachable) = (self.others_with_space(), self.reachable());
         others.retain(|node| reachable.contains(node));
         others
     }
 
     /// Of the voters.
-    fn others_with_room(&self) -> Vec<NodeId> {
+    fn others_with_space(&self) -> Vec<NodeId> {
         let voters = voters(&self.metrics()).into_iter().map(NodeId);
         voters
             .filter(|node| *node != self.node && !self.is_peer_full(*node))

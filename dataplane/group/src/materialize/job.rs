@@ -1,6 +1,6 @@
 //! One materialization of one database.
 
-use super::{Error, leftovers};
+use super::{Error, orphans};
 use crate::group::{self, Group};
 use bytes::Bytes;
 use orion_api::Version;
@@ -69,7 +69,7 @@ pub async fn materialize(
         // Fenced, or of unknown state: begin again with the open.
         *open = None;
     }
-    leftovers::note(group, database, result.is_err());
+    orphans::note(group, database, result.is_err());
     result
 }
 
@@ -80,7 +80,7 @@ async fn attempt(
 ) -> Result<Version, Error> {
     // INVARIANT: a page that cannot be read does not fill the object store with those before it, at each attempt. Tested by
     // `attempts_with_a_page_that_cannot_be_read_write_nothing`.
-    if database.is_stuck.load(Ordering::Relaxed) {
+    if database.is_corrupt.load(Ordering::Relaxed) {
         check(&group.pages, &database.published.load_full()).await?;
     }
     let base = match open {
@@ -106,7 +106,7 @@ async fn attempt(
     must_have_checkpoint(&snapshot, &base.writer)?;
     // INVARIANT: no page of a history that is not the archive's gets into a base. Tested by
     // `the_copy_that_archives_later_writes_into_no_base`.
-    group.assent.wait(group.applied_index().0).await;
+    group.fencing.wait(group.applied_index().0).await;
     if group.retired().is_some() {
         return Err(group::Error::NotLeader.into());
     }
@@ -307,7 +307,7 @@ pub async fn tidy(group: &Arc<Group>, database: &Arc<group::Database>) -> Result
         return Ok(Left::Little);
     }
     let left = tidy_base(group, database).await;
-    leftovers::note(group, database, left.is_err());
+    orphans::note(group, database, left.is_err());
     left
 }
 

@@ -1,10 +1,10 @@
 //! Merging the tables of bases, beside the materializations: a merge of several GiB takes minutes, in which the
 //! database's overlay would fill up, and its writers would be refused.
 
-use super::leftovers;
+use super::orphans;
 use crate::group::{Database, Group};
 use orion_api::DatabaseId;
-use orion_core::causes;
+use orion_core::error_chain;
 use orion_storage::base::{self, Tables, Writer};
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -33,7 +33,7 @@ pub(super) struct Merges {
 
 struct Line {
     waiting: VecDeque<Merge>,
-    under_way: Vec<Merge>,
+    in_progress: Vec<Merge>,
     at_once: usize,
 }
 
@@ -52,19 +52,19 @@ impl Line {
 
     /// The first one that there is a place for. It is under way then.
     fn next(&mut self) -> Option<Merge> {
-        if self.under_way.len() >= self.at_once {
+        if self.in_progress.len() >= self.at_once {
             return None;
         }
-        let large = self.under_way.iter().filter(|merge| !merge.is_small).count();
-        let is_free = |database| self.under_way.iter().all(|other| other.database != database);
+        let large = self.in_progress.iter().filter(|merge| !merge.is_small).count();
+        let is_free = |database| self.in_progress.iter().all(|other| other.database != database);
         let fits = |merge: &Merge| (merge.is_small || large < LARGE_AT_ONCE) && is_free(merge.database);
         let merge = self.waiting.remove(self.waiting.iter().position(fits)?)?;
-        self.under_way.push(merge);
+        self.in_progress.push(merge);
         Some(merge)
     }
 
     fn ended(&mut self, database: DatabaseId) {
-        self.under_way.retain(|merge| merge.database != database);
+        self.in_progress.retain(|merge| merge.database != database);
     }
 }
 
@@ -72,7 +72,7 @@ impl Merges {
     pub(super) fn new(group: Arc<Group>, at_once: usize) -> Merges {
         let line = Line {
             waiting: VecDeque::new(),
-            under_way: Vec::new(),
+            in_progress: Vec::new(),
             at_once,
         };
         Merges {
@@ -109,7 +109,7 @@ impl Merges {
             Some(Err(panic)) => {
                 tracing::error!(error = %panic, "a merge of a base's tables ended by a panic");
                 // Whose it was is not known, and a second merge of a database waits for the first.
-                self.line.under_way.clear();
+                self.line.in_progress.clear();
             }
             None => std::future::pending().await,
         }
@@ -139,7 +139,7 @@ impl Merges {
                     return (next, true);
                 }
                 if let Err(error) = merge(&group, &database, tables).await {
-                    let error = causes::text(&error);
+                    let error = error_chain::text(&error);
                     tracing::warn!(database = %id, error, "merging a base's tables did not get to its end; it goes on after the next materialization");
                 }
                 (next, false)
@@ -156,7 +156,7 @@ pub async fn merge(group: &Group, database: &Database, tables: Tables) -> Result
         .bases
         .merge(database.id, database.base_epoch, tables)
         .await;
-    leftovers::note(group, database, merged.is_err());
+    orphans::note(group, database, merged.is_err());
     let mut unmergeable = group.catalog.unmergeable.lock();
     match merged.as_ref().map_err(base::Error::kind) {
         Ok(()) => _ = unmergeable.remove(&database.id),
@@ -175,7 +175,7 @@ mod tests {
     fn small_bases_are_merged_beside_large_ones_and_each_once_at_a_time() {
         let mut line = Line {
             waiting: VecDeque::new(),
-            under_way: Vec::new(),
+            in_progress: Vec::new(),
             at_once: 4,
         };
         let ids = [(); 6].map(|()| DatabaseId::random());
@@ -188,7 +188,7 @@ mod tests {
         }
         let begun = |line: &mut Line| Vec::from_iter(std::iter::from_fn(|| Some(line.next()?.database)));
         assert_eq!(begun(&mut line), [ids[0], ids[1], ids[3], ids[4]]);
-        line.waiting.push_front(line.under_way[2]);
+        line.waiting.push_front(line.in_progress[2]);
         line.ended(ids[4]);
         assert_eq!(begun(&mut line), [ids[5]]);
         line.ended(ids[0]);

@@ -3,7 +3,7 @@
 //! # Order (design 5; SlateDB's writer epoch says who opened last, not who leads)
 //! 1. Open the base as its writer, which fences every other one: so not without a lease or a quorum.
 //! 2. A barrier: a quorum confirms, after the open, that this node leads.
-//! 3. V := the version that is applied now. The archiver assents to it (`group/assent.rs`).
+//! 3. V := the version that is applied now. The archiver assents to it (`group/fencing.rs`).
 //! 4. Write every page that changed since the last `Materialized`, exactly as of V; delete the keys of pages
 //!    that are gone; the header last.
 //! 5. Flush, and checkpoint `e<epoch>-v<V>`.
@@ -15,21 +15,21 @@
 //! CRASH: at any step the next materialization begins again at 1; a checkpoint that nobody named is deleted
 //! by a later one.
 
+mod concurrency;
 mod job;
-mod leftovers;
 mod merges;
+mod orphans;
 mod outage;
-mod places;
 mod scheduler;
 
 #[cfg(any(test, feature = "testing"))]
 pub use job::{Left, OpenBase, materialize, tidy};
 pub(crate) use job::{check, is_small, store};
-pub use leftovers::keep_sweeping;
-#[cfg(any(test, feature = "testing"))]
-pub use leftovers::sweep;
 #[cfg(any(test, feature = "testing"))]
 pub use merges::merge;
+pub use orphans::keep_sweeping;
+#[cfg(any(test, feature = "testing"))]
+pub use orphans::sweep;
 pub use scheduler::{Options, Scheduler};
 
 /// Why a materialization did not get to its end. Nothing is lost by it; it is tried again.

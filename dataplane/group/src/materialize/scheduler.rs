@@ -5,13 +5,13 @@
 //! change costs nothing.
 
 use super::Error;
+use super::concurrency::ConcurrencyLimit;
 use super::job::{Left, OpenBase, is_small, materialize, tidy};
 use super::merges::Merges;
 use super::outage::Outage;
-use super::places::Places;
 use crate::group::{self, Group, Groups};
 use orion_api::{DatabaseId, Epoch};
-use orion_core::causes;
+use orion_core::error_chain;
 use orion_storage::store;
 use std::cmp::Reverse;
 use std::collections::{HashMap, HashSet, VecDeque};
@@ -78,7 +78,7 @@ pub struct Scheduler {
     /// LIMIT: whoever leads next does not know of them; those of a database that is never written to again stay.
     untidy: HashMap<DatabaseId, Instant>,
     /// Those whose materialization found damage, and their last pause.
-    stuck: HashMap<DatabaseId, Duration>,
+    corrupt: HashMap<DatabaseId, Duration>,
     /// Those whose time it is: the large ones, then the small ones, each with the most urgent first.
     due: VecDeque<Arc<group::Database>>,
     /// Those of them, and of those under way, whose writers wait.
@@ -86,7 +86,7 @@ pub struct Scheduler {
     tasks: JoinSet<Ended>,
     /// Whose they are.
     busy: HashMap<task::Id, DatabaseId>,
-    places: Places<task::Id>,
+    places: ConcurrencyLimit<task::Id>,
     merges: Merges,
     outage: Outage,
 }
@@ -99,19 +99,19 @@ enum Ended {
 }
 
 /// Each writer that waits asks, and a look at tens of thousands of databases takes long: looks on request are so many times their length apart.
-const LOOKS_APART: u32 = 5;
+const POLLS_APART: u32 = 5;
 
 /// Pause after a failed attempt.
 const RETRY_AFTER: Duration = Duration::from_secs(2);
 
 /// After damage it doubles up to this: each attempt takes one of the places of all databases, and may leave an object. No longer,
 /// because writes are refused meanwhile, and what looks like damage may pass.
-const STUCK_RETRY_MAX: Duration = Duration::from_secs(60);
+const CORRUPT_RETRY_MAX: Duration = Duration::from_secs(60);
 
 impl Scheduler {
     pub fn new(group: Arc<Group>, groups: Arc<Groups>, options: Options) -> Scheduler {
         let merges = Merges::new(Arc::clone(&group), options.merges_at_once);
-        let places = Places::new(&options);
+        let places = ConcurrencyLimit::new(&options);
         Scheduler {
             group,
             groups,
@@ -119,7 +119,7 @@ impl Scheduler {
             open: HashMap::new(),
             retry_after: HashMap::new(),
             untidy: HashMap::new(),
-            stuck: HashMap::new(),
+            corrupt: HashMap::new(),
             due: VecDeque::new(),
             urgent: HashSet::new(),
             tasks: JoinSet::new(),
@@ -136,10 +136,10 @@ impl Scheduler {
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         let group = Arc::clone(&self.group);
         let catalog = &group.catalog;
-        let mut rests_until = Instant::now();
+        let mut paused_until = Instant::now();
         loop {
             let asked = async move {
-                tokio::time::sleep_until(rests_until.into()).await;
+                tokio::time::sleep_until(paused_until.into()).await;
                 catalog.asked_for_materialization().await;
             };
             tokio::select! {
@@ -156,11 +156,11 @@ impl Scheduler {
                     // Its writers wait again already.
                 }
             }
-            self.count_stuck();
+            self.count_corrupt();
             if group.serves() {
                 let began = Instant::now();
                 self.due = self.due();
-                rests_until = began + began.elapsed() * LOOKS_APART;
+                paused_until = began + began.elapsed() * POLLS_APART;
                 self.begin();
             } else {
                 // Whoever leads now has fenced these, or will.
@@ -249,7 +249,7 @@ impl Scheduler {
             let group = Arc::clone(&self.group);
             let task = self.tasks.spawn(async move {
                 Ended::Tidying(tidy(&group, &database).await.unwrap_or_else(|error| {
-                    let error = causes::text(&error);
+                    let error = error_chain::text(&error);
                     tracing::warn!(database = %id, error, "outdated pages stay in the object store for now");
                     Left::More
                 }))
@@ -282,19 +282,19 @@ impl Scheduler {
                 match &result {
                     Ok(()) => {
                         self.outage.succeeded(id);
-                        // `count_stuck` may have said it again since the state machine took it back.
-                        let was_stuck = self.stuck.remove(&id).and_then(|_| self.group.catalog.get(id));
-                        if let Some(database) = was_stuck {
-                            database.is_stuck.store(false, Ordering::Relaxed);
+                        // `count_corrupt` may have said it again since the state machine took it back.
+                        let was_corrupt = self.corrupt.remove(&id).and_then(|_| self.group.catalog.get(id));
+                        if let Some(database) = was_corrupt {
+                            database.is_corrupt.store(false, Ordering::Relaxed);
                         }
                     }
                     Err(error) if error.is_of_damage() => {
-                        let longer = |pause: &mut Duration| *pause = (*pause * 2).min(STUCK_RETRY_MAX);
-                        pause = *self.stuck.entry(id).and_modify(longer).or_insert(RETRY_AFTER);
+                        let longer = |pause: &mut Duration| *pause = (*pause * 2).min(CORRUPT_RETRY_MAX);
+                        pause = *self.corrupt.entry(id).and_modify(longer).or_insert(RETRY_AFTER);
                     }
                     Err(_) => is_news = self.outage.failed(id, Instant::now()),
                 }
-                result.err().map(|error| causes::text(&error))
+                result.err().map(|error| error_chain::text(&error))
             }
             Err(panic) => Some(panic.to_string()),
         };
@@ -315,10 +315,10 @@ impl Scheduler {
 
     /// Says of databases that are stuck that they are, for as long as this node leads and until one is materialized. Of those that it leads
     /// no more it says nothing, also not that they are unmergeable.
-    fn count_stuck(&mut self) {
+    fn count_corrupt(&mut self) {
         let (catalog, leads) = (&self.group.catalog, self.group.serves());
         let mut bytes = 0;
-        self.stuck.retain(|id, _| {
+        self.corrupt.retain(|id, _| {
             let Some(database) = catalog.get(*id) else {
                 return false;
             };
@@ -327,12 +327,12 @@ impl Scheduler {
                 .checkpoint
                 .as_ref()
                 .is_some_and(|at| at.version == snapshot.version);
-            let is_stuck = leads && database.is_owned() && !is_materialized;
-            database.is_stuck.store(is_stuck, Ordering::Relaxed);
-            bytes += if is_stuck { snapshot.overlay_bytes } else { 0 };
-            is_stuck
+            let is_corrupt = leads && database.is_owned() && !is_materialized;
+            database.is_corrupt.store(is_corrupt, Ordering::Relaxed);
+            bytes += if is_corrupt { snapshot.overlay_bytes } else { 0 };
+            is_corrupt
         });
-        catalog.stuck_bytes.store(bytes, Ordering::Relaxed);
+        catalog.corrupt_bytes.store(bytes, Ordering::Relaxed);
         let is_led = |id: &DatabaseId| leads && catalog.get(*id).is_some_and(|it| it.is_owned());
         catalog.unmergeable.lock().retain(is_led);
     }
@@ -408,7 +408,7 @@ impl Scheduler {
             }
             closing.push(async move {
                 if let Err(error) = base.writer.close().await {
-                    tracing::debug!(database = %id, error = causes::text(&error), "a base did not close in order");
+                    tracing::debug!(database = %id, error = error_chain::text(&error), "a base did not close in order");
                 }
             });
         }

@@ -4,7 +4,7 @@
 //! The holder counts from before it sent a renewal, the taker from when it first saw the value that is there, each on its own clock. Both
 //! write on the condition that the value is the one that they know. Requests and replies take any time.
 
-use super::{Mistake, Protocol};
+use super::{InjectedBug, Protocol};
 
 /// The lease's length, in ticks of the holder's clock.
 const LENGTH: u8 = 3;
@@ -52,7 +52,7 @@ impl Lease {
     }
 
     pub(super) fn step(&mut self, protocol: &Protocol, step: Step) {
-        let trusted = if protocol.makes(Mistake::LeaseWithoutDrift) {
+        let trusted = if protocol.makes(InjectedBug::LeaseWithoutDrift) {
             LENGTH
         } else {
             SHORTEST
@@ -67,11 +67,11 @@ impl Lease {
             Step::Send => self.sent = Some(trusted),
             Step::Store => {
                 self.stored = self.sent.take();
-                if !protocol.makes(Mistake::RenewalOverlooked) {
+                if !protocol.makes(InjectedBug::RenewalOverlooked) {
                     self.watched = None;
                 }
             }
-            Step::Hear if protocol.makes(Mistake::LeaseFromTheAnswer) => {
+            Step::Hear if protocol.makes(InjectedBug::LeaseFromTheAnswer) => {
                 (self.held, self.stored) = (trusted, None)
             }
             Step::Hear => self.held = self.stored.take().unwrap_or(0),

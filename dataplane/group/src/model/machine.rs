@@ -1,7 +1,7 @@
 //! What a node makes of a log: `overlay::Snapshot` without the bytes, under the state machine's own rules.
 
 use super::store::{Store, epoch_of};
-use super::{Mistake, NEW, OLD, PAGES, Pages, Protocol, State};
+use super::{InjectedBug, NEW, OLD, PAGES, Pages, Protocol, State};
 use crate::group::rules::{self, Position};
 use orion_api::{Epoch, Version};
 
@@ -59,7 +59,7 @@ impl Applied {
             materialized: Version(self.materialized),
         };
         let read = |epoch| {
-            if protocol.makes(Mistake::AnyEpoch) {
+            if protocol.makes(InjectedBug::AnyEpoch) {
                 at.epoch
             } else {
                 epoch
@@ -74,7 +74,7 @@ impl Applied {
                 content,
             } => {
                 if rules::commit(&at, read(epoch), Version(base)).is_ok()
-                    || protocol.makes(Mistake::AnyBaseVersion)
+                    || protocol.makes(InjectedBug::AnyBaseVersion)
                 {
                     self.version += 1;
                     self.overlay[page] = Some((self.version, content));
@@ -87,7 +87,7 @@ impl Applied {
                 checkpoint,
             } => {
                 if rules::materialized(&at, read(epoch), Version(version)).is_ok()
-                    || protocol.makes(Mistake::AnyCheckpoint)
+                    || protocol.makes(InjectedBug::AnyCheckpoint)
                 {
                     self.rebase(version, checkpoint);
                 }

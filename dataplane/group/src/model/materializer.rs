@@ -3,7 +3,7 @@
 use super::group::Member;
 use super::machine::{Applied, Changes, Entry};
 use super::store::{Written, epoch_of};
-use super::{Mistake, Protocol, State, spend};
+use super::{InjectedBug, Protocol, State, spend};
 
 #[derive(Clone, Copy, Debug, Default, Hash, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Job {
@@ -18,14 +18,14 @@ pub(super) enum Job {
 
 pub(super) fn step(protocol: &Protocol, state: &mut State, member: Member) -> Option<()> {
     let Member { life, node } = member;
-    let is_reversed = protocol.makes(Mistake::BarrierBeforeOpening);
+    let is_reversed = protocol.makes(InjectedBug::BarrierBeforeOpening);
     let next = match state.groups[life].nodes[node].job {
         Job::Idle if is_reversed => barrier(state, member)?.then_some(Job::Begun),
         Job::Idle => {
             open(state, member)?;
             Some(Job::Begun)
         }
-        Job::Begun if is_reversed || protocol.makes(Mistake::NoBarrier) => {
+        Job::Begun if is_reversed || protocol.makes(InjectedBug::NoBarrier) => {
             open(state, member)?;
             Some(take(protocol, state, member))
         }

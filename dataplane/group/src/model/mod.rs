@@ -17,14 +17,14 @@
 //!
 //! A move between groups has a model of its own: [`moves`].
 //!
-//! A new protocol adds a file with its steps, a bound to [`Scope`], and a [`Mistake`] for each of its rules.
+//! A new protocol adds a file with its steps, a bound to [`Scope`], and a [`InjectedBug`] for each of its rules.
 
 mod group;
-mod laws;
 mod lease;
 mod machine;
 mod materializer;
 mod moves;
+mod properties;
 mod store;
 mod takeover;
 mod tests;
@@ -60,7 +60,7 @@ struct Scope {
 
 /// A rule that is broken on purpose, to show that the laws notice.
 #[derive(Clone, Copy, Debug, PartialEq)]
-enum Mistake {
+enum InjectedBug {
     NoBarrier,
     BarrierBeforeOpening,
     NoFencing,
@@ -68,7 +68,7 @@ enum Mistake {
     AnyCheckpoint,
     AnyEpoch,
     PlanOfItsOwn,
-    NoLookAfterOpening,
+    NoCheckAfterOpening,
     OverwrittenOwner,
     LeaseFromTheAnswer,
     LeaseWithoutDrift,
@@ -78,11 +78,11 @@ enum Mistake {
 #[derive(Clone, Copy, Debug)]
 struct Protocol {
     scope: Scope,
-    mistake: Option<Mistake>,
+    mistake: Option<InjectedBug>,
 }
 
 impl Protocol {
-    fn makes(&self, mistake: Mistake) -> bool {
+    fn makes(&self, mistake: InjectedBug) -> bool {
         self.mistake == Some(mistake)
     }
 }
@@ -139,6 +139,6 @@ impl Model for Protocol {
     }
 
     fn properties(&self) -> Vec<Property<Protocol>> {
-        laws::of(&self.scope)
+        properties::of(&self.scope)
     }
 }

@@ -62,7 +62,7 @@ enum Request {
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Action {
     Issue(Request),
-    Land(usize),
+    Complete(usize),
     /// The source opens the base, which a deposed leader may do at any time.
     SourceOpens,
     TargetMaterializes,
@@ -175,7 +175,7 @@ impl Move {
     }
 
     /// None if the request is refused, and changes nothing.
-    fn land(&self, state: &mut State, request: Request) -> Option<()> {
+    fn complete(&self, state: &mut State, request: Request) -> Option<()> {
         match request {
             Request::Commit { base } => {
                 let is_fenced = state.source == Stage::Fenced && !self.has(Bug::CommitsWhileFenced);
@@ -240,7 +240,7 @@ impl Move {
             }
             for request in self.requests(&state) {
                 let mut next = state.clone();
-                if self.land(&mut next, request).is_some() && seen.insert(next.clone()) {
+                if self.complete(&mut next, request).is_some() && seen.insert(next.clone()) {
                     stack.push(next);
                 }
             }
@@ -296,7 +296,7 @@ impl Model for Move {
         if state.in_flight.len() < IN_FLIGHT {
             actions.extend(self.requests(state).into_iter().map(Action::Issue));
         }
-        actions.extend((0..state.in_flight.len()).map(Action::Land));
+        actions.extend((0..state.in_flight.len()).map(Action::Complete));
         actions.extend([
             Action::SourceOpens,
             Action::TargetMaterializes,
@@ -311,9 +311,9 @@ impl Model for Move {
                 next.in_flight.push(request);
                 next.in_flight.sort();
             }
-            Action::Land(at) => {
+            Action::Complete(at) => {
                 let request = next.in_flight.remove(at);
-                self.land(&mut next, request);
+                self.complete(&mut next, request);
             }
             Action::SourceOpens => next.writer = Side::Source,
             Action::TargetMaterializes => {

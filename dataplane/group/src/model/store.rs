@@ -4,7 +4,7 @@
 //! one whose writes and checkpoints succeed. Put-if-absent of one object is atomic.
 
 use super::machine::Changes;
-use super::{Mistake, NEW, OLD, Pages, Protocol};
+use super::{InjectedBug, NEW, OLD, Pages, Protocol};
 use orion_api::{DatabaseId, Epoch, Version};
 use orion_core::page::Chain;
 use orion_storage::base::Checkpoint;
@@ -66,7 +66,7 @@ impl Store {
         mut changes: Changes,
     ) -> Written {
         let base = &mut self.bases[life];
-        if writer != base.opened && !protocol.makes(Mistake::NoFencing) {
+        if writer != base.opened && !protocol.makes(InjectedBug::NoFencing) {
             return Written::Fenced;
         }
         for (page, stored) in base.head.iter_mut().enumerate() {
@@ -91,7 +91,7 @@ impl Store {
             return Claim::Lost(tombstone);
         }
         let added = match self.successor {
-            Some((cause, at)) if !protocol.makes(Mistake::OverwrittenOwner) => {
+            Some((cause, at)) if !protocol.makes(InjectedBug::OverwrittenOwner) => {
                 Added::Occupied(self.owner(NEW, cause, at))
             }
             _ => {

@@ -6,7 +6,7 @@
 
 use super::machine::{Applied, Changes, Entry};
 use super::store::{Written, place_of};
-use super::{Action, Mistake, NEW, OLD, Protocol, State, spend};
+use super::{Action, InjectedBug, NEW, OLD, Protocol, State, spend};
 use crate::archive::starting_point;
 use orion_api::Version;
 use orion_storage::owner::{Cause, Claim};
@@ -73,7 +73,7 @@ pub(super) fn step(protocol: &Protocol, state: &mut State, step: Step) -> Option
             spend(&mut state.left.attempts)?;
             let own = plan(protocol, state, archived);
             let first = *state.takeover.plan.get_or_insert(own);
-            let plan = if protocol.makes(Mistake::PlanOfItsOwn) {
+            let plan = if protocol.makes(InjectedBug::PlanOfItsOwn) {
                 own
             } else {
                 first
@@ -127,7 +127,9 @@ fn advance(protocol: &Protocol, state: &mut State, attempt: Attempt) -> Option<A
             }
             Some(Attempt::Opened(store.open(NEW), plan.changes))
         }
-        Attempt::Opened(..) if store.successor.is_some() && !protocol.makes(Mistake::NoLookAfterOpening) => {
+        Attempt::Opened(..)
+            if store.successor.is_some() && !protocol.makes(InjectedBug::NoCheckAfterOpening) =>
+        {
             Some(Attempt::Claims(None))
         }
         Attempt::Opened(writer, changes) => Some(Attempt::Writes(writer, changes)),

@@ -1,8 +1,8 @@
 //! The scopes that are checked to their end, and that each rule is needed. All bounds at their widest together are too many states: each
 //! scope is deep in some parts.
 
-use super::laws::{BASES_KEEP_UP, DROPS_LAST, ONE_SERVES, PAGES_ARE_RIGHT};
-use super::{Mistake, Protocol, Scope};
+use super::properties::{BASES_KEEP_UP, DROPS_LAST, ONE_SERVES, PAGES_ARE_RIGHT};
+use super::{InjectedBug, Protocol, Scope};
 use stateright::{Checker, HasDiscoveries, Model};
 
 const TWO_LEADERS: Scope = Scope {
@@ -62,25 +62,25 @@ fn a_failover_beside_an_election_and_a_drop_leaves_one_owner() {
 #[test]
 #[ignore = "long"]
 fn each_rule_is_needed() {
-    for (mistake, scope, law) in [
-        (Mistake::NoBarrier, TWO_LEADERS, BASES_KEEP_UP),
-        (Mistake::BarrierBeforeOpening, TWO_LEADERS, BASES_KEEP_UP),
-        (Mistake::NoFencing, TWO_LEADERS, BASES_KEEP_UP),
-        (Mistake::AnyBaseVersion, TWO_LEADERS, PAGES_ARE_RIGHT),
-        (Mistake::AnyCheckpoint, TWO_LEADERS, PAGES_ARE_RIGHT),
-        (Mistake::AnyEpoch, TWO_RECOVERIES, BASES_KEEP_UP),
-        (Mistake::PlanOfItsOwn, TWO_RECOVERIES, PAGES_ARE_RIGHT),
-        (Mistake::NoLookAfterOpening, TWO_RECOVERIES, BASES_KEEP_UP),
-        (Mistake::OverwrittenOwner, FAILOVER, DROPS_LAST),
-        (Mistake::LeaseFromTheAnswer, FAILOVER, ONE_SERVES),
-        (Mistake::LeaseWithoutDrift, FAILOVER, ONE_SERVES),
-        (Mistake::RenewalOverlooked, FAILOVER, ONE_SERVES),
+    for (mistake, scope, property) in [
+        (InjectedBug::NoBarrier, TWO_LEADERS, BASES_KEEP_UP),
+        (InjectedBug::BarrierBeforeOpening, TWO_LEADERS, BASES_KEEP_UP),
+        (InjectedBug::NoFencing, TWO_LEADERS, BASES_KEEP_UP),
+        (InjectedBug::AnyBaseVersion, TWO_LEADERS, PAGES_ARE_RIGHT),
+        (InjectedBug::AnyCheckpoint, TWO_LEADERS, PAGES_ARE_RIGHT),
+        (InjectedBug::AnyEpoch, TWO_RECOVERIES, BASES_KEEP_UP),
+        (InjectedBug::PlanOfItsOwn, TWO_RECOVERIES, PAGES_ARE_RIGHT),
+        (InjectedBug::NoCheckAfterOpening, TWO_RECOVERIES, BASES_KEEP_UP),
+        (InjectedBug::OverwrittenOwner, FAILOVER, DROPS_LAST),
+        (InjectedBug::LeaseFromTheAnswer, FAILOVER, ONE_SERVES),
+        (InjectedBug::LeaseWithoutDrift, FAILOVER, ONE_SERVES),
+        (InjectedBug::RenewalOverlooked, FAILOVER, ONE_SERVES),
     ] {
         let protocol = Protocol {
             scope,
             mistake: Some(mistake),
         };
-        let broken = HasDiscoveries::AnyOf([law].into());
+        let broken = HasDiscoveries::AnyOf([property].into());
         let checked = protocol
             .checker()
             .threads(2)
@@ -88,8 +88,8 @@ fn each_rule_is_needed() {
             .spawn_bfs()
             .join();
         let path = checked
-            .discovery(law)
-            .unwrap_or_else(|| panic!("in spite of {mistake:?}, {law}"));
+            .discovery(property)
+            .unwrap_or_else(|| panic!("in spite of {mistake:?}, {property}"));
         println!("{mistake:?}: {:?}", path.into_actions());
     }
 }

@@ -2,9 +2,9 @@
 //!
 //! LIMIT: the text is held in memory until it is sent; a slow client must not hold an SQL thread.
 
-use super::unit::no_room;
+use super::unit::pool_exhausted;
 use orion_api::Code;
-use orion_core::room::Share;
+use orion_core::memory_pool::Reservation;
 use orion_engine::database::{Progress, Work};
 use orion_sqlite::sql::{self, Budget, Connection, DumpError};
 use std::io::{self, Write};
@@ -26,14 +26,14 @@ pub struct Dump {
 #[derive(Debug)]
 struct Text {
     bytes: Vec<u8>,
-    share: Share,
+    reservation: Reservation,
 }
 
 impl Text {
-    fn new(share: Share) -> Text {
+    fn new(reservation: Reservation) -> Text {
         Text {
             bytes: Vec::new(),
-            share,
+            reservation,
         }
     }
 }
@@ -43,7 +43,7 @@ impl Write for Text {
         if self.bytes.len() + bytes.len() > BYTES_MAX {
             return Err(io::ErrorKind::FileTooLarge.into());
         }
-        if !self.share.try_take(bytes.len() as u64) {
+        if !self.reservation.try_take(bytes.len() as u64) {
             return Err(io::ErrorKind::OutOfMemory.into());
         }
         self.bytes.extend_from_slice(bytes);
@@ -57,9 +57,9 @@ impl Write for Text {
 
 impl Dump {
     /// A dump whose text takes its bytes by `share`.
-    pub fn new(share: Share) -> Dump {
+    pub fn new(reservation: Reservation) -> Dump {
         Dump {
-            text: Text::new(share),
+            text: Text::new(reservation),
             patterns: Vec::new(),
             error: None,
         }
@@ -71,11 +71,11 @@ impl Dump {
     }
 
     /// The text and what holds its bytes, or why there is none.
-    pub fn into_text(self) -> Result<(Vec<u8>, Share), (Code, String)> {
+    pub fn into_text(self) -> Result<(Vec<u8>, Reservation), (Code, String)> {
         match self.error {
-            None => Ok((self.text.bytes, self.text.share)),
+            None => Ok((self.text.bytes, self.text.reservation)),
             Some(DumpError::Write(error)) if error.kind() == io::ErrorKind::OutOfMemory => {
-                Err((Code::Overloaded, no_room(self.text.share.room())))
+                Err((Code::Overloaded, pool_exhausted(self.text.reservation.pool())))
             }
             Some(DumpError::Write(_)) => Err((
                 Code::ResponseTooLarge,
@@ -109,10 +109,10 @@ impl Work for Dump {
 
     fn resume(&mut self, connection: &mut Connection) -> Progress {
         // Not of the database's half, which the largest text fills: rows are kept only while they are written.
-        let rows = Share::of(self.text.share.room());
+        let rows = Reservation::of(self.text.reservation.pool());
         let budget = Budget::lasting(TIME, connection.options().limits.result_bytes).out_of(rows);
         self.error = sql::dump_tables(connection, &self.patterns, &budget, &mut self.text).err();
-        if connection.take_wants_patience() {
+        if connection.take_needs_blocking() {
             // It only read, and its transaction is over: it begins anew where it may take its time.
             self.restart();
             return Progress::NeedsPatience;
@@ -121,6 +121,6 @@ impl Work for Dump {
     }
 
     fn restart(&mut self) {
-        *self = Dump::new(self.text.share.another()).of_tables(std::mem::take(&mut self.patterns));
+        *self = Dump::new(self.text.reservation.another()).of_tables(std::mem::take(&mut self.patterns));
     }
 }

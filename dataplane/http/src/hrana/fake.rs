@@ -7,7 +7,7 @@ use orion_api::hrana::ReadPolicy;
 use orion_api::{Code, DatabaseId, Epoch, Version};
 use orion_core::secret::Secret;
 use orion_engine::database::{
-    Access, Elsewhere, Error, Finished, Position, Progress, Recorded, RequestOptions, Work, WorkResult,
+    Access, Error, Finished, ForwardTo, Position, Progress, Recorded, RequestOptions, Work, WorkResult,
 };
 use orion_sqlite::sql::{Connection, Options, Role};
 use orion_sqlite::vfs::memory::Memory;
@@ -30,7 +30,7 @@ struct Shared {
     writing: tokio::sync::Mutex<()>,
     records: Mutex<HashMap<String, ([u8; 32], Bytes)>>,
     fail_next: Mutex<VecDeque<Error>>,
-    leader: Mutex<Option<Elsewhere>>,
+    leader: Mutex<Option<ForwardTo>>,
     units: AtomicU64,
     streams: AtomicU64,
     paid_bytes: AtomicU64,
@@ -62,7 +62,7 @@ impl Fake {
     }
 
     /// From now on another node leads it.
-    pub(crate) fn follow(&self, leader: Elsewhere) {
+    pub(crate) fn follow(&self, leader: ForwardTo) {
         *self.shared.leader.lock() = Some(leader);
     }
 
@@ -133,7 +133,7 @@ impl Target for Fake {
         ReadPolicy::Strong
     }
 
-    fn leader_elsewhere(&self) -> Option<Elsewhere> {
+    fn leader_elsewhere(&self) -> Option<ForwardTo> {
         self.shared.leader.lock().clone()
     }
 

@@ -10,26 +10,29 @@
 //! Called by `http`. Not here: parsing and writing JSON (orion-api has the types), headers, who may ask.
 
 mod baton;
+mod deprecated;
+mod dry_run;
 mod dump;
 #[cfg(test)]
 pub(crate) mod fake;
-mod look;
+mod permits;
 mod plan;
 mod request_hash;
 mod result;
-mod seats;
 mod service;
-mod spent;
 mod streams;
 mod target;
 mod texts;
 pub mod token;
 mod unit;
+mod used_batons;
 
+#[allow(deprecated, reason = "re-exports the former names")]
+pub use deprecated::{Seat, Seats};
 pub use dump::Dump;
+pub use permits::{ConnectionPermit, ConnectionPermits};
 pub use plan::Plan;
 pub use request_hash::request_hash;
-pub use seats::{Seat, Seats};
 pub use service::{Answer, Outcomes, Service, idempotency_key};
 pub use streams::StreamLimits;
 pub use target::{Databases, StreamTarget, Target};

@@ -8,20 +8,20 @@
 //! An error here ends the stream, as Hrana's specification says of HTTP errors. A client that goes away
 //! drops the future, which ends it too.
 
-use super::look::Look;
+use super::dry_run::DryRun;
+use super::permits::{ConnectionPermit, ConnectionPermits, Full};
 use super::plan::{Plan, Task};
 use super::request_hash::request_hash;
-use super::seats::{Full, Seat, Seats};
-use super::streams::{Kept, Lease, Rest, StreamError, StreamLimits, Streams};
+use super::streams::{IdleState, Kept, Lease, StreamError, StreamLimits, Streams};
 use super::target::{StreamTarget, Target};
 use super::texts::{Stored, Texts};
-use super::unit::{Placement, RESULT_BYTES, Unit, no_room};
+use super::unit::{Placement, RESULT_BYTES, Unit, pool_exhausted};
 use bytes::Bytes;
 use orion_api::hrana::{self, Batch, Outcome, PipelineRequest, ReadPolicy};
 use orion_api::{Code, DatabaseId, Kind, NodeId};
-use orion_core::room::{Room, Share};
+use orion_core::memory_pool::{MemoryPool, Reservation};
 use orion_engine::database::{
-    Access, Elsewhere, Error, IdempotencyKey, Position, Purpose, Recorded, RequestOptions, Work, WorkResult,
+    Access, Error, ForwardTo, IdempotencyKey, Position, Purpose, Recorded, RequestOptions, Work, WorkResult,
 };
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -29,9 +29,9 @@ use std::time::{Duration, Instant};
 
 /// Runs pipelines; one for a node.
 pub struct Service<T: Target> {
-    replies: Arc<Room>,
+    replies: Arc<MemoryPool>,
     streams: Streams<Stream<T::Stream>>,
-    seats: Seats,
+    permits: ConnectionPermits,
     texts: Arc<Stored>,
 }
 
@@ -49,7 +49,7 @@ pub struct Answer {
     /// What became of the idempotency key.
     pub idempotency: Option<Recorded>,
     /// What it has of the room for replies.
-    pub share: Share,
+    pub share: Reservation,
 }
 
 /// Results of a pipeline.
@@ -69,16 +69,16 @@ struct Stream<S> {
 
 struct Connected<S> {
     stream: S,
-    _seat: Seat,
+    _permit: ConnectionPermit,
 }
 
 impl<S: StreamTarget> Kept for Stream<S> {
-    fn rest(&self) -> Rest {
+    fn idle_state(&self) -> IdleState {
         match &self.connection {
-            None if self.texts.is_empty() => Rest::Empty,
-            None => Rest::Unconnected,
-            Some(connected) if connected.stream.is_autocommit() => Rest::Connected,
-            Some(_) => Rest::Transaction,
+            None if self.texts.is_empty() => IdleState::Empty,
+            None => IdleState::Unconnected,
+            Some(connected) if connected.stream.is_autocommit() => IdleState::Connected,
+            Some(_) => IdleState::Transaction,
         }
     }
 }
@@ -102,23 +102,23 @@ impl<S: StreamTarget> Stream<S> {
 
 impl<T: Target> Service<T> {
     /// No stream is open. What is answered has `replies` together.
-    pub fn new(node: NodeId, limits: StreamLimits, replies: Arc<Room>) -> Service<T> {
+    pub fn new(node: NodeId, limits: StreamLimits, replies: Arc<MemoryPool>) -> Service<T> {
         Service {
             replies,
             streams: Streams::new(node, limits),
-            seats: Seats::new(limits.connected_per_node, limits.connected_per_database),
+            permits: ConnectionPermits::new(limits.connected_per_node, limits.connected_per_database),
             texts: Arc::default(),
         }
     }
 
     /// Room of what is answered and not yet read.
-    pub fn replies(&self) -> &Arc<Room> {
+    pub fn replies(&self) -> &Arc<MemoryPool> {
         &self.replies
     }
 
     /// A share of that room for one request.
-    pub fn share(&self, database: &T) -> Share {
-        Share::for_database(&self.replies, Some(database.id()))
+    pub fn new_reservation(&self, database: &T) -> Reservation {
+        Reservation::for_database(&self.replies, Some(database.id()))
     }
 
     /// Whether the stream of a baton rests within a transaction, or is another node's.
@@ -134,7 +134,7 @@ impl<T: Target> Service<T> {
 
     /// Streams that hold a connection.
     pub fn connected_count(&self) -> usize {
-        self.seats.total()
+        self.permits.total()
     }
 
     /// Ends streams that were idle for too long; answers how many. To be called every few seconds.
@@ -151,12 +151,12 @@ impl<T: Target> Service<T> {
     ) -> Result<Answer, Error> {
         if options.purpose == Purpose::Look {
             let plan = Plan::new(request.requests, &mut Texts::default());
-            return self.look(database, request.baton.as_deref(), plan).await;
+            return self.dry_run(database, request.baton.as_deref(), plan).await;
         }
         let only_closes = matches!(request.requests[..], [hrana::Request::Close]);
         let (lease, mut stream) = match self.stream(database, request.baton.as_deref(), options).await {
             // The stream stayed behind in the group that the database came from, and has ended there.
-            Err(StreamError::Elsewhere(node)) if only_closes && !database.is_in_group(node) => {
+            Err(StreamError::OnOtherNode(node)) if only_closes && !database.is_in_group(node) => {
                 self.lend(database, None)?
             }
             lent => lent?,
@@ -175,7 +175,7 @@ impl<T: Target> Service<T> {
             && let Some(leader) = database.leader_elsewhere()
         {
             if let Some(lease) = lease {
-                lease.spare();
+                lease.evict();
             }
             let message = "a stream that keeps texts is the leader's; nothing was done";
             return Err(Error {
@@ -196,7 +196,7 @@ impl<T: Target> Service<T> {
     ) -> Result<Answer, Error> {
         if options.purpose == Purpose::Look {
             let plan = Plan::of_batch(batch, &Texts::default());
-            return self.look(database, baton, plan).await;
+            return self.dry_run(database, baton, plan).await;
         }
         let (lease, stream) = self.stream(database, baton, options).await?;
         let plan = Plan::of_batch(batch, &stream.texts);
@@ -205,15 +205,15 @@ impl<T: Target> Service<T> {
 
     /// Answers without results if nothing of the plan could have changed anything. Nothing of it runs, and its stream, which
     /// may be on another node, is left alone.
-    async fn look(&self, database: &T, baton: Option<&str>, plan: Plan) -> Result<Answer, Error> {
-        let look = Look::new(plan, baton.is_some_and(|baton| !baton.is_empty()));
+    async fn dry_run(&self, database: &T, baton: Option<&str>, plan: Plan) -> Result<Answer, Error> {
+        let dry_run = DryRun::new(plan, baton.is_some_and(|baton| !baton.is_empty()));
         // What a statement is does not depend on how new this copy is.
         let options = RequestOptions {
             read_policy: ReadPolicy::Local,
             access: Access::Read,
             ..RequestOptions::default()
         };
-        let finished = database.run(look, &options).await?;
+        let finished = database.run(dry_run, &options).await?;
         match finished.work.only_reads() {
             true => Ok(Answer {
                 baton: None,
@@ -221,7 +221,7 @@ impl<T: Target> Service<T> {
                 seen: finished.seen,
                 staleness: finished.staleness,
                 idempotency: None,
-                share: self.share(database),
+                share: self.new_reservation(database),
             }),
             false => Err(Error::new(
                 Code::CommitUnknown,
@@ -242,11 +242,11 @@ impl<T: Target> Service<T> {
         options: &RequestOptions,
     ) -> Result<Lent<T>, StreamError> {
         let lent = self.lend(database, baton);
-        let may_hold_turn = match &lent {
+        let may_hold_write_lock = match &lent {
             Ok((_, stream)) => stream.holds_turn(),
-            Err(error) => matches!(error, StreamError::Elsewhere(_)),
+            Err(error) => matches!(error, StreamError::OnOtherNode(_)),
         };
-        if !may_hold_turn {
+        if !may_hold_write_lock {
             database.pay_for(options.body_bytes).await;
         }
         lent
@@ -284,8 +284,8 @@ impl<T: Target> Service<T> {
         let (closes, requests) = (plan.closes, plan.tasks.len());
         let had_connection = stream.connection.is_some();
         let options = &*fresh_enough(options, &plan, had_connection);
-        let unit = Box::new(Unit::new(plan, options.access, self.share(database)));
-        let was_open = stream.rest() == Rest::Transaction;
+        let unit = Box::new(Unit::new(plan, options.access, self.new_reservation(database)));
+        let was_open = stream.idle_state() == IdleState::Transaction;
         let placed = self.place(database, &mut stream, unit, options).await;
         let finished = match placed.and_then(|ran| ran.work.refusal().map_or(Ok(ran), Err)) {
             Ok(finished) => finished,
@@ -298,7 +298,7 @@ impl<T: Target> Service<T> {
                     Some(_) => !had_connection && error.elsewhere.is_some(),
                 };
                 // The request may come again, also from another node that was to do it.
-                let may_come_again = lease.is_none_or(|lease| is_undone && lease.spare());
+                let may_come_again = lease.is_none_or(|lease| is_undone && lease.evict());
                 // Clients would send it again. Tested by `a_stream_that_a_hand_over_ends_says_so_at_once`.
                 let is_bound = had_connection && !was_open && error.code == Code::NotLeader;
                 if !may_come_again && (is_bound || error.elsewhere.is_some()) {
@@ -315,28 +315,28 @@ impl<T: Target> Service<T> {
             let lease = lease.unwrap_or_else(|| self.streams.open(database.id(), database.secret()));
             lease.give_back(stream, Instant::now())
         });
-        let (fresh, share) = finished.work.into_outcomes();
+        let (fresh, reservation) = finished.work.into_outcomes();
         // What is replayed did not run, and so has taken no room.
-        let (outcomes, share) = match &finished.idempotency {
+        let (outcomes, reservation) = match &finished.idempotency {
             Some(Recorded::Replayed(reply)) => {
                 // It is in memory already, where nothing would count it while it waited.
-                let mut share = self.share(database);
-                if !share.try_take(reply.len() as u64) {
+                let mut reservation = self.new_reservation(database);
+                if !reservation.try_take(reply.len() as u64) {
                     return Err(was_done_before());
                 }
-                share.refill(reply.len() as u64);
-                (Outcomes::Stored(reply.clone()), share)
+                reservation.refill(reply.len() as u64);
+                (Outcomes::Stored(reply.clone()), reservation)
             }
             Some(Recorded::ReplayedWithoutReply) => {
-                let share = self.reserve(database, requests as u64 * RESULT_BYTES).await;
+                let reservation = self.reserve(database, requests as u64 * RESULT_BYTES).await;
                 (
                     Outcomes::Fresh(reply_was_not_kept(requests)),
-                    share.map_err(|_| was_done_before())?,
+                    reservation.map_err(|_| was_done_before())?,
                 )
             }
             _ => (
                 Outcomes::Fresh(fresh),
-                share.unwrap_or_else(|| self.share(database)),
+                reservation.unwrap_or_else(|| self.new_reservation(database)),
             ),
         };
         Ok(Answer {
@@ -345,20 +345,20 @@ impl<T: Target> Service<T> {
             seen: finished.seen,
             staleness: finished.staleness,
             idempotency: finished.idempotency,
-            share,
+            share: reservation,
         })
     }
 
     /// A seat for a connection, if need be that of a stream which rests. Others may take the one that was made free:
     /// then the next goes, until there is none.
-    fn seat(&self, database: DatabaseId) -> Result<Seat, Full> {
+    fn permit(&self, database: DatabaseId) -> Result<ConnectionPermit, Full> {
         loop {
-            let full = match self.seats.take(database) {
-                Ok(seat) => return Ok(seat),
+            let full = match self.permits.take(database) {
+                Ok(permit) => return Ok(permit),
                 Err(full) => full,
             };
             let is_node = matches!(full, Full::Node(_));
-            let is_made = self.streams.make_room(database) || (is_node && self.streams.make_room_on_node());
+            let is_made = self.streams.evict_idle(database) || (is_node && self.streams.evict_idle_on_node());
             if !is_made {
                 return Err(full);
             }
@@ -369,21 +369,21 @@ impl<T: Target> Service<T> {
     async fn open(&self, database: &T, access: Access) -> Result<T::Stream, Error> {
         loop {
             match database.open_stream(access).await {
-                Err(error) if error.code == Code::Quota && self.streams.make_room(database.id()) => {}
+                Err(error) if error.code == Code::Quota && self.streams.evict_idle(database.id()) => {}
                 opened => return opened,
             }
         }
     }
 
     /// So many bytes of the room for replies, as soon as they are there.
-    async fn reserve(&self, database: &T, bytes: u64) -> Result<Share, Error> {
-        let mut share = self.share(database);
-        match share.take(bytes).await {
+    async fn reserve(&self, database: &T, bytes: u64) -> Result<Reservation, Error> {
+        let mut reservation = self.new_reservation(database);
+        match reservation.take(bytes).await {
             Ok(()) => {
-                share.refill(bytes);
-                Ok(share)
+                reservation.refill(bytes);
+                Ok(reservation)
             }
-            Err(_) => Err(Error::new(Code::Overloaded, no_room(&self.replies))),
+            Err(_) => Err(Error::new(Code::Overloaded, pool_exhausted(&self.replies))),
         }
     }
 
@@ -408,10 +408,10 @@ impl<T: Target> Service<T> {
                 return Ok(finished);
             }
             unit = finished.work;
-            let seat = self.seat(database.id())?;
+            let permit = self.permit(database.id())?;
             stream.connection = Some(Connected {
                 stream: self.open(database, options.access).await?,
-                _seat: seat,
+                _permit: permit,
             });
         }
         let Some(connected) = &stream.connection else {
@@ -490,7 +490,7 @@ fn ended_here(error: Error) -> Error {
 impl From<StreamError> for Error {
     fn from(error: StreamError) -> Error {
         let elsewhere = match error {
-            StreamError::Elsewhere(node) => Some(Elsewhere::Node(node)),
+            StreamError::OnOtherNode(node) => Some(ForwardTo::Node(node)),
             _ => None,
         };
         Error {

@@ -5,7 +5,7 @@
 //! the request failed) ends the stream: nobody has a baton for it any more.
 //!
 //! Streams that hold a connection are limited by `seats`: past the limit the one of its database that rested
-//! outside of a transaction for longest makes room ([`Streams::make_room`]), because clients that never close
+//! outside of a transaction for longest makes room ([`Streams::evict_idle`]), because clients that never close
 //! would lock everybody out; else one whose transaction was rolled back; else, if it is the node that is full,
 //! one of the database that has the most at rest. Where there is none, a new one is refused. A stream that
 //! holds no connection is a number and costs about two hundred bytes: past their limit the one that was idle
@@ -19,9 +19,9 @@
 //! [`Streams::expire`]; time-outs of open transactions are the database's.
 
 use super::baton::Baton;
-use super::spent::Spent;
+use super::used_batons::UsedBatons;
 use orion_api::{Code, DatabaseId, NodeId};
-use orion_core::room::Tally;
+use orion_core::memory_pool::Tally;
 use orion_core::secret::Secret;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, HashMap};
@@ -31,12 +31,12 @@ use std::time::{Duration, Instant};
 /// What a stream keeps between two requests.
 pub trait Kept: Send {
     /// How it rests.
-    fn rest(&self) -> Rest;
+    fn idle_state(&self) -> IdleState;
 }
 
 /// How a stream rests between two requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Rest {
+pub enum IdleState {
     /// With nothing at all.
     Empty,
     /// Without a connection.
@@ -80,9 +80,9 @@ impl Default for StreamLimits {
 
 impl StreamLimits {
     fn is_over<S>(&self, idle: &Idle<S>, now: Instant) -> bool {
-        let most = match idle.rest {
-            Rest::Empty | Rest::Unconnected | Rest::Connected => self.idle,
-            Rest::Transaction => self.idle_transaction,
+        let most = match idle.idle_state {
+            IdleState::Empty | IdleState::Unconnected | IdleState::Connected => self.idle,
+            IdleState::Transaction => self.idle_transaction,
         };
         now.saturating_duration_since(idle.since) > most
     }
@@ -96,7 +96,7 @@ pub enum StreamError {
     Forged,
     /// The stream is on another node.
     #[error("the stream of the baton is on node {0}, which cannot be reached now")]
-    Elsewhere(NodeId),
+    OnOtherNode(NodeId),
     /// A baton that was used before.
     #[error("the baton was used before: each reply gives a new one")]
     Replayed,
@@ -110,7 +110,7 @@ impl StreamError {
     pub fn code(self) -> Code {
         match self {
             StreamError::Forged | StreamError::Replayed => Code::HranaProtoError,
-            StreamError::Expired | StreamError::Elsewhere(_) => Code::StreamExpired,
+            StreamError::Expired | StreamError::OnOtherNode(_) => Code::StreamExpired,
         }
     }
 }
@@ -136,7 +136,7 @@ struct Table<S> {
     /// Idle streams that were within a transaction, likewise.
     transactions: BTreeMap<(DatabaseId, u64), u64>,
     ticks: u64,
-    spent: Spent,
+    spent: UsedBatons,
 }
 
 /// A stream. INVARIANT: `sequence` is that of the last baton given, if it is idle; while a request has the
@@ -151,7 +151,7 @@ struct Entry<S> {
 struct Idle<S> {
     state: S,
     since: Instant,
-    rest: Rest,
+    idle_state: IdleState,
     /// Its place in `empty`, `unconnected`, `connected` or `transactions`.
     place: (DatabaseId, u64),
 }
@@ -169,7 +169,7 @@ impl<S: Kept> Streams<S> {
             connected: BTreeMap::new(),
             transactions: BTreeMap::new(),
             ticks: 0,
-            spent: Spent::default(),
+            spent: UsedBatons::default(),
         };
         Streams {
             node,
@@ -206,7 +206,7 @@ impl<S: Kept> Streams<S> {
         let (mut lease, state) = match self.find(baton, now) {
             // From here on a dropped lease ends the stream.
             Ok(state) => (self.lease(baton.stream, database, secret), Some(state)),
-            Err(StreamError::Expired | StreamError::Elsewhere(_)) if baton.is_empty => {
+            Err(StreamError::Expired | StreamError::OnOtherNode(_)) if baton.is_empty => {
                 if !self.table.lock().spent.insert(baton) {
                     return Err(StreamError::Expired);
                 }
@@ -229,7 +229,7 @@ impl<S: Kept> Streams<S> {
             .get(&baton.stream)
             .and_then(|entry| entry.idle.as_ref());
         match baton.node == self.node {
-            true => idle.is_some_and(|idle| idle.rest == Rest::Transaction),
+            true => idle.is_some_and(|idle| idle.idle_state == IdleState::Transaction),
             false => !baton.is_empty,
         }
     }
@@ -237,7 +237,7 @@ impl<S: Kept> Streams<S> {
     /// The state of the baton's stream, which nobody else gets from now on.
     fn find(&self, baton: Baton, now: Instant) -> Result<S, StreamError> {
         if baton.node != self.node {
-            return Err(StreamError::Elsewhere(baton.node));
+            return Err(StreamError::OnOtherNode(baton.node));
         }
         let mut table = self.table.lock();
         let idle = table.take(baton)?;
@@ -271,7 +271,7 @@ impl<S: Kept> Streams<S> {
 
     /// Ends the stream of this database that rests with its connection for longest, else one whose transaction the
     /// database has rolled back since; whether there was one.
-    pub fn make_room(&self, database: DatabaseId) -> bool {
+    pub fn evict_idle(&self, database: DatabaseId) -> bool {
         let mut table = self.table.lock();
         let of_database = (database, 0)..=(database, u64::MAX);
         let longest = table.connected.range(of_database.clone()).next();
@@ -285,18 +285,18 @@ impl<S: Kept> Streams<S> {
     }
 
     /// The same where the node is full: for a stream of the database that has the most of them at rest.
-    pub fn make_room_on_node(&self) -> bool {
-        let mut at_rest = Tally::default();
+    pub fn evict_idle_on_node(&self) -> bool {
+        let mut idle = Tally::default();
         let table = self.table.lock();
         let rolled_back = table
             .transactions
             .iter()
             .filter(|(_, stream)| table.is_rolled_back(**stream));
         for ((database, _), _) in table.connected.iter().chain(rolled_back) {
-            at_rest.add(Some(*database), 1);
+            idle.add(Some(*database), 1);
         }
         drop(table);
-        at_rest.most().is_some_and(|database| self.make_room(database))
+        idle.most().is_some_and(|database| self.evict_idle(database))
     }
 
     /// Streams that are open, lent out or idle.
@@ -337,32 +337,32 @@ impl<S: Kept> Table<S> {
         database: DatabaseId,
         state: S,
         now: Instant,
-    ) -> Option<(u64, Rest)> {
+    ) -> Option<(u64, IdleState)> {
         self.ticks += 1;
-        let (rest, place) = (state.rest(), (database, self.ticks));
-        match rest {
-            Rest::Empty => self.empty.insert(self.ticks, stream),
-            Rest::Unconnected => {
+        let (idle_state, place) = (state.idle_state(), (database, self.ticks));
+        match idle_state {
+            IdleState::Empty => self.empty.insert(self.ticks, stream),
+            IdleState::Unconnected => {
                 self.unconnected_tally.add(Some(database), 1);
                 self.unconnected.insert(place, stream)
             }
-            Rest::Connected => self.connected.insert(place, stream),
-            Rest::Transaction => self.transactions.insert(place, stream),
+            IdleState::Connected => self.connected.insert(place, stream),
+            IdleState::Transaction => self.transactions.insert(place, stream),
         };
         let entry = self.streams.get_mut(&stream)?;
         entry.idle = Some(Idle {
             state,
             since: now,
-            rest,
+            idle_state,
             place,
         });
-        Some((entry.sequence, rest))
+        Some((entry.sequence, idle_state))
     }
 
     /// Whether an idle stream that was within a transaction is not any more.
     fn is_rolled_back(&self, stream: u64) -> bool {
         let idle = self.streams.get(&stream).and_then(|entry| entry.idle.as_ref());
-        idle.is_some_and(|idle| idle.state.rest() != Rest::Transaction)
+        idle.is_some_and(|idle| idle.state.idle_state() != IdleState::Transaction)
     }
 
     /// The stream without a connection that is missed least.
@@ -417,9 +417,9 @@ impl<S: Kept> Lease<S> {
     /// Puts the stream back and answers the baton for its next request.
     pub fn give_back(mut self, state: S, now: Instant) -> String {
         let mut table = self.table.lock();
-        let (sequence, rest) = table
+        let (sequence, idle_state) = table
             .give_back(self.stream, self.database, state, now)
-            .unwrap_or((0, Rest::Unconnected));
+            .unwrap_or((0, IdleState::Unconnected));
         let evicted = (table.empty.len() + table.unconnected.len() > self.unconnected_max)
             .then(|| table.least_missed())
             .flatten()
@@ -435,7 +435,7 @@ impl<S: Kept> Lease<S> {
             node: self.node,
             stream: self.stream,
             sequence,
-            is_empty: rest == Rest::Empty,
+            is_empty: idle_state == IdleState::Empty,
         };
         let text = baton.sign(self.database, &self.secret);
         self.returned = true;
@@ -444,7 +444,7 @@ impl<S: Kept> Lease<S> {
 
     /// Ends the stream. Nothing was done with it: of one that held nothing the same baton is still good, here and elsewhere.
     /// Answers whether it is.
-    pub fn spare(mut self) -> bool {
+    pub fn evict(mut self) -> bool {
         let Some(baton) = self.spends.take() else {
             return false;
         };

@@ -5,7 +5,7 @@ use orion_api::hrana::ReadPolicy;
 use orion_api::{Code, DatabaseId, NodeId, Version};
 use orion_core::entry::TokenKeys;
 use orion_core::secret::Secret;
-use orion_engine::database::{self, Access, Elsewhere, Error, RequestOptions, Work, WorkResult};
+use orion_engine::database::{self, Access, Error, ForwardTo, RequestOptions, Work, WorkResult};
 use std::future::Future;
 use std::sync::Arc;
 
@@ -27,7 +27,7 @@ pub trait Target: Clone + Send + Sync + 'static {
     fn read_policy(&self) -> ReadPolicy;
 
     /// Who knows the newest of its keys, if that is not this node.
-    fn leader_elsewhere(&self) -> Option<Elsewhere>;
+    fn leader_elsewhere(&self) -> Option<ForwardTo>;
 
     /// The newest version that this node has applied.
     fn version(&self) -> Option<Version> {
@@ -115,8 +115,8 @@ impl Target for Arc<database::Database> {
         database::Database::read_policy(self)
     }
 
-    fn leader_elsewhere(&self) -> Option<Elsewhere> {
-        database::Database::leader_elsewhere(self)
+    fn leader_elsewhere(&self) -> Option<ForwardTo> {
+        database::Database::remote_leader(self)
     }
 
     fn version(&self) -> Option<Version> {
@@ -150,7 +150,7 @@ impl StreamTarget for database::Stream {
     }
 
     fn holds_turn(&self) -> bool {
-        database::Stream::holds_turn(self)
+        database::Stream::holds_write_lock(self)
     }
 }
 

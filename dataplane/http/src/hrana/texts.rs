@@ -6,7 +6,7 @@
 use super::fault;
 use orion_api::hrana::Error;
 use orion_api::{Code, DatabaseId};
-use orion_core::room::Tally;
+use orion_core::memory_pool::Tally;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -22,7 +22,7 @@ use orion_api::Code;
 use orion_api::hrana::{
     BatchResult, Condition, DescribeResult, Error, Outcome, Response, StatementResult, write_outcomes,
 };
-use orion_core::room::{Room, Share};
+use orion_core::memory_pool::{MemoryPool, Reservation};
 use orion_engine::database::{self, Access, Progress, Work};
 use orion_sqlite::sql::{Budget, Connection, Role, reply_bytes};
 use std::sync::Arc;
@@ -60,11 +60,11 @@ pub struct Unit {
     ran: usize,
     moves: bool,
     /// What statements get that need the writer's turn.
-    without_turn: Option<Error>,
+    without_write_lock: Option<Error>,
     /// The bytes of its results are taken by one like this.
-    share: Share,
+    reservation: Reservation,
     /// Bytes that it was given in advance, and how many those are.
-    given: Option<Share>,
+    given: Option<Reservation>,
     given_bytes: u64,
     /// A reader found no room for a result; so many bytes it may have at most.
     starved: Option<u64>,
@@ -77,7 +77,7 @@ struct Stop(Progress);
 
 impl Unit {
     /// A unit that has not begun, on a shared connection. Its results take their bytes where `share` does.
-    pub fn new(plan: Plan, access: Access, share: Share) -> Unit {
+    pub fn new(plan: Plan, access: Access, reservation: Reservation) -> Unit {
         let outcomes = Vec::with_capacity(plan.tasks.len());
         Unit {
             plan,
@@ -89,8 +89,8 @@ impl Unit {
             batch: BatchResult::default(),
             ran: 0,
             moves: false,
-            without_turn: None,
-            share,
+            without_write_lock: None,
+            reservation,
             given: None,
             given_bytes: 0,
             starved: None,
@@ -110,8 +110,8 @@ impl Unit {
     }
 
     /// Gives one that has not begun bytes that are its own already.
-    pub fn feed(&mut self, share: Share, bytes: u64) {
-        (self.given, self.given_bytes) = (Some(share), bytes);
+    pub fn feed(&mut self, reservation: Reservation, bytes: u64) {
+        (self.given, self.given_bytes) = (Some(reservation), bytes);
     }
 
     /// Where it runs from now on.
@@ -136,8 +136,8 @@ impl Unit {
     }
 
     /// What came of it, and what holds its bytes.
-    pub fn into_outcomes(self) -> (Vec<Outcome>, Option<Share>) {
-        (self.outcomes, self.budget.and_then(Budget::into_share))
+    pub fn into_outcomes(self) -> (Vec<Outcome>, Option<Reservation>) {
+        (self.outcomes, self.budget.and_then(Budget::into_reservation))
     }
 
     fn task(&mut self, connection: &mut Connection) -> Result<Outcome, Stop> {
@@ -212,8 +212,8 @@ impl Unit {
         let budget = self.budget(connection);
         match connection.execute(&call.sql, &call.args, call.want_rows, budget) {
             Ok(result) => Ok(Ok(result::statement(result))),
-            Err(_) if budget.take_found_no_room() => Ok(Err(told(self.starve(connection)))),
-            Err(error) => self.turn_or(&error, connection).map(Err),
+            Err(_) if budget.take_pool_exhausted() => Ok(Err(told(self.starve(connection)))),
+            Err(error) => self.write_lock_or(&error, connection).map(Err),
         }
     }
 
@@ -225,8 +225,8 @@ impl Unit {
         let budget = self.budget(connection);
         match connection.describe(sql, budget) {
             Ok(description) => Ok(Ok(result::description(description))),
-            Err(_) if budget.take_found_no_room() => Ok(Err(told(self.starve(connection)))),
-            Err(error) => self.turn_or(&error, connection).map(Err),
+            Err(_) if budget.take_pool_exhausted() => Ok(Err(told(self.starve(connection)))),
+            Err(error) => self.write_lock_or(&error, connection).map(Err),
         }
     }
 
@@ -236,7 +236,7 @@ impl Unit {
         if budget.take(bytes) {
             return Ok(());
         }
-        if budget.take_found_no_room() {
+        if budget.take_pool_exhausted() {
             return Err(self.starve(connection));
         }
         let most = connection.options().limits.result_bytes;
@@ -253,15 +253,15 @@ impl Unit {
         if self.placement == Placement::Shared && options.role != Role::Writer {
             self.starved = Some(options.limits.result_bytes);
         }
-        database::Error::new(Code::Overloaded, no_room(self.share.room()))
+        database::Error::new(Code::Overloaded, pool_exhausted(self.reservation.pool()))
     }
 
     /// One budget for all statements of a unit, counted from the first.
     fn budget(&mut self, connection: &Connection) -> &mut Budget {
         let limits = &connection.options().limits;
         self.budget.get_or_insert_with(|| {
-            let share = self.given.take().unwrap_or_else(|| self.share.another());
-            Budget::lasting(limits.statement_time, limits.result_bytes).out_of(share)
+            let reservation = self.given.take().unwrap_or_else(|| self.reservation.another());
+            Budget::lasting(limits.statement_time, limits.result_bytes).out_of(reservation)
         })
     }
 
@@ -279,7 +279,7 @@ impl Unit {
                 Err(read_only())
             }
             // Where it stops it goes on.
-            Err(error) => Err(self.turn_or(&error, connection)?),
+            Err(error) => Err(self.write_lock_or(&error, connection)?),
         };
         self.ran = 0;
         Ok(outcome)
@@ -296,7 +296,7 @@ impl Unit {
             Ok(class) => class,
             Err(error) => {
                 connection.ended(sql, Duration::ZERO, Err(&error));
-                return self.turn_or(&error, connection).map(Err);
+                return self.write_lock_or(&error, connection).map(Err);
             }
         };
         if self.access == Access::Read && class.writes {
@@ -312,15 +312,15 @@ impl Unit {
         self.placement == Placement::Shared && !self.plan.closes
     }
 
-    fn turn_or(
+    fn write_lock_or(
         &mut self,
         error: &orion_sqlite::sql::Error,
         connection: &mut Connection,
     ) -> Result<Error, Stop> {
-        if connection.take_wants_patience() {
+        if connection.take_needs_blocking() {
             return Err(Stop(Progress::NeedsPatience));
         }
-        if !connection.take_wants_turn() {
+        if !connection.take_needs_write_lock() {
             let bytes = reply_bytes(error.message());
             let taken = match bytes > ERROR_TEXT_BYTES {
                 true => self.take(bytes, connection),
@@ -328,7 +328,7 @@ impl Unit {
             };
             return Ok(taken.map_or_else(told, |()| result::error(error)));
         }
-        match (self.access, &self.without_turn) {
+        match (self.access, &self.without_write_lock) {
             (Access::Read, _) => Ok(read_only()),
             (Access::Write, Some(error)) => Ok(error.clone()),
             (Access::Write, None) => Err(Stop(Progress::NeedsTurn)),
@@ -378,11 +378,11 @@ impl Work for Unit {
         self.outcomes.clear();
         self.batch = BatchResult::default();
         self.ran = 0;
-        if let Some(mut share) = self.budget.take().and_then(Budget::into_share)
+        if let Some(mut reservation) = self.budget.take().and_then(Budget::into_reservation)
             && self.given_bytes > 0
         {
-            share.refill(self.given_bytes);
-            self.given = Some(share);
+            reservation.refill(self.given_bytes);
+            self.given = Some(reservation);
         }
         self.moves = false;
         self.starved = None;
@@ -390,7 +390,7 @@ impl Work for Unit {
     }
 
     fn lose_turn(&mut self, why: &database::Error) -> bool {
-        self.without_turn = Some(told(why.clone()));
+        self.without_write_lock = Some(told(why.clone()));
         true
     }
 
@@ -402,10 +402,10 @@ impl Work for Unit {
 }
 
 /// What to tell whom the node has no room for.
-pub(super) fn no_room(room: &Room) -> String {
+pub(super) fn pool_exhausted(pool: &MemoryPool) -> String {
     format!(
         "this was not done: replies that clients have not read yet fill the {} bytes that this node has for them (limits.reply_bytes_total), or this database's half; ask for fewer rows at a time, or again later",
-        room.limit()
+        pool.limit()
     )
 }
 

@@ -10,7 +10,7 @@ use http::request::Parts;
 use http::{HeaderMap, header};
 use http_body_util::BodyExt;
 use orion_api::{Code, DatabaseId};
-use orion_core::room::{GRAIN, Room, Share};
+use orion_core::memory_pool::{GRAIN, MemoryPool, Reservation};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -31,20 +31,20 @@ pub(super) struct Reading<'a> {
     /// How fast it must come.
     pub pace: Pace,
     /// Where its bytes are taken from.
-    pub room: &'a Arc<Room>,
+    pub pool: &'a Arc<MemoryPool>,
     /// Whom it is for.
     pub database: Option<DatabaseId>,
 }
 
 /// A body that is all there, and its share of the room; to be kept for as long as what was made of it.
-pub(super) type Whole = (Bytes, Share);
+pub(super) type Whole = (Bytes, Reservation);
 
 /// A request's body on its way to who answers.
 pub(super) struct Arrival {
     body: Option<Body>,
     kept: Kept,
     /// Its room, where it was not done here.
-    pub(super) share: Option<Share>,
+    pub(super) reservation: Option<Reservation>,
 }
 
 /// Who keeps a body that was read, because another node may have to answer.
@@ -63,7 +63,7 @@ impl Arrival {
     /// Of a request that came by the router, or that no other node can answer.
     pub(super) fn of(parts: &Parts, body: Body) -> Arrival {
         let kept = match parts.extensions.get::<Replay>() {
-            Some(replay) if replay.had_room() => Kept::Already,
+            Some(replay) if replay.is_reserved() => Kept::Already,
             Some(replay) => Kept::By(replay.clone()),
             None => Kept::Not,
         };
@@ -79,12 +79,12 @@ impl Arrival {
         Arrival {
             body: Some(body),
             kept,
-            share: None,
+            reservation: None,
         }
     }
 
     /// Whether it has its room already, also for what is made of it.
-    pub(super) fn had_room(&self) -> bool {
+    pub(super) fn is_reserved(&self) -> bool {
         matches!(self.kept, Kept::Already)
     }
 
@@ -97,22 +97,22 @@ impl Arrival {
     }
 
     /// What was read, all of it. A keeper that outlives the caller takes its room along.
-    pub(super) fn was(&mut self, bytes: Bytes, share: &mut Share) {
+    pub(super) fn was(&mut self, bytes: Bytes, reservation: &mut Reservation) {
         match &mut self.kept {
             Kept::Here(kept) => *kept = Some(bytes),
             Kept::By(replay) => {
-                let none = share.another();
-                replay.set_whole(bytes, std::mem::replace(share, none));
+                let none = reservation.another();
+                replay.set_whole(bytes, std::mem::replace(reservation, none));
             }
             Kept::Not | Kept::Already => {}
         }
     }
 
     /// The whole body, for another node; none if it was begun to be read and not ended.
-    pub(super) fn whole(self, room: &Arc<Room>) -> Option<Replay> {
-        match (self.kept, self.share) {
-            (Kept::Here(Some(bytes)), Some(share)) => Some(Replay::of_whole(room, bytes, share)),
-            _ => self.body.map(|body| Replay::new(room, body)),
+    pub(super) fn whole(self, pool: &Arc<MemoryPool>) -> Option<Replay> {
+        match (self.kept, self.reservation) {
+            (Kept::Here(Some(bytes)), Some(reservation)) => Some(Replay::of_whole(pool, bytes, reservation)),
+            _ => self.body.map(|body| Replay::new(pool, body)),
         }
     }
 }
@@ -148,7 +148,7 @@ impl Reading<'_> {
         match arriving.whole(announced).await {
             Err(Refused::NoRoom) => {
                 arriving.discard().await;
-                Err(self.no_room())
+                Err(self.pool_exhausted())
             }
             Err(Refused::Because(error)) => Err(error),
             Ok(whole) => Ok(whole),
@@ -161,7 +161,7 @@ impl Reading<'_> {
     /// `many_small_parts_wait_for_their_room`.
     pub(super) async fn make_parts<T>(
         &self,
-        share: &mut Share,
+        reservation: &mut Reservation,
         bytes: u64,
         mut make: impl FnMut() -> Result<T, HttpError>,
         parts_of: impl FnOnce(&T) -> usize,
@@ -173,19 +173,19 @@ impl Reading<'_> {
         }
         // No more than the largest body waits in line: the room has a reserve for that.
         let more = all.min(self.bytes_max).saturating_sub(bytes);
-        if !share.try_take(more) {
+        if !reservation.try_take(more) {
             drop(made);
-            share.take(more).await.map_err(|_| self.no_room())?;
+            reservation.take(more).await.map_err(|_| self.pool_exhausted())?;
             made = make()?;
         }
         if all > self.bytes_max {
-            share.cover(all);
+            reservation.cover(all);
         }
         Ok(made)
     }
 
-    async fn take(&self, share: &mut Share, bytes: usize) -> Result<(), Refused> {
-        let taken = share.take(bytes as u64).await;
+    async fn take(&self, reservation: &mut Reservation, bytes: usize) -> Result<(), Refused> {
+        let taken = reservation.take(bytes as u64).await;
         taken.map_err(|_| Refused::NoRoom)
     }
 
@@ -197,10 +197,10 @@ impl Reading<'_> {
         HttpError::new(Code::RequestTooLarge, message)
     }
 
-    fn no_room(&self) -> HttpError {
+    fn pool_exhausted(&self) -> HttpError {
         let message = format!(
             "nothing was done: the bodies that arrive at this node fill the {} bytes that it has for them (limits.body_bytes_total), or this database's half; send it again later, or in smaller parts",
-            self.room.limit()
+            self.pool.limit()
         );
         HttpError::new(Code::Overloaded, message)
     }
@@ -219,13 +219,13 @@ impl From<HttpError> for Refused {
 
 impl Arriving<'_> {
     async fn whole(&mut self, announced: Option<u64>) -> Result<Whole, Refused> {
-        let mut share = Share::for_database(self.reading.room, self.reading.database);
+        let mut reservation = Reservation::for_database(self.reading.pool, self.reading.database);
         let Some(first) = self.next().await? else {
-            return Ok((Bytes::new(), share));
+            return Ok((Bytes::new(), reservation));
         };
         if announced == Some(first.len() as u64) {
-            self.reading.take(&mut share, first.len()).await?;
-            return Ok((first, share));
+            self.reading.take(&mut reservation, first.len()).await?;
+            return Ok((first, reservation));
         }
         let mut buffer: Vec<u8> = Vec::new();
         let mut next = Some(first);
@@ -239,14 +239,14 @@ impl Arriving<'_> {
                 let most = announced.unwrap_or(self.reading.bytes_max) as usize;
                 let capacity = (2 * buffer.capacity()).min(most).max(needed);
                 self.reading
-                    .take(&mut share, capacity - buffer.capacity())
+                    .take(&mut reservation, capacity - buffer.capacity())
                     .await?;
                 buffer.reserve_exact(capacity - buffer.len());
             }
             buffer.extend_from_slice(&bytes);
             next = self.next().await?;
         }
-        Ok((Bytes::from(buffer), share))
+        Ok((Bytes::from(buffer), reservation))
     }
 
     /// The next bytes; none at the end.
@@ -276,7 +276,7 @@ impl Arriving<'_> {
     /// Waits for the client, and only for it: what waits for room is not its fault.
     async fn wait(&mut self) -> Result<Option<Result<hyper::body::Frame<Bytes>, axum::Error>>, HttpError> {
         let pace = &self.reading.pace;
-        let left = pace.allowance(self.bytes).saturating_sub(self.waited);
+        let left = pace.time_allowed(self.bytes).saturating_sub(self.waited);
         let began = Instant::now();
         let frame = tokio::time::timeout(left.min(pace.stall), self.body.frame()).await;
         self.waited += began.elapsed();

@@ -7,7 +7,7 @@
 //! INVARIANT: a request waits only for tasks that are ready, never for a timer or for a request to come or to end. Tested by
 //! `who_waits_for_something_else_holds_up_nobody`.
 
-use orion_core::alone;
+use orion_core::contention;
 use std::cell::Cell;
 use std::future::poll_fn;
 use std::pin::Pin;
@@ -44,7 +44,7 @@ pub(super) async fn stage<T>(mut work: Pin<&mut impl Future<Output = T>>) -> T {
 /// Goes to the end of the line of ready tasks. `yield_now` would also wait for the loop's next look at the sockets, a system call.
 async fn let_others_catch_up() {
     // What a peer has passed on has no connection here. It runs on threads that take tasks from each other, and this would wake one.
-    if alone::is_alone() || BETWEEN_STAGES.try_with(|between| between.set(true)).is_err() {
+    if contention::is_uncontended() || BETWEEN_STAGES.try_with(|between| between.set(true)).is_err() {
         return;
     }
     let mut has_yielded = false;
@@ -116,7 +116,10 @@ mod tests {
     fn who_is_alone_or_was_passed_on_runs_from_end_to_end() {
         let request = || async { stage(pin!(async {})).await };
         assert_eq!(serve(request()).now_or_never(), None);
-        assert_eq!(alone::during(true, || serve(request()).now_or_never()), Some(()));
+        assert_eq!(
+            contention::scope(true, || serve(request()).now_or_never()),
+            Some(())
+        );
         assert_eq!(request().now_or_never(), Some(()));
     }
 }

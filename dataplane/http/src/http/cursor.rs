@@ -37,7 +37,7 @@ pub(super) async fn run<D: Databases>(
         .await?;
     let options = &admitted.asked.options;
     let (database, baton) = (&admitted.database, request.baton.as_deref());
-    let _seat = http.seat(database, baton)?;
+    let _permit = http.permit(database, baton)?;
     let answer = cohort::stage(pin!(http.service.cursor(database, baton, request.batch, options))).await?;
     http.warn_of_default(&admitted, &answer);
     let head = CursorReply {

@@ -3,7 +3,7 @@
 //! All of it comes from one read transaction and is held in memory until it is sent, so it is limited;
 //! past the limit the answer is an error, never half a dump.
 
-use super::fair;
+use super::fair_queue;
 use super::path::InPath;
 use super::state::Http;
 use super::status::HttpError;
@@ -19,7 +19,7 @@ pub(super) async fn run<D: Databases>(
 ) -> Result<Response, HttpError> {
     let (parts, _) = request.into_parts();
     let admitted = http.admit(&parts, path.as_deref()).await?;
-    fair::line_up(admitted.database.id()).await;
+    fair_queue::line_up(admitted.database.id()).await;
     let query = url::form_urlencoded::parse(parts.uri.query().unwrap_or_default().as_bytes());
     let patterns = Vec::from_iter(
         query
@@ -29,17 +29,17 @@ pub(super) async fn run<D: Databases>(
     let finished = admitted
         .database
         .run(
-            Dump::new(http.service.share(&admitted.database)).of_tables(patterns),
+            Dump::new(http.service.new_reservation(&admitted.database)).of_tables(patterns),
             &admitted.asked.options,
         )
         .await?;
-    let (text, share) = finished
+    let (text, reservation) = finished
         .work
         .into_text()
         .map_err(|(code, message)| HttpError::new(code, message))?;
     Ok(super::pipeline::reply_of(
         text,
-        share,
+        reservation,
         "text/plain; charset=utf-8",
     ))
 }

@@ -6,7 +6,7 @@ use http::{HeaderMap, HeaderName};
 use orion_api::hrana::ReadPolicy;
 use orion_api::{Code, DatabaseId, NodeId, Version};
 use orion_core::secret::Secret;
-use orion_engine::database::{Access, Elsewhere, RequestOptions};
+use orion_engine::database::{Access, ForwardTo, RequestOptions};
 use std::str::FromStr;
 use std::time::Duration;
 
@@ -71,7 +71,7 @@ pub fn parse(
     database: DatabaseId,
     unsaid: Unsaid,
     key: &Secret,
-    leader: impl FnOnce() -> Option<Elsewhere>,
+    leader: impl FnOnce() -> Option<ForwardTo>,
 ) -> Result<Asked, HttpError> {
     if !headers.keys().any(|name| name.as_str().starts_with(OURS)) {
         // As most requests are.
@@ -107,7 +107,7 @@ pub fn parse(
 
 /// INVARIANT: only a leader refuses for good what may be the token of a newer database of this name. Tested by
 /// `a_member_that_lags_refuses_no_token_of_a_newer_database`.
-fn refuse_token(error: TokenError, leader: Option<Elsewhere>) -> HttpError {
+fn refuse_token(error: TokenError, leader: Option<ForwardTo>) -> HttpError {
     let may_be_newer = matches!(error, TokenError::OtherDatabase | TokenError::Forged);
     HttpError {
         elsewhere: leader.filter(|_| may_be_newer),

@@ -70,11 +70,11 @@ impl Certificate {
 
     /// Reads the files again and again, until `stop`. What they say counts for the connections that come from then on.
     pub async fn follow(self, stop: CancellationToken) {
-        certificates::follow("clients", move || self.look(), stop).await;
+        certificates::follow("clients", move || self.reload(), stop).await;
     }
 
     /// Takes what the files say now; true if it is something else than before.
-    fn look(&self) -> Result<bool, CertificateError> {
+    fn reload(&self) -> Result<bool, CertificateError> {
         let Shared {
             certificate,
             key,
@@ -221,7 +221,7 @@ mod tests {
         let file = |what: &str| dir.path().join(format!("web-{what}.pem"));
         write(dir.path(), "web", None, Some(&certify()));
         let served = Certificate::read(&file("certificate"), &file("key")).expect("usable");
-        assert!(!served.look().expect("the same"));
+        assert!(!served.reload().expect("the same"));
         let before = Arc::clone(&served.0.current.load().config);
         write(
             dir.path(),
@@ -229,24 +229,25 @@ mod tests {
             None,
             Some(&ours.certify("db.example.com", 2001)),
         );
-        served.look().expect_err("it is over");
+        served.reload().expect_err("it is over");
         let over = Certificate::read(&file("certificate"), &file("key")).expect("it may be renewed");
-        over.look().expect_err("it is said of the one that is served too");
+        over.reload()
+            .expect_err("it is said of the one that is served too");
         let key = rcgen::KeyPair::generate().expect("a key");
         let mut early = rcgen::CertificateParams::default();
         early.not_before = rcgen::date_time_ymd(3000, 1, 1);
         let early = (early.self_signed(&key).expect("signed"), key);
         write(dir.path(), "web", None, Some(&early));
-        served.look().expect_err("it is not good yet");
+        served.reload().expect_err("it is not good yet");
         let another_key = (certify().0, certify().1);
         write(dir.path(), "web", None, Some(&another_key));
-        served.look().expect_err("a key of another certificate");
+        served.reload().expect_err("a key of another certificate");
         std::fs::write(file("certificate"), &certify().0.pem()[..100]).expect("written");
-        served.look().expect_err("half a file");
+        served.reload().expect_err("half a file");
         std::fs::remove_file(file("key")).expect("removed");
-        served.look().expect_err("no key");
+        served.reload().expect_err("no key");
         assert!(Arc::ptr_eq(&before, &served.0.current.load().config));
         write(dir.path(), "web", None, Some(&certify()));
-        assert!(served.look().expect("good"), "another one");
+        assert!(served.reload().expect("good"), "another one");
     }
 }

@@ -103,11 +103,11 @@ pub(super) async fn batch<D: Databases>(
             *values
         })
         .await?;
-    let _seat = http.seat(&admitted.database, None)?;
+    let _permit = http.permit(&admitted.database, None)?;
     let count = statements.len();
     let batch = match count > 1 {
         true => in_transaction(statements),
-        false => alone(statements),
+        false => single(statements),
     };
     let pipeline = PipelineRequest {
         baton: None,
@@ -206,7 +206,7 @@ fn value(plain: Plain) -> Result<Value, HttpError> {
     })
 }
 
-fn alone(statements: Vec<Statement>) -> Batch {
+fn single(statements: Vec<Statement>) -> Batch {
     let steps = statements.into_iter().map(|stmt| Step {
         condition: None,
         stmt,

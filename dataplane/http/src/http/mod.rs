@@ -10,14 +10,14 @@
 
 pub mod admin;
 mod body;
-mod browsers;
 mod cohort;
 pub mod connections;
+mod cors;
 mod cursor;
+mod dispatch;
 mod dump;
-mod elsewhere;
-mod fair;
-mod front;
+mod fair_queue;
+mod forward;
 mod headers;
 mod health;
 mod https;
@@ -33,8 +33,8 @@ mod status;
 #[cfg(test)]
 mod tests;
 
-pub use elsewhere::{Leader, Leaders};
-pub use front::Front;
+pub use dispatch::Dispatcher;
+pub use forward::{Leader, Leaders};
 pub use health::Readiness;
 pub use https::Encrypted;
 pub use https::{Certificate, CertificateError};
@@ -68,7 +68,7 @@ fn statements<D: Databases>() -> Router<Arc<Http<D>>> {
 
 /// The same paths for the question whether a request could change anything: 200 if not. Nothing is run, and no other
 /// path is found.
-fn looks<D: Databases>(http: Arc<Http<D>>) -> Router {
+fn dry_runs<D: Databases>(http: Arc<Http<D>>) -> Router {
     statements().layer(Extension(Purpose::Look)).with_state(http)
 }
 

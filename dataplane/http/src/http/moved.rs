@@ -7,7 +7,7 @@
 //! INVARIANT: as in `elsewhere`, a request is repeated only if nothing of it was done, or if it has an
 //! idempotency key.
 
-use super::elsewhere::{self, Fate, Here};
+use super::forward::{self, ForwardOutcome, Here};
 use super::replay::Replay;
 use super::resolve::{self, NAMESPACE, NAMESPACE_BIN};
 use super::status::{CODE, HttpError};
@@ -18,7 +18,7 @@ use http::{HeaderName, HeaderValue, Request, header};
 use orion_api::Code;
 use orion_api::client::{self, Relay, Trust};
 use orion_engine::database::Redirect;
-use orion_raft::peer::{Elsewhere, NotDone, OF_CONNECTION};
+use orion_raft::peer::{ForwardTo, NotDone, OF_CONNECTION};
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::ops::ControlFlow;
@@ -69,7 +69,7 @@ impl Relays {
 /// Whether a reply, from this node or from the group's leader, says that the database is moving or has moved.
 pub(super) fn is_relocated(response: &Response) -> bool {
     match response.extensions().get() {
-        Some(Elsewhere::Moving | Elsewhere::Moved(_)) => true,
+        Some(ForwardTo::Moving | ForwardTo::Moved(_)) => true,
         _ => response.extensions().get::<NotDone>().is_some() && says_fenced(response),
     }
 }
@@ -89,12 +89,16 @@ pub(super) struct Follower<'a> {
 
 impl Follower<'_> {
     /// Takes the last reply. Breaks with the final one, or continues with that of a new attempt on this node.
-    pub(super) async fn step(&self, response: Response, fate: &mut Fate) -> ControlFlow<Response, Response> {
+    pub(super) async fn step(
+        &self,
+        response: Response,
+        fate: &mut ForwardOutcome,
+    ) -> ControlFlow<Response, Response> {
         if !is_relocated(&response) {
             return ControlFlow::Break(response);
         }
         let (last, patience) = match response.extensions().get() {
-            Some(Elsewhere::Moved(redirect)) => self.forward(&redirect.clone(), fate).await?,
+            Some(ForwardTo::Moved(redirect)) => self.forward(&redirect.clone(), fate).await?,
             _ => (response, HOLD),
         };
         let waited = self.since.elapsed();
@@ -103,9 +107,9 @@ impl Follower<'_> {
         }
         let pause = (waited / 8).clamp(RETRY[0], RETRY[1]);
         let _ = tokio::time::timeout(pause, (self.here.placement_changed)()).await;
-        match elsewhere::run(&self.here.routes, self.parts, self.replay).await {
+        match forward::run(&self.here.routes, self.parts, self.replay).await {
             Some(response) => ControlFlow::Continue(response),
-            None => ControlFlow::Break(elsewhere::no_room()),
+            None => ControlFlow::Break(forward::pool_exhausted()),
         }
     }
 
@@ -113,7 +117,7 @@ impl Follower<'_> {
     async fn forward(
         &self,
         redirect: &Redirect,
-        fate: &mut Fate,
+        fate: &mut ForwardOutcome,
     ) -> ControlFlow<Response, (Response, Duration)> {
         let hops = self
             .parts
@@ -125,12 +129,12 @@ impl Follower<'_> {
             return ControlFlow::Break(HttpError::moving().into_response());
         }
         let Some(request) = self.request(redirect, hops + 1) else {
-            return ControlFlow::Break(elsewhere::no_room());
+            return ControlFlow::Break(forward::pool_exhausted());
         };
         let sent = async { self.here.relays.to(redirect)?.send(request).await };
         let error = match sent.await {
             Ok(reply) if !reply.status().is_success() && self.replay.is_forgotten() => {
-                return ControlFlow::Break(elsewhere::no_room());
+                return ControlFlow::Break(forward::pool_exhausted());
             }
             Ok(reply) => {
                 let reply = self.reply(redirect, reply.map(Body::new));
@@ -145,9 +149,9 @@ impl Follower<'_> {
         tracing::debug!(database = redirect.name, %error, "a request was not forwarded to the new owner");
         if matches!(error, client::Error::Lost { .. }) {
             match self.here.after_loss(self.parts, self.replay).await {
-                Fate::Unknown => return ControlFlow::Break(lost(redirect)),
-                Fate::Repeatable => *fate = Fate::Repeatable,
-                Fate::NotDone => {}
+                ForwardOutcome::Unknown => return ControlFlow::Break(lost(redirect)),
+                ForwardOutcome::Repeatable => *fate = ForwardOutcome::Repeatable,
+                ForwardOutcome::NotDone => {}
             }
         }
         let message = format!(
@@ -166,13 +170,13 @@ impl Follower<'_> {
         } else {
             self.replay.while_kept()?
         };
-        let mut request = elsewhere::again(self.parts, body);
+        let mut request = forward::again(self.parts, body);
         let headers = request.headers_mut();
         // This node has checked the origin of a web page, and adds the headers for browsers to the reply.
         let of_browsers = [
             header::ORIGIN,
             header::ACCEPT_LANGUAGE,
-            super::browsers::SEC_FETCH_SITE,
+            super::cors::SEC_FETCH_SITE,
         ];
         for name in OF_CONNECTION
             .iter()

@@ -25,19 +25,19 @@ impl Default for Pace {
 
 impl Pace {
     /// How long moving `bytes` may have taken, by the mean alone.
-    pub(super) fn allowance(&self, bytes: u64) -> Duration {
+    pub(super) fn time_allowed(&self, bytes: u64) -> Duration {
         let millis = bytes.saturating_mul(1000) / self.bytes_per_second.max(1);
         self.stall.saturating_add(Duration::from_millis(millis))
     }
 
     /// Whether `bytes` in `elapsed` are below the mean, though that may not be too slow yet.
     pub(super) fn is_behind(&self, bytes: u64, elapsed: Duration) -> bool {
-        elapsed.saturating_add(self.stall) > self.allowance(bytes)
+        elapsed.saturating_add(self.stall) > self.time_allowed(bytes)
     }
 
     /// Whether `bytes` in `elapsed`, the last of them `quiet` ago, are too few.
     pub(super) fn is_too_slow(&self, bytes: u64, elapsed: Duration, quiet: Duration) -> bool {
-        quiet > self.stall || elapsed > self.allowance(bytes)
+        quiet > self.stall || elapsed > self.time_allowed(bytes)
     }
 }
 

@@ -14,8 +14,8 @@ use bytes::Bytes;
 use http::request::Parts;
 use http::{HeaderValue, Method, header};
 use orion_api::hrana::{PipelineRequest, Request as HranaRequest, write_outcomes};
-use orion_core::alone;
-use orion_core::room::Share;
+use orion_core::contention;
+use orion_core::memory_pool::Reservation;
 use serde_json::value::RawValue;
 use std::pin::pin;
 use std::sync::Arc;
@@ -55,12 +55,12 @@ pub(super) async fn answer<D: Databases>(
 ) -> Result<Response, HttpError> {
     let (admitted, request) = http.receive(path, parts, body, understand, parts_of).await?;
     let (database, options) = (&admitted.database, &admitted.asked.options);
-    let _seat = http.seat(database, request.baton.as_deref())?;
+    let _permit = http.permit(database, request.baton.as_deref())?;
     let answer = cohort::stage(pin!(http.service.pipeline(database, request, options))).await;
     let answer = match answer {
         Ok(answer) => answer,
         Err(error) => {
-            body.share = Some(admitted.body_share);
+            body.reservation = Some(admitted.body_reservation);
             return Err(error.into());
         }
     };
@@ -113,7 +113,7 @@ fn parts_of(pipeline: &PipelineRequest) -> usize {
 /// A body that has a share of the room for replies, until hyper has written all of it.
 struct Held {
     bytes: Vec<u8>,
-    _share: Share,
+    _reservation: Reservation,
 }
 
 impl AsRef<[u8]> for Held {
@@ -124,26 +124,30 @@ impl AsRef<[u8]> for Held {
 
 /// A 200 with what `write` makes of results that have this share of the room.
 pub(super) fn write_reply(
-    share: Share,
+    reservation: Reservation,
     content_type: &'static str,
     write: impl FnOnce(&mut Vec<u8>) -> Result<(), HttpError>,
 ) -> Result<Response, HttpError> {
     let mut buffer = Vec::with_capacity(REPLY_BYTES);
     // What has a share of the room is large.
-    alone::aside_if(!share.is_free(), || write(&mut buffer))?;
-    Ok(reply_of(buffer, share, content_type))
+    contention::block_in_place_if(!reservation.is_free(), || write(&mut buffer))?;
+    Ok(reply_of(buffer, reservation, content_type))
 }
 
 /// A 200 with this body.
 ///
 /// LIMIT: the text is counted once it is there; it is up to twice as long as what was taken for its values.
-pub(super) fn reply_of(buffer: Vec<u8>, mut share: Share, content_type: &'static str) -> Response {
-    share.cover(buffer.len() as u64);
-    let body = match share.is_free() {
+pub(super) fn reply_of(
+    buffer: Vec<u8>,
+    mut reservation: Reservation,
+    content_type: &'static str,
+) -> Response {
+    reservation.cover(buffer.len() as u64);
+    let body = match reservation.is_free() {
         true => Body::from(buffer),
         false => Body::from(Bytes::from_owner(Held {
             bytes: buffer,
-            _share: share,
+            _reservation: reservation,
         })),
     };
     let mut response = Response::new(body);

@@ -4,7 +4,7 @@ use axum::body::{Body, BodyDataStream, Bytes};
 use bytes::BytesMut;
 use futures::stream::Fuse;
 use futures::{StreamExt, future, stream};
-use orion_core::room::{Room, Share};
+use orion_core::memory_pool::{MemoryPool, Reservation};
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::task::Poll;
@@ -24,10 +24,10 @@ struct Recording {
     /// How often it was begun to be read.
     readings: u64,
     /// LIMIT: what is kept has its part of the room for bodies, and is forgotten where there is none.
-    share: Share,
+    reservation: Reservation,
     kept: u64,
     is_forgotten: bool,
-    had_room: bool,
+    is_reserved: bool,
 }
 
 impl Recording {
@@ -37,7 +37,7 @@ impl Recording {
         }
         let bytes = piece.len() as u64;
         self.kept = self.kept.saturating_add(bytes);
-        if self.kept > KEPT_BYTES_MAX || !self.share.try_take(bytes) {
+        if self.kept > KEPT_BYTES_MAX || !self.reservation.try_take(bytes) {
             self.forget();
         } else if piece.len() < SMALL_BYTES {
             self.small.extend_from_slice(piece);
@@ -50,7 +50,7 @@ impl Recording {
 
     fn forget(&mut self) {
         (self.read, self.small) = (Vec::new(), BytesMut::new());
-        (self.share, self.is_forgotten) = (self.share.another(), true);
+        (self.reservation, self.is_forgotten) = (self.reservation.another(), true);
     }
 
     fn join_small(&mut self) {
@@ -65,16 +65,16 @@ impl Recording {
 pub(super) struct Replay(Arc<Mutex<Recording>>);
 
 impl Replay {
-    pub(super) fn new(room: &Arc<Room>, body: Body) -> Replay {
+    pub(super) fn new(pool: &Arc<MemoryPool>, body: Body) -> Replay {
         Replay(Arc::new(Mutex::new(Recording {
             read: Vec::new(),
             small: BytesMut::new(),
             rest: body.into_data_stream().fuse(),
             readings: 0,
-            share: Share::of(room),
+            reservation: Reservation::of(pool),
             kept: 0,
             is_forgotten: false,
-            had_room: false,
+            is_reserved: false,
         })))
     }
 
@@ -84,9 +84,9 @@ impl Replay {
     /// `a_body_that_had_room_keeps_it` and `a_request_that_is_tried_here_again_needs_no_more_room`.
     ///
     /// LIMIT: two nodes whose rooms are full of bodies for groups that the other one leads wait for each other, until those are refused.
-    pub(super) fn of_whole(room: &Arc<Room>, bytes: Bytes, share: Share) -> Replay {
-        let replay = Replay::new(room, Body::empty());
-        replay.set_whole(bytes, share);
+    pub(super) fn of_whole(pool: &Arc<MemoryPool>, bytes: Bytes, reservation: Reservation) -> Replay {
+        let replay = Replay::new(pool, Body::empty());
+        replay.set_whole(bytes, reservation);
         replay
     }
 
@@ -99,16 +99,16 @@ impl Replay {
     }
 
     /// It becomes [one that was read whole](Replay::of_whole).
-    pub(super) fn set_whole(&self, bytes: Bytes, share: Share) {
+    pub(super) fn set_whole(&self, bytes: Bytes, reservation: Reservation) {
         let recording = &mut *self.0.lock();
-        (recording.kept, recording.share) = (bytes.len() as u64, share);
+        (recording.kept, recording.reservation) = (bytes.len() as u64, reservation);
         (recording.read, recording.small) = (vec![bytes], BytesMut::new());
-        (recording.had_room, recording.is_forgotten) = (true, false);
+        (recording.is_reserved, recording.is_forgotten) = (true, false);
     }
 
     /// Whether it is [one that was read whole](Replay::of_whole).
-    pub(super) fn had_room(&self) -> bool {
-        self.0.lock().had_room
+    pub(super) fn is_reserved(&self) -> bool {
+        self.0.lock().is_reserved
     }
 
     /// Whether there was no room to keep it.
@@ -160,9 +160,9 @@ mod tests {
 
     #[tokio::test]
     async fn a_body_without_room_is_forgotten_and_says_so() {
-        let room = Room::new(SMALL_BYTES as u64 * 20, 0, Duration::ZERO);
+        let pool = MemoryPool::new(SMALL_BYTES as u64 * 20, 0, Duration::ZERO);
         let pieces = (0..100).map(|_| Ok::<_, Infallible>(Bytes::from(vec![7; SMALL_BYTES])));
-        let replay = Replay::new(&room, Body::from_stream(stream::iter(pieces)));
+        let replay = Replay::new(&pool, Body::from_stream(stream::iter(pieces)));
         let whole = axum::body::to_bytes(replay.body().expect("not read yet"), usize::MAX)
             .await
             .expect("it is read all the same");
@@ -172,9 +172,9 @@ mod tests {
 
     #[tokio::test]
     async fn what_is_not_counted_is_not_passed_on() {
-        let room = Room::new(1 << 20, 0, Duration::ZERO);
+        let pool = MemoryPool::new(1 << 20, 0, Duration::ZERO);
         for (sent, passed) in [(1 << 10, 1 << 10), (2 << 20, 0)] {
-            let replay = Replay::new(&room, Body::from(vec![7; sent]));
+            let replay = Replay::new(&pool, Body::from(vec![7; sent]));
             let body = axum::body::to_bytes(replay.while_kept().expect("not read yet"), usize::MAX).await;
             assert_eq!(body.expect("it ends").len(), passed);
         }
@@ -183,7 +183,7 @@ mod tests {
     #[tokio::test]
     async fn what_is_kept_holds_no_buffer_of_its_connection() {
         let buffer = Bytes::from(vec![7; 16 * SMALL_BYTES]);
-        let replay = Replay::new(&Room::unlimited(), Body::from(buffer.slice(..SMALL_BYTES)));
+        let replay = Replay::new(&MemoryPool::unlimited(), Body::from(buffer.slice(..SMALL_BYTES)));
         let pieces = replay.body().expect("not read yet").into_data_stream();
         assert_eq!(pieces.count().await, 1);
         assert!(buffer.is_unique() && !replay.is_forgotten());
@@ -191,25 +191,25 @@ mod tests {
 
     #[tokio::test]
     async fn what_its_reader_counts_is_not_kept() {
-        let room = Room::new(1 << 20, 0, Duration::ZERO);
-        let replay = Replay::new(&room, Body::from(vec![7; 900 << 10]));
+        let pool = MemoryPool::new(1 << 20, 0, Duration::ZERO);
+        let replay = Replay::new(&pool, Body::from(vec![7; 900 << 10]));
         let body = replay.body().expect("not read yet");
         replay.leave_to_reader();
         let read = axum::body::to_bytes(body, usize::MAX).await.expect("it ends");
-        assert_eq!(room.used(), 0);
-        replay.set_whole(read.clone(), Share::of(&room));
+        assert_eq!(pool.used(), 0);
+        replay.set_whole(read.clone(), Reservation::of(&pool));
         let again = axum::body::to_bytes(replay.while_kept().expect("kept"), usize::MAX).await;
         assert_eq!(again.expect("it ends"), read);
     }
 
     #[tokio::test]
     async fn a_body_that_had_room_keeps_it() {
-        let (room, bytes) = (Room::new(1 << 20, 0, Duration::ZERO), 900 << 10);
-        let mut share = Share::of(&room);
-        assert!(share.try_take(bytes));
-        let replay = Replay::of_whole(&room, vec![7; bytes as usize].into(), share);
+        let (pool, bytes) = (MemoryPool::new(1 << 20, 0, Duration::ZERO), 900 << 10);
+        let mut reservation = Reservation::of(&pool);
+        assert!(reservation.try_take(bytes));
+        let replay = Replay::of_whole(&pool, vec![7; bytes as usize].into(), reservation);
         for _ in 0..2 {
-            assert!(!Share::of(&room).try_take(bytes));
+            assert!(!Reservation::of(&pool).try_take(bytes));
             let body = axum::body::to_bytes(replay.while_kept().expect("kept"), usize::MAX).await;
             assert_eq!(body.expect("it ends").len() as u64, bytes);
         }
@@ -221,7 +221,7 @@ mod tests {
         for read in 0..=chunks.len() {
             let body =
                 Body::from_stream(stream::iter(chunks).map(|chunk| Ok::<_, Infallible>(Bytes::from(chunk))));
-            let replay = Replay::new(&Room::unlimited(), body);
+            let replay = Replay::new(&MemoryPool::unlimited(), body);
             let mut recorded = replay.body().expect("not read yet").into_data_stream();
             for chunk in &chunks[..read] {
                 assert_eq!(recorded.next().await.expect("a chunk").expect("read"), *chunk);

@@ -1,14 +1,14 @@
 //! What all handlers share, and the steps that they have in common.
 
 use super::body::{Arrival, Reading};
-use super::browsers;
-use super::fair;
+use super::cors;
+use super::fair_queue;
 use super::headers::{self, Asked};
 use super::health::Readiness;
 use super::resolve::{self, Meant};
 use super::status::HttpError;
 use crate::auth::{self, AuthError, Grant, SharedAuth};
-use crate::hrana::{Answer, Databases, Seat, Seats, Service, Target, token};
+use crate::hrana::{Answer, ConnectionPermit, ConnectionPermits, Databases, Service, Target, token};
 use crate::http::Pace;
 use axum::Router;
 use axum::extract::Request;
@@ -19,9 +19,9 @@ use http::request::Parts;
 use http::{HeaderMap, header};
 use orion_api::hrana::{Envelope, Freshness, Idempotency, IdempotencyStatus, ReadPolicy};
 use orion_api::{Code, DatabaseId, Kind, Version};
-use orion_core::alone;
-use orion_core::room::{Room, Share};
-use orion_engine::database::{Access, Admission, Elsewhere, Error, Position, Purpose, Recheck, Recorded};
+use orion_core::contention;
+use orion_core::memory_pool::{MemoryPool, Reservation};
+use orion_engine::database::{Access, Admission, Error, ForwardTo, Position, Purpose, Recheck, Recorded};
 use orion_raft::peer::Forwarded;
 use serde::de::DeserializeOwned;
 use std::fmt::Write;
@@ -77,9 +77,9 @@ pub struct Http<D: Databases> {
     /// Answers `/readyz`.
     pub readiness: Readiness,
     /// Room of the bodies that arrive and of what was made of them.
-    pub bodies: Arc<Room>,
+    pub bodies: Arc<MemoryPool>,
     /// Requests that are under way.
-    pub requests: Seats,
+    pub requests: ConnectionPermits,
     /// What its clients were refused.
     pub errors: super::status::Errors,
     /// Whether the log has warned of a write that reached the default database for lack of a name.
@@ -100,7 +100,7 @@ pub(super) struct Admitted<T> {
     /// The default database's version, if the request named no database and no warning was logged yet.
     default_version: Option<Version>,
     /// What its body has of the room: what was made of it takes as much, until it is answered.
-    pub(super) body_share: Share,
+    pub(super) body_reservation: Reservation,
 }
 
 impl<D: Databases> Http<D> {
@@ -133,13 +133,13 @@ impl<D: Databases> Http<D> {
 
     /// Refuses web pages of strangers, where nobody needs a token. The node that a request came to has done so.
     pub(super) fn check_page(&self, parts: &Parts) -> Result<(), HttpError> {
-        if !browsers::is_browsers(&parts.method, &parts.headers)
+        if !cors::is_browsers(&parts.method, &parts.headers)
             || self.auth.needs_tokens()
             || parts.extensions.get::<Forwarded>().is_some()
         {
             return Ok(());
         }
-        browsers::check(&parts.headers, self.settings.public_host.as_deref())
+        cors::check(&parts.headers, self.settings.public_host.as_deref())
     }
 
     /// Database, token, access, headers.
@@ -164,7 +164,7 @@ impl<D: Databases> Http<D> {
         };
         // Only the next owner knows the keys that the token must be checked with.
         if let Err(error) = &found
-            && matches!(error.elsewhere, Some(Elsewhere::Moving | Elsewhere::Moved(_)))
+            && matches!(error.elsewhere, Some(ForwardTo::Moving | ForwardTo::Moved(_)))
         {
             return Err(error.clone());
         }
@@ -200,7 +200,7 @@ impl<D: Databases> Http<D> {
             database,
             name,
             asked,
-            body_share: Share::of(&self.bodies),
+            body_reservation: Reservation::of(&self.bodies),
         })
     }
 
@@ -233,13 +233,13 @@ impl<D: Databases> Http<D> {
     ///
     /// INVARIANT: those of one database leave connections to the others, and to probes: one that waits is not closed for a new one. But an open
     /// transaction goes on, for which they all may be waiting. Tested by `requests_that_wait_leave_connections_to_other_databases`.
-    pub(super) fn seat(
+    pub(super) fn permit(
         &self,
         database: &D::Database,
         baton: Option<&str>,
-    ) -> Result<Option<Seat>, HttpError> {
+    ) -> Result<Option<ConnectionPermit>, HttpError> {
         match self.requests.take(database.id()) {
-            Ok(seat) => Ok(Some(seat)),
+            Ok(permit) => Ok(Some(permit)),
             Err(_) if baton.is_some_and(|baton| self.service.may_be_in_transaction(database, baton)) => {
                 Ok(None)
             }
@@ -301,7 +301,7 @@ impl<D: Databases> Http<D> {
         HttpError {
             elsewhere: match known {
                 Some((_, database)) => database.leader_elsewhere(),
-                None => Some(Elsewhere::AnyLeader),
+                None => Some(ForwardTo::AnyLeader),
             },
             ..refused(error)
         }
@@ -320,15 +320,15 @@ impl<D: Databases> Http<D> {
         parts_of: impl FnOnce(&T) -> usize,
     ) -> Result<(Admitted<D::Database>, T), HttpError> {
         let mut admitted = self.admit(parts, path).await?;
-        let counts_nothing = body.had_room().then(Room::unlimited);
+        let counts_nothing = body.is_reserved().then(MemoryPool::unlimited);
         let reading = Reading {
             bytes_max: self.settings.body_bytes_max as u64,
             pace: self.settings.body_pace,
-            room: counts_nothing.as_ref().unwrap_or(&self.bodies),
+            pool: counts_nothing.as_ref().unwrap_or(&self.bodies),
             database: Some(admitted.database.id()),
         };
         let mut read = pin!(reading.read(&parts.headers, body.read()));
-        let (bytes, share) = match read.as_mut().now_or_never() {
+        let (bytes, reservation) = match read.as_mut().now_or_never() {
             Some(whole) => whole?,
             None => {
                 let whole = read.await?;
@@ -336,21 +336,21 @@ impl<D: Databases> Http<D> {
                 whole
             }
         };
-        (admitted.body_share, admitted.asked.options.body_bytes) = (share, bytes.len() as u64);
+        (admitted.body_reservation, admitted.asked.options.body_bytes) = (reservation, bytes.len() as u64);
         // Only now: of those whose body comes later all would go on at once.
-        fair::line_up(admitted.database.id()).await;
+        fair_queue::line_up(admitted.database.id()).await;
         let understand = || {
-            alone::aside_if(bytes.len() > LARGE_BYTES, || {
+            contention::block_in_place_if(bytes.len() > LARGE_BYTES, || {
                 understand(&mut admitted.asked, &bytes)
             })
         };
-        let share = &mut admitted.body_share;
+        let reservation = &mut admitted.body_reservation;
         match reading
-            .make_parts(share, bytes.len() as u64, understand, parts_of)
+            .make_parts(reservation, bytes.len() as u64, understand, parts_of)
             .await
         {
             Ok(understood) => {
-                body.was(bytes, &mut admitted.body_share);
+                body.was(bytes, &mut admitted.body_reservation);
                 Ok((admitted, understood))
             }
             Err(error) => {
@@ -489,7 +489,7 @@ fn not_this_one(error: AuthError) -> HttpError {
         "{error}; a request names its database in the path (/name/…), the host (name.host), or the header x-namespace"
     );
     HttpError {
-        elsewhere: Some(Elsewhere::AnyLeader),
+        elsewhere: Some(ForwardTo::AnyLeader),
         ..HttpError::new(error.code(), message)
     }
 }

@@ -6,8 +6,8 @@ use axum::response::{IntoResponse, Response};
 use http::{HeaderName, HeaderValue, StatusCode, header};
 use orion_api::error::ErrorBody;
 use orion_api::{Code, GroupName, Kind};
-use orion_core::causes;
-use orion_engine::database::{self, CodeLabel, Elsewhere};
+use orion_core::error_chain;
+use orion_engine::database::{self, CodeLabel, ForwardTo};
 use orion_engine::node::LifecycleError;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
@@ -43,7 +43,7 @@ pub struct HttpError {
     /// Explains it.
     pub message: String,
     /// Nothing was done here, and another node may do it.
-    pub elsewhere: Option<Elsewhere>,
+    pub elsewhere: Option<ForwardTo>,
 }
 
 impl HttpError {
@@ -67,8 +67,8 @@ impl HttpError {
             return HttpError::moving();
         }
         HttpError {
-            elsewhere: (error.code() == Code::NotLeader).then(|| Elsewhere::Leader(group.clone())),
-            ..HttpError::new(error.code(), causes::text(&error))
+            elsewhere: (error.code() == Code::NotLeader).then(|| ForwardTo::Leader(group.clone())),
+            ..HttpError::new(error.code(), error_chain::text(&error))
         }
     }
 

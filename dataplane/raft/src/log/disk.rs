@@ -1,11 +1,11 @@
 //! The node's log: opening it, its groups, its threads.
 
-use super::flusher::{Desk, Flusher, Job};
+use super::flusher::{Flusher, Job, SubmissionQueue};
 use super::group_log::{GroupLog, Shared};
 use super::hang::{self, Hang};
+use super::preallocate::Preallocator;
 use super::recovery::{self, Found};
 use super::segment::{self, Segment};
-use super::spare::Spare;
 use super::{Error, recovery::Recovered};
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, HashMap};
@@ -61,12 +61,12 @@ pub struct Counters {
 pub(super) struct Core {
     pub(super) files: Mutex<HashMap<u64, Arc<File>>>,
     pub(super) groups: Mutex<BTreeMap<u32, Arc<Shared>>>,
-    pub(super) spare: Arc<Spare>,
+    pub(super) preallocator: Arc<Preallocator>,
     pub(super) poisoned: AtomicBool,
     /// False when the last flush left less than the reserve in its segment.
-    pub(super) has_room: AtomicBool,
+    pub(super) has_space: AtomicBool,
     /// The flusher waits for room, with a frame of which nothing is on the disk.
-    pub(super) waits_for_room: AtomicBool,
+    pub(super) waits_for_space: AtomicBool,
     pub(super) hang: Hang,
     /// What has no room now will not be waited for.
     pub(super) closing: AtomicBool,
@@ -91,8 +91,8 @@ impl Core {
     /// What the last flush left is enough for what is in flight, or there is a spare, or will be. Asked anew each
     /// time: while the answer is no, nothing is proposed, so no flush would find out that there is room again.
     pub(super) fn is_writable(&self) -> bool {
-        !self.waits_for_room.load(Ordering::Relaxed)
-            && (self.has_room.load(Ordering::Relaxed) || self.spare.is_expected())
+        !self.waits_for_space.load(Ordering::Relaxed)
+            && (self.has_space.load(Ordering::Relaxed) || self.preallocator.is_expected())
     }
 }
 
@@ -100,7 +100,7 @@ impl Core {
 #[derive(Debug)]
 pub struct Disk {
     core: Arc<Core>,
-    desk: Arc<Desk>,
+    submissions: Arc<SubmissionQueue>,
     found: Mutex<BTreeMap<u32, Found>>,
     threads: Mutex<Vec<JoinHandle<()>>>,
     lock: File,
@@ -118,7 +118,7 @@ impl Disk {
         if options.must_exist && recovered.segments.is_empty() {
             return Err(Error::Missing(dir.to_owned()));
         }
-        let (spare, spare_thread) = Spare::start(dir, options.segment_bytes)?;
+        let (preallocator, preallocator_thread) = Preallocator::start(dir, options.segment_bytes)?;
         let files = recovered
             .segments
             .iter()
@@ -126,10 +126,10 @@ impl Disk {
         let core = Arc::new(Core {
             files: Mutex::new(files.collect()),
             groups: Mutex::default(),
-            spare,
+            preallocator,
             poisoned: AtomicBool::new(false),
-            has_room: AtomicBool::new(true),
-            waits_for_room: AtomicBool::new(false),
+            has_space: AtomicBool::new(true),
+            waits_for_space: AtomicBool::new(false),
             hang: Hang::default(),
             closing: AtomicBool::new(false),
             counters: Counters::default(),
@@ -159,17 +159,17 @@ impl Disk {
             .map(|(number, found)| (*number, found.meta.clone()))
             .collect();
         let flusher = Flusher::new(Arc::clone(&core), segments, end, next_frame, !lacks_seal, metas);
-        let desk = Arc::new(Desk::new(jobs, flusher));
-        let runs = Arc::clone(&desk);
+        let submissions = Arc::new(SubmissionQueue::new(jobs, flusher));
+        let runs = Arc::clone(&submissions);
         let thread = std::thread::Builder::new()
             .name("orion-log".to_owned())
             .spawn(move || runs.run(&queue))
             .map_err(Error::io("start a thread for", dir))?;
         Ok(Disk {
             core,
-            desk,
+            submissions,
             found: Mutex::new(groups),
-            threads: Mutex::new(vec![thread, spare_thread]),
+            threads: Mutex::new(vec![thread, preallocator_thread]),
             lock,
         })
     }
@@ -212,13 +212,13 @@ impl Disk {
                 name: name.to_owned(),
                 ..Default::default()
             };
-            let _ = self.desk.send(Job::SaveMeta {
+            let _ = self.submissions.send(Job::SaveMeta {
                 group: number,
                 meta,
                 done,
             });
         }
-        GroupLog::new(Arc::clone(&self.core), shared, Arc::clone(&self.desk))
+        GroupLog::new(Arc::clone(&self.core), shared, Arc::clone(&self.submissions))
     }
 
     /// False when the disk has no room for another segment: nothing new may be proposed, what is in flight
@@ -228,8 +228,8 @@ impl Disk {
     }
 
     /// True while something that was accepted cannot be written for lack of room.
-    pub fn waits_for_room(&self) -> bool {
-        self.core.waits_for_room.load(Ordering::Acquire)
+    pub fn waits_for_space(&self) -> bool {
+        self.core.waits_for_space.load(Ordering::Acquire)
     }
 
     /// True while a write neither ends nor fails, if somebody [watches](Disk::watch).
@@ -239,7 +239,7 @@ impl Disk {
 
     /// Never ends.
     pub fn watch(&self) -> impl Future<Output = ()> + use<> {
-        hang::watch(Arc::clone(&self.core), Arc::clone(&self.desk))
+        hang::watch(Arc::clone(&self.core), Arc::clone(&self.submissions))
     }
 
     /// True after a write failed: the process must be started again.
@@ -270,19 +270,19 @@ impl Disk {
     /// What has no room on the disk is not waited for any more: groups can end.
     pub fn stop_waiting(&self) {
         self.core.closing.store(true, Ordering::Relaxed);
-        self.core.spare.wake();
+        self.core.preallocator.wake();
     }
 
     /// Flushes what is queued, if the disk has room, and ends the threads. All groups must have been shut down.
     pub fn close(&self) {
         self.stop_waiting();
-        self.desk.send(Job::Stop);
+        self.submissions.send(Job::Stop);
         // The flusher is the first of the threads. The spare is stopped after it: what is queued may need one.
         for thread in self.threads.lock().drain(..) {
             if thread.join().is_err() {
                 tracing::error!("a thread of the log panicked");
             }
-            self.core.spare.stop();
+            self.core.preallocator.stop();
         }
     }
 }

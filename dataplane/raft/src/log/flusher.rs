@@ -2,7 +2,7 @@
 //!
 //! The flusher's thread takes what is queued, and whatever comes while it writes goes into the next frame: one
 //! fdatasync for many. An entry that comes alone gains nothing by that and would pay two hand-overs between
-//! threads, each of which costs a third of an fdatasync on an idle machine. So [`Desk::append_here`] lets the
+//! threads, each of which costs a third of an fdatasync on an idle machine. So [`SubmissionQueue::append_here`] lets the
 //! one who appends write it where it is, if nothing is queued or being written and the disk is quick.
 
 use super::Error;
@@ -13,10 +13,10 @@ use super::recovery::{Meta, Position};
 use super::segment::{HEADER, Segment};
 use super::stored::LogIdMessage;
 use super::timing::{HERE_BYTES, Timing};
-use crate::raft::{LogId, Types, end_help};
+use crate::raft::{LogId, Types, end_inline_run};
 use openraft::storage::IOFlushed;
-use orion_core::alone;
-use orion_core::causes;
+use orion_core::contention;
+use orion_core::error_chain;
 use parking_lot::Mutex;
 use prost::Message;
 use std::collections::{BTreeMap, VecDeque};
@@ -82,7 +82,7 @@ impl Append {
 }
 
 /// Where jobs are handed in.
-pub(super) struct Desk {
+pub(super) struct SubmissionQueue {
     jobs: Sender<Job>,
     flusher: Mutex<Flusher>,
     /// Jobs that were sent and are not in a frame yet.
@@ -91,7 +91,7 @@ pub(super) struct Desk {
     backlog: AtomicUsize,
 }
 
-impl std::fmt::Debug for Desk {
+impl std::fmt::Debug for SubmissionQueue {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Desk")
             .field("queued", &self.queued)
@@ -99,9 +99,9 @@ impl std::fmt::Debug for Desk {
     }
 }
 
-impl Desk {
-    pub(super) fn new(jobs: Sender<Job>, flusher: Flusher) -> Desk {
-        Desk {
+impl SubmissionQueue {
+    pub(super) fn new(jobs: Sender<Job>, flusher: Flusher) -> SubmissionQueue {
+        SubmissionQueue {
             jobs,
             flusher: Mutex::new(flusher),
             queued: AtomicUsize::new(0),
@@ -257,7 +257,7 @@ impl Flusher {
         let lacks_metas = self.end == HEADER as u64 && !self.metas.is_empty();
         if lacks_metas && let Err(error) = self.write_metas(self.metas_frame()) {
             self.core.poisoned.store(true, Ordering::Relaxed);
-            tracing::error!(error = %causes::text(&error), "the log's disk failed at the start");
+            tracing::error!(error = %error_chain::text(&error), "the log's disk failed at the start");
         }
     }
 
@@ -347,7 +347,7 @@ impl Flusher {
             // INVARIANT: after a failed write or fdatasync nobody knows what is on the disk, and a later
             // fdatasync that answers Ok proves nothing. Nothing more is accepted.
             if !self.core.poisoned.swap(true, Ordering::Relaxed) {
-                tracing::error!(error = %causes::text(error), "the log's disk failed: this node accepts no more writes until it is started again");
+                tracing::error!(error = %error_chain::text(error), "the log's disk failed: this node accepts no more writes until it is started again");
             }
         }
         self.frame.clear();
@@ -364,7 +364,7 @@ impl Flusher {
         for done in self.dones.drain(..) {
             let outcome = match &result {
                 Ok(()) => Ok(()),
-                Err(error) => Err(io::Error::other(causes::text(error))),
+                Err(error) => Err(io::Error::other(error_chain::text(error))),
             };
             match done {
                 Done::Append(callback) => callback.io_completed(outcome),
@@ -378,7 +378,7 @@ impl Flusher {
 
     fn write(&mut self) -> Result<(), Error> {
         // With room for the seal: a frame that fills its segment must not be the one that stays unsealed.
-        self.make_room((self.frame.len() + SEAL_BYTES) as u64)?;
+        self.roll_segment_if_full((self.frame.len() + SEAL_BYTES) as u64)?;
         let start = Instant::now();
         let at = self.write_frame()?;
         let counters = &self.core.counters;
@@ -405,7 +405,7 @@ impl Flusher {
         };
         let bytes = self.frame.finish(self.next_frame, segment.salt);
         fail::fail_point!("log::before_write");
-        with_room(&self.core, || write(segment, &mut self.direct, bytes, at))?;
+        retry_while_disk_full(&self.core, || write(segment, &mut self.direct, bytes, at))?;
         fail::fail_point!("log::before_sync");
         fail::fail_point!(
             "log::sync_error",
@@ -470,7 +470,7 @@ impl Flusher {
             Ok(_) => self.sealed = true,
             Err(error) => {
                 self.core.poisoned.store(true, Ordering::Relaxed);
-                tracing::error!(error = %causes::text(&error), "the log's disk failed while idle");
+                tracing::error!(error = %error_chain::text(&error), "the log's disk failed while idle");
             }
         }
         self.frame.clear();
@@ -484,25 +484,25 @@ impl Flusher {
     }
 
     /// Goes to the next segment if `bytes` do not fit into this one.
-    fn make_room(&mut self, bytes: u64) -> Result<(), Error> {
+    fn roll_segment_if_full(&mut self, bytes: u64) -> Result<(), Error> {
         if self.left() >= bytes + PURGE_BYTES {
-            self.note_room(bytes);
+            self.update_free_space(bytes);
             return Ok(());
         }
         let last = self.segments.back().map(|segment| segment.path.clone());
         let core = Arc::clone(&self.core);
-        let blank = with_room(&core, || {
+        let blank = retry_while_disk_full(&core, || {
             // The header, the first frame, and this one.
             let needed = HEADER as u64 + self.metas_frame().len() as u64 + bytes + PURGE_BYTES;
-            let mut spare = core.spare.take(needed);
-            if spare.is_none() && self.let_purged_go()? {
-                spare = core.spare.take(needed);
+            let mut preallocator = core.preallocator.take(needed);
+            if preallocator.is_none() && self.let_purged_go()? {
+                preallocator = core.preallocator.take(needed);
             }
-            spare.ok_or_else(|| Error::Full(last.clone().unwrap_or_default()))
+            preallocator.ok_or_else(|| Error::Full(last.clone().unwrap_or_default()))
         })?;
         let metas = self.metas_frame();
         let sequence = self.segments.back().map_or(1, |segment| segment.sequence + 1);
-        let next = with_room(&self.core, || Segment::name(&blank, sequence, rand::random()))?;
+        let next = retry_while_disk_full(&self.core, || Segment::name(&blank, sequence, rand::random()))?;
         self.core
             .files
             .lock()
@@ -514,7 +514,7 @@ impl Flusher {
         self.write_metas(metas)?;
         debug_assert!(self.left() >= bytes, "the segment was made for this frame");
         // Even if the disk has no room for the one after it, this one is there to be filled.
-        self.note_room(bytes);
+        self.update_free_space(bytes);
         Ok(())
     }
 
@@ -531,11 +531,11 @@ impl Flusher {
     }
 
     /// Whether the segment holds the reserve after `bytes` more, and how soon the next one is needed.
-    fn note_room(&self, bytes: u64) {
-        let has_room = self.left().saturating_sub(bytes) >= RESERVE_BYTES;
-        self.core.has_room.store(has_room, Ordering::Relaxed);
+    fn update_free_space(&self, bytes: u64) {
+        let has_space = self.left().saturating_sub(bytes) >= RESERVE_BYTES;
+        self.core.has_space.store(has_space, Ordering::Relaxed);
         self.core
-            .spare
+            .preallocator
             .note_filled(self.end + bytes, self.end + self.left());
     }
 
@@ -610,7 +610,7 @@ impl Flusher {
             if let Some(segment) = self.segments.pop_front() {
                 fail::fail_point!("log::before_free");
                 self.core.files.lock().remove(&segment.sequence);
-                self.core.spare.give_back(&segment.path, segment.len);
+                self.core.preallocator.give_back(&segment.path, segment.len);
                 fail::fail_point!("log::after_free");
                 // CRASH: it is gone for good before the next one goes. If it came back alone, the gap would be taken for damage.
                 if let Err(error) = super::segment::sync_parent(&segment.path) {
@@ -633,19 +633,21 @@ fn purged_in<'a>(metas: impl IntoIterator<Item = (&'a u32, &'a Meta)>) -> BTreeM
 /// segment is written anew from its first byte, a blank segment has no name yet. Others who want to write are
 /// refused meanwhile ([`Core::is_writable`]).
 /// CRASH: of a frame that was written in part the next start sees a torn last frame.
-fn with_room<T>(core: &Core, mut attempt: impl FnMut() -> Result<T, Error>) -> Result<T, Error> {
+fn retry_while_disk_full<T>(core: &Core, mut attempt: impl FnMut() -> Result<T, Error>) -> Result<T, Error> {
     loop {
         match attempt() {
             Err(Error::Full(path)) if !core.closing.load(Ordering::Relaxed) => {
-                if !core.waits_for_room.swap(true, Ordering::Relaxed) {
+                if !core.waits_for_space.swap(true, Ordering::Relaxed) {
                     tracing::error!(path = %path.display(), "the disk is full: what is in flight waits for room");
                 }
                 // On a request's thread others have work that needs no disk.
-                end_help();
-                alone::aside_if(true, || core.spare.pause(|| core.closing.load(Ordering::Relaxed)));
+                end_inline_run();
+                contention::block_in_place_if(true, || {
+                    core.preallocator.pause(|| core.closing.load(Ordering::Relaxed))
+                });
             }
             outcome => {
-                core.waits_for_room.store(false, Ordering::Relaxed);
+                core.waits_for_space.store(false, Ordering::Relaxed);
                 return outcome;
             }
         }

@@ -1,7 +1,7 @@
 //! One group's log, as openraft sees it.
 
 use super::disk::Core;
-use super::flusher::{Append, Desk, Job};
+use super::flusher::{Append, Job, SubmissionQueue};
 use super::recovery::{Found, Meta, Position};
 use super::stored::{self, LogIdMessage};
 use super::tail::Tail;
@@ -187,7 +187,7 @@ pub trait LocalLog: Debug + Send + Sync + 'static {
 pub struct GroupLog {
     core: Arc<Core>,
     shared: Arc<Shared>,
-    desk: Arc<Desk>,
+    submissions: Arc<SubmissionQueue>,
     /// Proposals on their way.
     proposals: Arc<AtomicUsize>,
     election: Arc<Election>,
@@ -196,11 +196,11 @@ pub struct GroupLog {
 }
 
 impl GroupLog {
-    pub(super) fn new(core: Arc<Core>, shared: Arc<Shared>, desk: Arc<Desk>) -> GroupLog {
+    pub(super) fn new(core: Arc<Core>, shared: Arc<Shared>, submissions: Arc<SubmissionQueue>) -> GroupLog {
         GroupLog {
             core,
             shared,
-            desk,
+            submissions,
             proposals: Arc::default(),
             election: Arc::default(),
             is_replicated: Arc::new(AtomicBool::new(false)),
@@ -210,16 +210,16 @@ impl GroupLog {
     /// True if an entry that a follower appends now is one that comes alone.
     #[cfg(test)]
     pub(super) fn is_quiet(&self) -> bool {
-        self.desk.is_quiet()
+        self.submissions.is_quiet()
     }
 
     /// True if the task that appends has nothing else to do until the entry is durable. As the only voter: no other
     /// proposal is on its way. As a follower: it comes alone, and did not come while the one before was written.
-    fn is_alone(&self, append: &Append) -> bool {
+    fn is_uncontended(&self, append: &Append) -> bool {
         let proposals = self.proposals.load(Ordering::Relaxed);
         match self.is_replicated.load(Ordering::Relaxed) {
             false => proposals == 1,
-            true => proposals == 0 && append.entries.len() == 1 && self.desk.is_quiet(),
+            true => proposals == 0 && append.entries.len() == 1 && self.submissions.is_quiet(),
         }
     }
 
@@ -230,7 +230,7 @@ impl GroupLog {
     }
 
     fn send(&self, job: Job) -> io::Result<()> {
-        if self.desk.send(job) {
+        if self.submissions.send(job) {
             Ok(())
         } else {
             Err(Error::Poisoned.into())
@@ -273,7 +273,7 @@ impl GroupLog {
             return Ok(newest);
         }
         let log = self.clone();
-        Ok(durable::aside(move || log.some(range, bytes_max)).await??)
+        Ok(durable::run_blocking(move || log.some(range, bytes_max)).await??)
     }
 }
 
@@ -424,7 +424,9 @@ impl RaftLogStorage<Types> for GroupLog {
         I::IntoIter: OptionalSend,
     {
         // Not on a full disk: only a purge can help there, which would not come while this waits.
-        if self.desk.backlog() > BACKLOG_SEGMENTS * self.core.options.segment_bytes && self.is_writable() {
+        if self.submissions.backlog() > BACKLOG_SEGMENTS * self.core.options.segment_bytes
+            && self.is_writable()
+        {
             self.flushed().await?;
         }
         let group = self.shared.number;
@@ -446,8 +448,8 @@ impl RaftLogStorage<Types> for GroupLog {
             committed: committed.map(LogId::from),
             done: callback,
         };
-        let left = match self.is_alone(&append) {
-            true => self.desk.append_here(append),
+        let left = match self.is_uncontended(&append) {
+            true => self.submissions.append_here(append),
             false => Err(append),
         };
         match left {

@@ -6,13 +6,13 @@
 //! LIMIT: only writes of the log show it. Of an idle node nobody knows.
 
 use super::disk::Core;
-use super::flusher::Desk;
+use super::flusher::SubmissionQueue;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
 /// Between two looks.
-const LOOK: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A write that lasts so long hangs. A frame is 4 MiB.
 pub const HANG: Duration = Duration::from_secs(5);
@@ -23,14 +23,15 @@ pub(super) struct Hang {
     /// Flushes that were over at the last one.
     flushes: AtomicU64,
     /// Those in a row that met the next flush under way.
-    looks: AtomicU32,
+    checks: AtomicU32,
 }
 
 impl Hang {
-    fn look(&self, flushes: u64, is_writing: bool) {
+    fn check(&self, flushes: u64, is_writing: bool) {
         let is_same = self.flushes.swap(flushes, Relaxed) == flushes;
-        let before = if is_same { self.looks.load(Relaxed) } else { 0 };
-        self.looks.store(if is_writing { before + 1 } else { 0 }, Relaxed);
+        let before = if is_same { self.checks.load(Relaxed) } else { 0 };
+        self.checks
+            .store(if is_writing { before + 1 } else { 0 }, Relaxed);
     }
 
     pub(super) fn is_on(&self) -> bool {
@@ -39,18 +40,18 @@ impl Hang {
 
     /// How long the write that is under way has lasted at least.
     pub(super) fn lasted(&self) -> Duration {
-        LOOK * self.looks.load(Relaxed).saturating_sub(1)
+        POLL_INTERVAL * self.checks.load(Relaxed).saturating_sub(1)
     }
 }
 
-pub(super) async fn watch(core: Arc<Core>, desk: Arc<Desk>) {
+pub(super) async fn watch(core: Arc<Core>, submissions: Arc<SubmissionQueue>) {
     loop {
-        tokio::time::sleep(LOOK).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
         let (hung, is_writing) = (
             core.hang.is_on(),
-            desk.is_writing() && !core.waits_for_room.load(Relaxed),
+            submissions.is_writing() && !core.waits_for_space.load(Relaxed),
         );
-        core.hang.look(core.counters.flushes.load(Relaxed), is_writing);
+        core.hang.check(core.counters.flushes.load(Relaxed), is_writing);
         match (hung, core.hang.is_on()) {
             (false, true) => tracing::error!("the log's disk hangs: a write has not ended within {HANG:?}"),
             (true, false) => tracing::info!("the log's disk answers again"),
@@ -73,7 +74,7 @@ mod tests {
             .concat()
             .into_iter()
             .map(|(flushes, is_writing)| {
-                hang.look(flushes, is_writing);
+                hang.check(flushes, is_writing);
                 hang.lasted().as_secs()
             });
         assert_eq!(Vec::from_iter(lasted), [0, 0, 0, 0, 0, 1, 2, 0]);

@@ -18,7 +18,7 @@
 //! vote, committed, purged) of all groups, so older segments are never needed for it.
 //!
 //! # Flow
-//! `append` returns at once, unless its entry is alone: then it is written there and then (`Desk::append_here`). One flusher thread takes
+//! `append` returns at once, unless its entry is alone: then it is written there and then (`SubmissionQueue::append_here`). One flusher thread takes
 //! what is queued, writes it as one frame, makes it durable (`direct`, or fdatasync), and completes the callbacks. Order is kept: a vote is never overtaken by an append. A second thread
 //! keeps one spare segment ready, so that a flush never allocates: overwriting a preallocated block costs
 //! half of what growing a file does (DESIGN.md has the measurement, and why this is not Fjall).
@@ -40,16 +40,17 @@
 //! flight beyond the reserve waits in the flusher for room: nothing of its frame is on the disk, so nobody
 //! needs to doubt what is. A full disk never poisons the log; a failed fdatasync always does.
 
+mod deprecated;
 mod direct;
 mod disk;
 mod flusher;
 mod frame;
 mod group_log;
 mod hang;
+mod preallocate;
 mod read;
 mod recovery;
 mod segment;
-mod spare;
 mod stored;
 mod tail;
 #[cfg(test)]

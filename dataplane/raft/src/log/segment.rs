@@ -134,16 +134,16 @@ impl Segment {
 /// Makes a blank file of `len` zero bytes, durable. [`Error::Full`] where the disk has no room for so many.
 ///
 /// `rest` is called before each piece with the bytes so far, and says whether there was time for one.
-pub(super) fn make_blank(path: &Path, len: u64, rest: &dyn Fn(u64) -> bool) -> Result<(), Error> {
+pub(super) fn make_blank(path: &Path, len: u64, throttle: &dyn Fn(u64) -> bool) -> Result<(), Error> {
     fail::fail_point!("log::blank_full", orion_core::failpoints::strikes(path), |most| {
         // On a disk with room for so many bytes.
         let most = most.and_then(|most| most.parse().ok()).unwrap_or(0);
         match len > most {
             true => Err(Error::Full(path.to_owned())),
-            false => write_zeros(path, len, rest),
+            false => write_zeros(path, len, throttle),
         }
     });
-    let result = write_zeros(path, len, rest);
+    let result = write_zeros(path, len, throttle);
     if result.is_err() {
         // Half a blank file would keep the space that a full disk needs back.
         let _ = std::fs::remove_file(path);
@@ -151,7 +151,7 @@ pub(super) fn make_blank(path: &Path, len: u64, rest: &dyn Fn(u64) -> bool) -> R
     result
 }
 
-fn write_zeros(path: &Path, len: u64, rest: &dyn Fn(u64) -> bool) -> Result<(), Error> {
+fn write_zeros(path: &Path, len: u64, throttle: &dyn Fn(u64) -> bool) -> Result<(), Error> {
     let file = OpenOptions::new()
         .write(true)
         .create(true)
@@ -161,7 +161,7 @@ fn write_zeros(path: &Path, len: u64, rest: &dyn Fn(u64) -> bool) -> Result<(), 
     let zeros = vec![0; PIECE];
     let mut at = 0;
     while at < len {
-        let piece = if rest(at) { SMALL_PIECE } else { PIECE };
+        let piece = if throttle(at) { SMALL_PIECE } else { PIECE };
         let part = piece.min((len - at) as usize);
         file.write_all_at(&zeros[..part], at)
             .map_err(Error::io_or_full("write", path))?;

@@ -21,7 +21,7 @@ pub struct Forwarded(pub NodeId);
 
 /// In the extensions of a reply: nothing was done here, and this node may do it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Elsewhere {
+pub enum ForwardTo {
     /// Whoever leads this group.
     Leader(GroupName),
     /// Whoever leads a group and knows the database: this node does not.
@@ -53,7 +53,7 @@ pub struct NotDone;
 
 /// Why a request that was passed on has no reply.
 #[derive(Debug, thiserror::Error)]
-pub enum PassError {
+pub enum ForwardError {
     /// It did not get there: certainly not done.
     #[error("{0} cannot be reached: {1}")]
     NotSent(String, String),
@@ -114,10 +114,10 @@ fn malformed() -> Status {
 }
 
 /// Passes a request on, and answers what came back.
-pub async fn pass_on(link: &Link, request: Request<Body>) -> Result<Response<Body>, PassError> {
-    let broken = |detail: &str| PassError::Broken(link.address.clone(), detail.to_owned());
+pub async fn forward_request(link: &Link, request: Request<Body>) -> Result<Response<Body>, ForwardError> {
+    let broken = |detail: &str| ForwardError::Broken(link.address.clone(), detail.to_owned());
     let failed = |status: Status| match never_sent(&status) {
-        true => PassError::NotSent(link.address.clone(), status.message().to_owned()),
+        true => ForwardError::NotSent(link.address.clone(), status.message().to_owned()),
         false => broken(status.message()),
     };
     let (mut parts, body) = request.into_parts();
@@ -203,7 +203,7 @@ pub(super) async fn answer(
         kind: Some(part::Kind::Reply(ReplyHead {
             status: head.status.as_u16().into(),
             headers: headers(&head.headers),
-            not_done: head.extensions.get::<Elsewhere>().is_some(),
+            not_done: head.extensions.get::<ForwardTo>().is_some(),
         })),
     };
     let body: BodyDataStream = body.into_data_stream();

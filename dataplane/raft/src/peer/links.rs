@@ -9,7 +9,7 @@
 use super::Error;
 use super::connect::CONNECT;
 use super::generated::peer_client::PeerClient;
-use super::way::{Dial, Traffic, Way};
+use super::transport::{Dial, Traffic, Transport};
 use super::wire::{FROM, GROUP, Hello, INCARNATION, Known, KnownGroup, PROTOCOLS, TO};
 use orion_api::client::cause;
 use orion_api::{GroupName, NodeId};
@@ -51,11 +51,11 @@ pub struct Link {
     to: AsciiMetadataValue,
     protocols: AsciiMetadataValue,
     /// For what is urgent and small.
-    pub control: PeerClient<Way>,
+    pub control: PeerClient<Transport>,
     /// For entries.
-    pub log: PeerClient<Way>,
+    pub log: PeerClient<Transport>,
     /// For what is large.
-    pub(crate) bulk: PeerClient<Way>,
+    pub(crate) bulk: PeerClient<Transport>,
 }
 
 impl Links {
@@ -192,9 +192,9 @@ impl Links {
 
     fn link(&self, node: Option<NodeId>, address: &str) -> Result<Link, Error> {
         let client = |traffic| {
-            let way = self.dial.dial(address, traffic)?;
+            let transport = self.dial.dial(address, traffic)?;
             Ok::<_, Error>(
-                PeerClient::new(way)
+                PeerClient::new(transport)
                     .max_decoding_message_size(MESSAGE_BYTES_MAX)
                     .max_encoding_message_size(MESSAGE_BYTES_MAX),
             )

@@ -13,7 +13,7 @@ use orion_core::incarnation::Incarnation;
 /// The group cannot answer: it stopped, or it must not yet.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
-pub struct Gone(pub String);
+pub struct MemberStopped(pub String);
 
 /// A member of a group, as its peers see it.
 #[async_trait]
@@ -28,7 +28,7 @@ pub trait Member: Send + Sync {
     fn append(
         &self,
         requests: BoxStream<'static, AppendEntriesRequest<Types>>,
-    ) -> BoxStream<'static, Result<AppendResult<Types>, Gone>>;
+    ) -> BoxStream<'static, Result<AppendResult<Types>, MemberStopped>>;
 
     /// True while its log cannot grow.
     fn is_full(&self) -> bool;
@@ -40,32 +40,40 @@ pub trait Member: Send + Sync {
     fn note_call(&self, committed: Option<u64>);
 
     /// True if nothing has waited here of late for an entry to be applied.
-    fn is_patient(&self) -> bool;
+    fn tolerates_delay(&self) -> bool;
 
     /// Notes who leads; nothing is appended.
-    async fn heartbeat(&self, request: AppendEntriesRequest<Types>) -> Result<AppendResult<Types>, Gone>;
+    async fn heartbeat(
+        &self,
+        request: AppendEntriesRequest<Types>,
+    ) -> Result<AppendResult<Types>, MemberStopped>;
 
     /// Votes, or says how it would (`pre`).
-    async fn vote(&self, request: VoteRequest<Types>, pre: bool) -> Result<VoteResponse<Types>, Gone>;
+    async fn vote(
+        &self,
+        request: VoteRequest<Types>,
+        pre: bool,
+    ) -> Result<VoteResponse<Types>, MemberStopped>;
 
     /// Leads in the caller's place, or lets another one do so.
     async fn transfer(
         &self,
         request: TransferLeaderRequest<Types>,
-    ) -> Result<TransferLeaderResponse<Types>, Gone>;
+    ) -> Result<TransferLeaderResponse<Types>, MemberStopped>;
 
     /// As the leader, before a member is sent its snapshot: writes a smaller one, if that pays. True if it did.
     async fn shrink_snapshot(&self) -> bool;
 
     /// Takes over a snapshot that arrived in `file`.
-    async fn install(&self, vote: Vote, file: SnapshotFile) -> Result<SnapshotResponse<Types>, Gone>;
+    async fn install(&self, vote: Vote, file: SnapshotFile)
+    -> Result<SnapshotResponse<Types>, MemberStopped>;
 
     /// As the leader: up to where a follower must have applied to answer a strong read that is asked now.
-    async fn read_index(&self, question: ReadIndex) -> Result<ReadAt, Gone>;
+    async fn read_index(&self, question: ReadIndex) -> Result<ReadAt, MemberStopped>;
 
     /// Whether the object store takes a write from here now.
     async fn try_store(&self) -> Stored;
 
     /// As the leader: takes a node in. May be repeated until it answers that it is done.
-    async fn join(&self, join: Join) -> Result<Joined, Gone>;
+    async fn join(&self, join: Join) -> Result<Joined, MemberStopped>;
 }

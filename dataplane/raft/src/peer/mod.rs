@@ -16,12 +16,12 @@ mod connect;
 mod counters;
 mod forward;
 mod generated;
-mod lent;
 mod links;
 mod member;
 mod network;
 mod notices;
 mod service;
+mod shared_stream;
 #[cfg(any(test, feature = "testing"))]
 pub mod simulated;
 mod snapshot;
@@ -31,15 +31,15 @@ pub mod testing;
 #[cfg(test)]
 mod tests;
 mod tls;
-mod way;
+mod transport;
 pub mod wire;
 
 pub use connect::Caller;
 pub use counters::Counters;
-pub use forward::{Elsewhere, Redirect};
-pub use forward::{Forwarded, NotDone, OF_CONNECTION, PassError, pass_on};
+pub use forward::{ForwardError, Forwarded, NotDone, OF_CONNECTION, forward_request};
+pub use forward::{ForwardTo, Redirect};
 pub use links::{Link, Links};
-pub use member::{Gone, Member};
+pub use member::{Member, MemberStopped};
 pub use network::{Network, Retired};
 pub use tls::{Tls, TlsError};
 
@@ -54,7 +54,7 @@ use tokio::net::TcpListener;
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
-use way::{Connections, Dial};
+use transport::{Connections, Dial};
 use wire::{Hello, KnownGroup, OLDEST_PROTOCOL, PROTOCOL};
 
 /// Whose threads do what.
@@ -210,7 +210,7 @@ impl Peers {
         let (served, ..) = futures::join!(serving, renewal, stalls);
         if let Err(error) = served {
             tracing::error!(
-                error = orion_core::causes::text(&error),
+                error = orion_core::error_chain::text(&error),
                 "peers are not answered any more"
             );
         }

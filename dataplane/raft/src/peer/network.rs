@@ -1,7 +1,7 @@
 //! openraft's calls to the other members, over the connections that this node has to them.
 
 use super::wire::{Append, Appended, Ballot, Malformed, SnapshotTaken, Transfer};
-use super::{Link, Peers, counters, lent, notices, snapshot};
+use super::{Link, Peers, counters, notices, shared_stream, snapshot};
 use crate::raft::{ELECTION_WAIT_MAX, Election, Lease, Place, SnapshotFile, Types, Vote};
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
@@ -175,7 +175,7 @@ impl Connection {
         file: &SnapshotFile,
     ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
         let link = self.link()?;
-        let _under_way = Arc::clone(&link.snapshots);
+        let _in_flight = Arc::clone(&link.snapshots);
         let parts = snapshot::parts(file, vote)
             .await
             .map_err(|error| unreachable(&error))?;
@@ -269,14 +269,14 @@ impl RaftNetworkV2<Types> for Connection {
             };
             let link = self.link()?;
             // Answers come in the order of the requests.
-            let under_way: Arc<Mutex<VecDeque<(u64, Boottime)>>> = Arc::default();
-            let (sent, peers) = (Arc::clone(&under_way), Arc::clone(&self.network.peers));
+            let in_flight: Arc<Mutex<VecDeque<(u64, Boottime)>>> = Arc::default();
+            let (sent, peers) = (Arc::clone(&in_flight), Arc::clone(&self.network.peers));
             let lease = Arc::clone(&self.network.lease);
             // Not known before the first request.
             let matched = Arc::new(AtomicU64::new(u64::MAX));
             let first = Arc::clone(&matched);
             let is_patient = Arc::new(AtomicBool::new(false));
-            let (requests, loan) = lent::lend(requests);
+            let (requests, loan) = shared_stream::lend(requests);
             let messages = notices::merged(requests, Arc::clone(&is_patient)).map(move |request| {
                 let before = request.prev_log_id.map_or(0, |id| id.index);
                 let _ = first.compare_exchange(u64::MAX, before, Ordering::Relaxed, Ordering::Relaxed);
@@ -298,7 +298,7 @@ impl RaftNetworkV2<Types> for Connection {
                 let _kept = &loan;
                 let appended: Appended = answer.map_err(|status| note(refused(status)))?;
                 is_patient.store(appended.is_patient, Ordering::Relaxed);
-                let asked = under_way.lock().pop_front();
+                let asked = in_flight.lock().pop_front();
                 if let Some((term, sent)) = asked.filter(|_| appended.accepts_leader()) {
                     lease.accepted(term, target, sent);
                 }
@@ -340,7 +340,7 @@ impl RaftNetworkV2<Types> for Connection {
         option: RPCOption,
     ) -> Result<VoteResponse<Types>, CallError> {
         self.network.peers.stalls.admit_pre_vote().map_err(refused)?;
-        if self.network.election.is_under_way() {
+        if self.network.election.is_in_progress() {
             return Err(refused(tonic::Status::unavailable("an election is under way")));
         }
         self.ballot(Ballot::new(&request, true), option.hard_ttl().max(CALL))

@@ -2,7 +2,7 @@
 
 use super::generated::peer_server::{Peer, PeerServer};
 use super::links::MESSAGE_BYTES_MAX;
-use super::member::{Gone, Member};
+use super::member::{Member, MemberStopped};
 use super::snapshot::Incoming;
 use super::wire::{
     Append, Appended, Ballot, FROM, GROUP, Hello, INCARNATION, Join, Joined, Known, Malformed, PROTOCOLS,
@@ -132,8 +132,8 @@ impl Service {
     }
 }
 
-fn gone(gone: Gone) -> Status {
-    Status::unavailable(gone.0)
+fn stopped(stopped: MemberStopped) -> Status {
+    Status::unavailable(stopped.0)
 }
 
 fn malformed(error: Malformed) -> Status {
@@ -183,8 +183,8 @@ impl Peer for Service {
         let requests = messages.scan((), |(), message| future::ready(append_request(message)));
         let answers = member.append(requests.boxed());
         let answers = answers.map(move |answer| {
-            let mut appended = Appended::from(answer.map_err(gone)?);
-            appended.is_patient = member.is_patient();
+            let mut appended = Appended::from(answer.map_err(stopped)?);
+            appended.is_patient = member.tolerates_delay();
             Ok(appended)
         });
         Ok(Response::new(answers.boxed()))
@@ -202,7 +202,7 @@ impl Peer for Service {
         if !lacks_quorum {
             member.note_call(request.leader_commit.map(|id| id.index));
         }
-        let mut appended = Appended::from(member.heartbeat(request).await.map_err(gone)?);
+        let mut appended = Appended::from(member.heartbeat(request).await.map_err(stopped)?);
         appended.is_full = member.is_full();
         Ok(Response::new(appended))
     }
@@ -216,7 +216,7 @@ impl Peer for Service {
         }
         let request = VoteRequest::try_from(ballot).map_err(malformed)?;
         Ok(Response::new(
-            member.vote(request, pre).await.map_err(gone)?.into(),
+            member.vote(request, pre).await.map_err(stopped)?.into(),
         ))
     }
 
@@ -224,7 +224,7 @@ impl Peer for Service {
         let member = self.member(request.metadata())?;
         let request = request.into_inner().try_into().map_err(malformed)?;
         Ok(Response::new(
-            member.transfer(request).await.map_err(gone)?.into(),
+            member.transfer(request).await.map_err(stopped)?.into(),
         ))
     }
 
@@ -256,7 +256,7 @@ impl Peer for Service {
         let taken = installing
             .await
             .map_err(|error| Status::aborted(error.to_string()))?;
-        let taken = taken.map_err(gone)?;
+        let taken = taken.map_err(stopped)?;
         Ok(Response::new(SnapshotTaken {
             vote: Some((&taken.vote).into()),
         }))
@@ -264,7 +264,7 @@ impl Peer for Service {
 
     async fn read_index(&self, request: Request<ReadIndex>) -> Result<Response<ReadAt>, Status> {
         let member = self.member(request.metadata())?;
-        let at = member.read_index(request.into_inner()).await.map_err(gone)?;
+        let at = member.read_index(request.into_inner()).await.map_err(stopped)?;
         Ok(Response::new(at))
     }
 
@@ -274,7 +274,7 @@ impl Peer for Service {
 
     async fn join(&self, request: Request<Join>) -> Result<Response<Joined>, Status> {
         let member = self.member(request.metadata())?;
-        let joined = member.join(request.into_inner()).await.map_err(gone)?;
+        let joined = member.join(request.into_inner()).await.map_err(stopped)?;
         Ok(Response::new(joined))
     }
 

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 pub use super::service::Answers;
-pub use super::way::{CallError, Dial, Simulated, Traffic, Way};
+pub use super::transport::{CallError, Dial, Simulated, Traffic, Transport};
 
 impl Peers {
     /// Calls others by `dial`; their calls come to [`Peers::service`].

@@ -21,12 +21,12 @@ pub(super) async fn parts(
     vote: &Vote,
 ) -> io::Result<impl Stream<Item = SnapshotPart> + Send + 'static> {
     let path = snapshot.path.clone();
-    let file = Arc::new(durable::aside(move || File::open(path)).await??);
+    let file = Arc::new(durable::run_blocking(move || File::open(path)).await??);
     let state = Some((file, Some(vote.into())));
     Ok(stream::unfold(state, |state| async move {
         let (file, vote) = state?;
         let reads = Arc::clone(&file);
-        let read = durable::aside(move || read_part(&reads)).await;
+        let read = durable::run_blocking(move || read_part(&reads)).await;
         let bytes = match read.flatten() {
             Ok(bytes) => bytes,
             Err(error) => {
@@ -61,7 +61,7 @@ impl Incoming {
     pub(super) async fn create(dir: &Path) -> io::Result<Incoming> {
         let path = dir.join(format!("{:016x}", rand::random::<u64>()));
         let dir = dir.to_owned();
-        durable::aside(move || {
+        durable::run_blocking(move || {
             std::fs::create_dir_all(dir)?;
             let file = Arc::new(File::create(&path)?);
             Ok(Incoming { path, file })
@@ -71,13 +71,13 @@ impl Incoming {
 
     pub(super) async fn write(&mut self, bytes: Bytes) -> io::Result<()> {
         let file = Arc::clone(&self.file);
-        durable::aside(move || (&*file).write_all(&bytes)).await?
+        durable::run_blocking(move || (&*file).write_all(&bytes)).await?
     }
 
     /// Everything is there, and durable.
     pub(super) async fn finish(&mut self) -> io::Result<SnapshotFile> {
         let file = Arc::clone(&self.file);
-        durable::aside(move || file.sync_all()).await??;
+        durable::run_blocking(move || file.sync_all()).await??;
         Ok(SnapshotFile {
             path: self.path.clone(),
         })

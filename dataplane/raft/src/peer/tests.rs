@@ -3,7 +3,7 @@
 use super::links::MESSAGE_BYTES_MAX;
 use super::testing::{peer, peer_of};
 use super::wire::{FROM, Join, Joined, KnownGroup, PROTOCOL, ReadAt, ReadIndex, Stored, TO};
-use super::{Error, Gone, Link, Member, Network, Peers, Tls};
+use super::{Error, Link, Member, MemberStopped, Network, Peers, Tls};
 use crate::raft::{Lease, Place, SnapshotFile, Types, Vote};
 use async_trait::async_trait;
 use axum::body::{Body, Bytes};
@@ -142,7 +142,7 @@ async fn bodies_that_are_not_read_hold_up_no_other_request() {
         let link = Arc::clone(&link);
         let request = http::Request::post("/").body(Body::from(large.clone()));
         let request = request.expect("a request");
-        passed.spawn(async move { super::pass_on(&link, request).await.map(drop) });
+        passed.spawn(async move { super::forward_request(&link, request).await.map(drop) });
         let piece = tokio::time::timeout(Duration::from_secs(30), arrived.recv()).await;
         assert_eq!(piece.expect("it gets through"), Some(64 << 10));
     }
@@ -155,7 +155,7 @@ async fn a_request_is_passed_on_with_its_whole_target() {
     let (link, _stop) = link_to(echo, dir.path()).await;
     for target in ["/v2/pipeline?a=b", "http://app.example.com/v2/pipeline"] {
         let request = http::Request::post(target).body(Body::empty());
-        assert_eq!(passed_on(&link, request).await, target);
+        assert_eq!(forwarded(&link, request).await, target);
     }
 }
 
@@ -166,7 +166,7 @@ async fn the_body_of_a_request_that_only_reads_is_not_passed_on() {
     let (link, _stop) = link_to(echo, dir.path()).await;
     for (method, expected) in [("GET", ""), ("POST", "a body")] {
         let request = http::Request::builder().method(method).body(Body::from("a body"));
-        assert_eq!(passed_on(&link, request).await, expected);
+        assert_eq!(forwarded(&link, request).await, expected);
     }
 }
 
@@ -174,7 +174,7 @@ async fn the_body_of_a_request_that_only_reads_is_not_passed_on() {
 async fn a_reply_that_is_passed_on_says_its_length() {
     let dir = tempfile::tempdir().expect("a folder");
     let (link, _stop) = link_to(axum::Router::new().fallback(async || "five!"), dir.path()).await;
-    let reply = super::pass_on(&link, http::Request::new(Body::empty())).await;
+    let reply = super::forward_request(&link, http::Request::new(Body::empty())).await;
     assert_eq!(reply.expect("a reply").headers()["content-length"], "5");
 }
 
@@ -187,8 +187,8 @@ async fn link_to(routes: axum::Router, dir: &Path) -> (Arc<Link>, [DropGuard; 2]
     (one.links.to(NodeId(2)).expect("known"), [stop_one, stop_two])
 }
 
-async fn passed_on(link: &Link, request: http::Result<http::Request<Body>>) -> Bytes {
-    let reply = super::pass_on(link, request.expect("a request")).await;
+async fn forwarded(link: &Link, request: http::Result<http::Request<Body>>) -> Bytes {
+    let reply = super::forward_request(link, request.expect("a request")).await;
     let body = axum::body::to_bytes(reply.expect("a reply").into_body(), usize::MAX).await;
     body.expect("all of it")
 }
@@ -218,13 +218,13 @@ async fn only_nodes_of_the_same_authority_speak_with_each_other() {
     let (other, at_other, _stop) = peer(3, dir.path(), Some(theirs)).await;
     let (plain, at_plain, _stop) = peer(4, dir.path(), None).await;
     one.links.greet(&at_two).await.expect("the same authority");
-    let strangers = [
+    let unauthenticated = [
         (&one, &at_other),
         (&other, &at_two),
         (&one, &at_plain),
         (&plain, &at_two),
     ];
-    for (from, to) in strangers {
+    for (from, to) in unauthenticated {
         let answer = from.links.greet(to).await;
         assert!(matches!(answer, Err(Error::Handshake { .. })), "{answer:?}");
     }
@@ -291,7 +291,7 @@ async fn answers_to_calls_that_were_taken_back_end_no_connection() {
     let mut passed = tokio::task::JoinSet::new();
     for _ in 0..CALLS {
         let (link, request) = (one.links.to(NodeId(2)).expect("known"), http::Request::default());
-        passed.spawn(async move { super::pass_on(&link, request).await.map(drop) });
+        passed.spawn(async move { super::forward_request(&link, request).await.map(drop) });
     }
     let (mut connection, _) = listener.accept().await.expect("it calls");
     connection.read_exact(&mut PREFACE.clone()).await.expect("HTTP/2");
@@ -460,8 +460,8 @@ async fn heartbeat(
 /// A member of a group in this incarnation, which answers only heartbeats besides.
 struct InIncarnation(u64);
 
-fn nothing<T>() -> Result<T, Gone> {
-    Err(Gone("it only has an incarnation".into()))
+fn nothing<T>() -> Result<T, MemberStopped> {
+    Err(MemberStopped("it only has an incarnation".into()))
 }
 
 #[async_trait]
@@ -478,7 +478,7 @@ impl Member for InIncarnation {
 
     fn note_call(&self, _: Option<u64>) {}
 
-    fn is_patient(&self) -> bool {
+    fn tolerates_delay(&self) -> bool {
         false
     }
 
@@ -492,19 +492,22 @@ impl Member for InIncarnation {
     fn append(
         &self,
         _: BoxStream<'static, AppendEntriesRequest<Types>>,
-    ) -> BoxStream<'static, Result<AppendResult<Types>, Gone>> {
+    ) -> BoxStream<'static, Result<AppendResult<Types>, MemberStopped>> {
         futures::stream::empty().boxed()
     }
 
-    async fn heartbeat(&self, _: AppendEntriesRequest<Types>) -> Result<AppendResult<Types>, Gone> {
+    async fn heartbeat(&self, _: AppendEntriesRequest<Types>) -> Result<AppendResult<Types>, MemberStopped> {
         Ok(Ok(None))
     }
 
-    async fn vote(&self, _: VoteRequest<Types>, _: bool) -> Result<VoteResponse<Types>, Gone> {
+    async fn vote(&self, _: VoteRequest<Types>, _: bool) -> Result<VoteResponse<Types>, MemberStopped> {
         nothing()
     }
 
-    async fn transfer(&self, _: TransferLeaderRequest<Types>) -> Result<TransferLeaderResponse<Types>, Gone> {
+    async fn transfer(
+        &self,
+        _: TransferLeaderRequest<Types>,
+    ) -> Result<TransferLeaderResponse<Types>, MemberStopped> {
         nothing()
     }
 
@@ -512,11 +515,11 @@ impl Member for InIncarnation {
         false
     }
 
-    async fn install(&self, _: Vote, _: SnapshotFile) -> Result<SnapshotResponse<Types>, Gone> {
+    async fn install(&self, _: Vote, _: SnapshotFile) -> Result<SnapshotResponse<Types>, MemberStopped> {
         nothing()
     }
 
-    async fn read_index(&self, _: ReadIndex) -> Result<ReadAt, Gone> {
+    async fn read_index(&self, _: ReadIndex) -> Result<ReadAt, MemberStopped> {
         nothing()
     }
 
@@ -524,7 +527,7 @@ impl Member for InIncarnation {
         Stored::default()
     }
 
-    async fn join(&self, _: Join) -> Result<Joined, Gone> {
+    async fn join(&self, _: Join) -> Result<Joined, MemberStopped> {
         nothing()
     }
 }
@@ -554,9 +557,12 @@ async fn calls_that_wait_for_one_connection_fail_together() {
     let address = silent.local_addr().expect("its address").to_string();
     one.links.learn_from_itself(NodeId(2), &address);
     let link = one.links.to(NodeId(2)).expect("known");
-    let calls = (0..4).map(|_| super::pass_on(&link, http::Request::new(axum::body::Body::empty())));
+    let calls = (0..4).map(|_| super::forward_request(&link, http::Request::new(axum::body::Body::empty())));
     for passed in futures::future::join_all(calls).await {
-        assert!(matches!(passed, Err(super::PassError::NotSent(..))), "{passed:?}");
+        assert!(
+            matches!(passed, Err(super::ForwardError::NotSent(..))),
+            "{passed:?}"
+        );
     }
     silent.set_nonblocking(true).expect("a socket");
     assert_eq!(silent.incoming().map_while(Result::ok).count(), 1);

@@ -57,7 +57,7 @@ impl Election {
     }
 
     /// While it is, this member neither asks for a pre-vote nor grants one.
-    pub fn is_under_way(&self) -> bool {
+    pub fn is_in_progress(&self) -> bool {
         match *self.0.lock() {
             Stage::Over => false,
             Stage::Writing => true,
@@ -83,13 +83,13 @@ mod tests {
         ] {
             let write = async {
                 advance(takes).await;
-                election.is_under_way()
+                election.is_in_progress()
             };
             assert!(election.write_vote(write).await);
             advance(waits - MS).await;
-            assert!(election.is_under_way());
+            assert!(election.is_in_progress());
             advance(MS).await;
-            assert!(!election.is_under_way());
+            assert!(!election.is_in_progress());
         }
     }
 
@@ -98,8 +98,8 @@ mod tests {
         let (election, before) = (Election::default(), Instant::now());
         election.write_vote(advance(500 * MS)).await;
         election.note_leader(before);
-        assert!(election.is_under_way());
+        assert!(election.is_in_progress());
         election.note_leader(Instant::now());
-        assert!(!election.is_under_way());
+        assert!(!election.is_in_progress());
     }
 }

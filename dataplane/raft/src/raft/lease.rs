@@ -14,7 +14,7 @@
 //! Source: Ongaro, "Consensus: bridging theory and practice", 6.4.1.
 
 use orion_core::clock::{Boottime, Clock};
-use orion_core::lapse::{self, Lapse};
+use orion_core::injected_bug::{self, InjectedBug};
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -109,7 +109,7 @@ impl Lease {
 
     /// `member` accepted, in `term`, what was sent to it at `sent`.
     pub fn accepted(&self, term: u64, member: u64, sent: Boottime) {
-        let sent = match lapse::made(Lapse::LeaseFromTheAnswer) {
+        let sent = match injected_bug::is_active(InjectedBug::LeaseFromTheAnswer) {
             true => self.clock.now(),
             false => sent,
         };

@@ -2,14 +2,14 @@
 //! here and not everywhere.
 
 mod callback;
-#[cfg(any(test, feature = "testing"))]
-mod chance;
 mod election;
 mod lease;
 #[cfg(test)]
 mod lease_model;
+#[cfg(any(test, feature = "testing"))]
+mod rng;
 mod runtime;
-mod solitary;
+mod single_node;
 mod tasks;
 mod watch;
 
@@ -19,13 +19,13 @@ use orion_core::entry::Proposal;
 use std::fmt;
 
 pub use callback::Callback;
-#[cfg(any(test, feature = "testing"))]
-pub use chance::choose;
 pub(crate) use election::ELECTION_WAIT_MAX;
 pub use election::Election;
 pub use lease::{FORGOTTEN_VOTE, LEASE, Lease};
-pub use solitary::Solitary;
-pub use tasks::{Tasks, end_help};
+#[cfg(any(test, feature = "testing"))]
+pub use rng::choose;
+pub use single_node::SingleNodeNetwork;
+pub use tasks::{Tasks, end_inline_run};
 
 /// Types of one group's Raft. Written out, because openraft's macro takes no responder of our own.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -47,7 +47,7 @@ impl openraft::RaftTypeConfig for Types {
     #[cfg(not(any(test, feature = "testing")))]
     type AsyncRuntime = runtime::Runtime<runtime::Any>;
     #[cfg(any(test, feature = "testing"))]
-    type AsyncRuntime = runtime::Runtime<chance::Chosen>;
+    type AsyncRuntime = runtime::Runtime<rng::Chosen>;
     type Responder<T>
         = Callback<T>
     where

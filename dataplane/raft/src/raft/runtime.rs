@@ -8,7 +8,7 @@ use std::marker::PhantomData;
 use std::time::Duration;
 
 /// What is left to chance: times until elections.
-pub trait Chance: std::fmt::Debug + 'static {
+pub trait RaftRng: std::fmt::Debug + 'static {
     /// Random numbers.
     type Rng: rand::Rng;
 
@@ -22,7 +22,7 @@ pub trait Chance: std::fmt::Debug + 'static {
 pub struct Any;
 
 #[cfg(not(any(test, feature = "testing")))]
-impl Chance for Any {
+impl RaftRng for Any {
     type Rng = <TokioRuntime as AsyncRuntime>::ThreadLocalRng;
 
     fn rng() -> Self::Rng {
@@ -34,7 +34,7 @@ impl Chance for Any {
 #[derive(Debug)]
 pub struct Runtime<C>(TokioRuntime, PhantomData<C>);
 
-impl<C: Chance> AsyncRuntime for Runtime<C> {
+impl<C: RaftRng> AsyncRuntime for Runtime<C> {
     type JoinError = <TokioRuntime as AsyncRuntime>::JoinError;
     type JoinHandle<T: OptionalSend + 'static> = <TokioRuntime as AsyncRuntime>::JoinHandle<T>;
     type Sleep = <TokioRuntime as AsyncRuntime>::Sleep;

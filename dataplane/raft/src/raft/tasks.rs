@@ -3,14 +3,14 @@
 //! An entry goes through three tasks, one after the other: Raft's core, which has it made durable, the state machine, and
 //! the core again. tokio wakes another core of the machine whenever two of them are ready at once, and on an idle machine each
 //! such hand-over takes as long as everything that a short insert does besides its fdatasync. So whoever proposes an entry that is alone
-//! runs them where it is ([`Tasks::help`]), and has its outcome without anybody being woken. It is the idea of flat combining
+//! runs them where it is ([`Tasks::run_inline`]), and has its outcome without anybody being woken. It is the idea of flat combining
 //! (Hendler, Incze, Shavit, Tzafrir: "Flat combining and the synchronization-parallelism tradeoff", 2010), for tasks.
 //!
 //! Each task stays a task of tokio's, which runs it when nobody helps, and which openraft joins. Its future is in a
 //! [`Shared`] that both can poll:
 //!
 //! - a wake-up notes that the task is ready, and goes on to tokio unless somebody helps;
-//! - who helps runs what is ready until nothing is, [`HELP_MOST`] times at most, and hands the rest to tokio.
+//! - who helps runs what is ready until nothing is, [`INLINE_ROUNDS_MAX`] times at most, and hands the rest to tokio.
 //!
 //! INVARIANT: no wake-up is lost: readiness is written before it is asked whether somebody helps, and the end of the help before
 //! it is asked what is ready. Tested by `every_task_ends_whoever_runs_it`.
@@ -30,13 +30,13 @@ use tokio::task::JoinHandle;
 
 /// How often who helps looks for what is ready. An entry needs three or four looks; there may be ever more to do, for others. No
 /// time, so that a simulation does the same each time.
-const HELP_MOST: usize = 16;
+const INLINE_ROUNDS_MAX: usize = 16;
 
 thread_local! {
     /// Whose task runs on this thread.
     static CURRENT: RefCell<Option<Tasks>> = const { RefCell::new(None) };
     /// Whom this thread helps.
-    static HELPED: RefCell<Option<Tasks>> = const { RefCell::new(None) };
+    static RUNNING_INLINE: RefCell<Option<Tasks>> = const { RefCell::new(None) };
 }
 
 /// The tasks of one group.
@@ -45,7 +45,7 @@ pub struct Tasks(Arc<Group>);
 
 struct Group {
     /// Somebody runs what is ready.
-    is_helped: AtomicBool,
+    is_running_inline: AtomicBool,
     tasks: ArcSwap<Vec<Arc<dyn Task>>>,
     /// Where they live.
     runtime: Handle,
@@ -86,7 +86,7 @@ impl Tasks {
     /// None yet. They will live on the runtime that this is called on.
     pub fn new() -> Tasks {
         Tasks(Arc::new(Group {
-            is_helped: AtomicBool::new(false),
+            is_running_inline: AtomicBool::new(false),
             tasks: ArcSwap::default(),
             runtime: Handle::current(),
         }))
@@ -104,17 +104,18 @@ impl Tasks {
     }
 
     /// Does `begin`, and then runs here what it made ready, and what that made ready.
-    pub fn help<T>(&self, begin: impl FnOnce() -> T) -> T {
+    pub fn run_inline<T>(&self, begin: impl FnOnce() -> T) -> T {
         // Raft's own callbacks propose too; they need no help, and two helpers would only be in each other's way.
         let is_inside = CURRENT.with_borrow(Option::is_some);
-        if is_inside || self.0.is_helped.swap(true, SeqCst) {
+        if is_inside || self.0.is_running_inline.swap(true, SeqCst) {
             return begin();
         }
         let _runtime = self.0.runtime.enter();
-        HELPED.set(Some(self.clone()));
-        let _help = Help;
+        RUNNING_INLINE.set(Some(self.clone()));
+        let _inline_run = InlineRun;
         let begun = begin();
-        let _ = (0..HELP_MOST).all(|_| HELPED.with_borrow(Option::is_some) && self.run_ready());
+        let _ =
+            (0..INLINE_ROUNDS_MAX).all(|_| RUNNING_INLINE.with_borrow(Option::is_some) && self.run_ready());
         begun
     }
 
@@ -154,22 +155,22 @@ impl Drop for Left {
 
 /// Ends the help of this thread, if it helps: what is ready goes on as tokio's tasks. For a task that will take long: nobody
 /// waits for it then but who helps.
-pub fn end_help() -> bool {
-    let Some(helped) = HELPED.take() else {
+pub fn end_inline_run() -> bool {
+    let Some(inline_tasks) = RUNNING_INLINE.take() else {
         return false;
     };
-    helped.0.is_helped.store(false, SeqCst);
-    let tasks = helped.0.tasks.load();
+    inline_tasks.0.is_running_inline.store(false, SeqCst);
+    let tasks = inline_tasks.0.tasks.load();
     let ready = tasks.iter().filter(|task| task.is_ready());
     ready.for_each(|task| task.hand_back());
     true
 }
 
-struct Help;
+struct InlineRun;
 
-impl Drop for Help {
+impl Drop for InlineRun {
     fn drop(&mut self) {
-        end_help();
+        end_inline_run();
     }
 }
 
@@ -236,7 +237,7 @@ where
     /// Who came meanwhile went away again, because this one was at it; and a help may have ended in the middle.
     fn let_go(&self, stage: MutexGuard<'_, Stage<F>>) {
         drop(stage);
-        if self.is_ready() && !self.group.0.is_helped.load(SeqCst) {
+        if self.is_ready() && !self.group.0.is_running_inline.load(SeqCst) {
             self.waker.wake();
         }
     }
@@ -272,7 +273,7 @@ where
 
     fn wake_by_ref(self: &Arc<Self>) {
         self.is_ready.store(true, SeqCst);
-        if !self.group.0.is_helped.load(SeqCst) {
+        if !self.group.0.is_running_inline.load(SeqCst) {
             self.waker.wake();
         }
     }
@@ -327,7 +328,7 @@ mod tests {
     use tokio::sync::mpsc;
 
     /// Far longer than anything here takes.
-    const PATIENCE: Duration = Duration::from_secs(30);
+    const TIMEOUT: Duration = Duration::from_secs(30);
 
     type Asked = (u64, mpsc::UnboundedSender<u64>);
 
@@ -365,7 +366,9 @@ mod tests {
         first.send((0, reply.clone())).expect("the chain is there");
         assert_eq!(answers.recv().await, Some(5));
         for number in 0..1000 {
-            tasks.help(|| first.send((number, reply.clone()))).expect("sent");
+            tasks
+                .run_inline(|| first.send((number, reply.clone())))
+                .expect("sent");
             assert_eq!(answers.try_recv(), Ok(number + 5));
         }
     }
@@ -382,10 +385,10 @@ mod tests {
                     let asked = (number, reply.clone());
                     let sent = match (asker + number) % 3 {
                         0 => first.send(asked),
-                        _ => tasks.help(|| first.send(asked)),
+                        _ => tasks.run_inline(|| first.send(asked)),
                     };
                     sent.expect("the chain is there");
-                    let answer = tokio::time::timeout(PATIENCE, answers.recv()).await;
+                    let answer = tokio::time::timeout(TIMEOUT, answers.recv()).await;
                     assert_eq!(answer.expect("no wake-up is lost"), Some(number + 7));
                 }
             })
@@ -399,7 +402,7 @@ mod tests {
                 tokio::task::yield_now().await;
             }
         };
-        let in_time = tokio::time::timeout(PATIENCE, all_over).await;
+        let in_time = tokio::time::timeout(TIMEOUT, all_over).await;
         in_time.expect("tasks that ended are forgotten");
     }
 
@@ -411,7 +414,7 @@ mod tests {
         let spawning = async {
             spawn(async move {
                 while let Some(until) = receiver.recv().await {
-                    end_help();
+                    end_inline_run();
                     // As a large commit does, on the thread that helps.
                     let _ = reply.send("begun");
                     let _ = until.recv();
@@ -425,16 +428,16 @@ mod tests {
         tokio::task::yield_now().await;
         let (first, until_first) = std::sync::mpsc::channel();
         let (second, until_second) = std::sync::mpsc::channel();
-        let (helper, asks) = (tasks.clone(), sender.clone());
-        let helping = std::thread::spawn(move || helper.help(|| asks.send(until_first)));
+        let (inline_runner, asks) = (tasks.clone(), sender.clone());
+        let running_inline = std::thread::spawn(move || inline_runner.run_inline(|| asks.send(until_first)));
         assert_eq!(answers.recv().await, Some("begun"));
         sender.send(until_second).expect("the task is there");
         drop((first, second));
         for expected in ["over", "begun", "over"] {
-            let answer = tokio::time::timeout(PATIENCE, answers.recv()).await;
+            let answer = tokio::time::timeout(TIMEOUT, answers.recv()).await;
             assert_eq!(answer.expect("no wake-up is lost"), Some(expected));
         }
-        assert!(helping.join().expect("no panic").is_ok());
+        assert!(running_inline.join().expect("no panic").is_ok());
     }
 
     #[tokio::test]
@@ -450,7 +453,7 @@ mod tests {
         };
         tasks.scope(spawning).await;
         tokio::task::yield_now().await;
-        tasks.help(|| sender.send(())).expect("the task is there");
+        tasks.run_inline(|| sender.send(())).expect("the task is there");
         let ended = task.expect("it was spawned").await;
         assert!(ended.expect_err("it panicked").is_panic());
     }

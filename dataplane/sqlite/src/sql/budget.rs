@@ -3,7 +3,7 @@
 //! The bytes have two limits: the request's own, and the room that the node has for replies, taken as rows come.
 //! Nothing waits here: a statement that waited would hold its thread and its snapshot.
 
-use orion_core::room::Share;
+use orion_core::memory_pool::Reservation;
 use parking_lot::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -19,10 +19,10 @@ pub struct Budget {
     late_since: OnceLock<Instant>,
     result_bytes: u64,
     taken: u64,
-    share: Option<Share>,
+    reservation: Option<Reservation>,
     /// Texts count as they are in JSON.
     is_for_reply: bool,
-    found_no_room: bool,
+    pool_exhausted: bool,
 }
 
 impl Budget {
@@ -33,37 +33,37 @@ impl Budget {
             late_since: OnceLock::new(),
             result_bytes,
             taken: 0,
-            share: None,
+            reservation: None,
             is_for_reply: false,
-            found_no_room: false,
+            pool_exhausted: false,
         }
     }
 
     /// As much again, and of the same room, for results that are not sent as they are.
     pub fn again(&self) -> Budget {
         Budget {
-            share: self.share.as_ref().map(Share::another),
+            reservation: self.reservation.as_ref().map(Reservation::another),
             ..Budget::new(self.deadline, self.result_bytes_left())
         }
     }
 
     /// The same, with its bytes taken from this share too.
-    pub fn out_of(self, share: Share) -> Budget {
+    pub fn out_of(self, reservation: Reservation) -> Budget {
         Budget {
-            share: Some(share),
+            reservation: Some(reservation),
             is_for_reply: true,
             ..self
         }
     }
 
     /// What holds the bytes of the results, to be kept as long as they are.
-    pub fn into_share(self) -> Option<Share> {
-        self.share
+    pub fn into_reservation(self) -> Option<Reservation> {
+        self.reservation
     }
 
     /// Whether a statement ended since the last call because the node had no room for its result.
-    pub fn take_found_no_room(&mut self) -> bool {
-        std::mem::take(&mut self.found_no_room)
+    pub fn take_pool_exhausted(&mut self) -> bool {
+        std::mem::take(&mut self.pool_exhausted)
     }
 
     /// A budget that ends after `time`.
@@ -109,14 +109,18 @@ impl Budget {
     /// So many `bytes` of the results are gone.
     pub(super) fn give_back(&mut self, bytes: u64) {
         self.taken = self.taken.saturating_sub(bytes);
-        if let Some(share) = self.share.as_mut().filter(|share| !share.is_free()) {
-            share.cover(self.taken);
+        if let Some(reservation) = self
+            .reservation
+            .as_mut()
+            .filter(|reservation| !reservation.is_free())
+        {
+            reservation.cover(self.taken);
         }
     }
 
     /// No more results may come, and no error that follows is for want of room.
     pub(super) fn use_up(&mut self) {
-        (self.result_bytes, self.found_no_room) = (self.taken, false);
+        (self.result_bytes, self.pool_exhausted) = (self.taken, false);
     }
 
     /// Counts `bytes` of a result; false if they are too many.
@@ -124,10 +128,10 @@ impl Budget {
         if bytes > self.result_bytes_left() {
             return false;
         }
-        if let Some(share) = &mut self.share
-            && !share.try_take(bytes)
+        if let Some(reservation) = &mut self.reservation
+            && !reservation.try_take(bytes)
         {
-            self.found_no_room = true;
+            self.pool_exhausted = true;
             return false;
         }
         self.taken += bytes;
@@ -149,7 +153,7 @@ pub(super) enum Ended {
     /// Its time was over.
     Deadline,
     /// It is not brief, where only brief statements may run.
-    NotBrief,
+    NotInline,
     /// It keeps too many pages.
     Pages,
 }
@@ -158,7 +162,7 @@ pub(super) enum Ended {
 #[derive(Debug, Default)]
 pub(super) struct Watch {
     state: Mutex<WatchState>,
-    brief_until: Mutex<Option<Instant>>,
+    inline_until: Mutex<Option<Instant>>,
     cancelled: AtomicBool,
 }
 
@@ -175,8 +179,8 @@ impl Watch {
     }
 
     /// Until this is taken back, statements end here at the latest.
-    pub(super) fn set_brief(&self, until: Option<Instant>) {
-        *self.brief_until.lock() = until;
+    pub(super) fn set_inline(&self, until: Option<Instant>) {
+        *self.inline_until.lock() = until;
     }
 
     /// When the statement that was armed for must end.
@@ -187,17 +191,17 @@ impl Watch {
     /// The time of the statement that was armed for is over. Unlike [`Watch::is_over`] this does not end it.
     pub(super) fn is_late(&self) -> bool {
         self.deadline()
-            .is_some_and(|deadline| Instant::now() >= deadline || self.is_brief_over())
+            .is_some_and(|deadline| Instant::now() >= deadline || self.is_inline_time_over())
     }
 
     /// Only what is brief may run now.
-    pub(super) fn is_brief(&self) -> bool {
-        self.brief_until.lock().is_some()
+    pub(super) fn is_inline(&self) -> bool {
+        self.inline_until.lock().is_some()
     }
 
     /// Nothing more may begin where only what is brief may run.
-    pub(super) fn is_brief_over(&self) -> bool {
-        self.brief_until
+    pub(super) fn is_inline_time_over(&self) -> bool {
+        self.inline_until
             .lock()
             .is_some_and(|until| Instant::now() >= until)
     }
@@ -255,7 +259,7 @@ impl Watch {
             let now = Instant::now();
             state.ended = match () {
                 () if now >= deadline => Some(Ended::Deadline),
-                () if self.is_brief_over() => Some(Ended::NotBrief),
+                () if self.is_inline_time_over() => Some(Ended::NotInline),
                 () => None,
             };
         }

@@ -3,16 +3,16 @@
 use super::arguments::{self, Args};
 use super::budget::{Budget, Watch};
 use super::error::Circumstances;
+use super::expected_panics::hush_expected_panics;
 use super::facts::{Classification, Facts, Instead};
 use super::options::{Access, Options, Role};
 use super::policy::Policy;
 use super::prepare::For;
-use super::quietly::hush_expected_panics;
 use super::rebuild::Rebuild;
 use super::result::{Description, Parameter, StatementResult};
 use super::savepoints::Savepoints;
 use super::statement::{Wanted, column_bytes, columns, too_large};
-use super::turn::Opening;
+use super::write_lock::Opening;
 use super::{Code, Error, Kind, Limits, Loss, functions, schema};
 use crate::vfs::{self, Backend, Counters, Link, Settings};
 use foldhash::fast::RandomState;
@@ -26,7 +26,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// Steps of the virtual machine between two looks at the clock: about 10 to 100 µs.
-const OPERATIONS_BETWEEN_LOOKS: i32 = 1000;
+const OPERATIONS_BETWEEN_CHECKS: i32 = 1000;
 
 /// A connection. Used by one thread at a time.
 pub struct Connection {
@@ -39,7 +39,7 @@ pub struct Connection {
     /// Its heap when its programs were last counted.
     pub(super) counted_at_bytes: Cell<u64>,
     /// From then on the next statement tells the backend that work goes on.
-    pub(super) next_look: Cell<Instant>,
+    pub(super) next_check: Cell<Instant>,
     pub(super) marked: Cell<bool>,
     /// A transaction was rolled back for no reason of the client's, which does not know yet that it is over.
     pub(super) lost_transaction: RefCell<Option<Error>>,
@@ -100,7 +100,7 @@ impl Connection {
             options,
             facts: RefCell::default(),
             counted_at_bytes: Cell::new(0),
-            next_look: Cell::new(Instant::now()),
+            next_check: Cell::new(Instant::now()),
             marked: Cell::new(false),
             lost_transaction: RefCell::default(),
             was_open: Cell::new(false),
@@ -138,7 +138,7 @@ impl Connection {
         // The originals of changed pages count too, and the cache itself.
         let most_bytes = limits.transaction_bytes.saturating_add(limits.cache_bytes);
         let (watch, link) = (Arc::clone(&self.watch), Arc::clone(&self.link));
-        vfs::watch(&mut self.inner, OPERATIONS_BETWEEN_LOOKS, move |cached_bytes| {
+        vfs::watch(&mut self.inner, OPERATIONS_BETWEEN_CHECKS, move |cached_bytes| {
             link.backend().goes_on();
             // SQLite looks once more when a statement is over: what is committed must not be answered as interrupted.
             !link.has_committed() && watch.ends(cached_bytes, most_bytes)
@@ -229,7 +229,7 @@ impl Connection {
 
     /// Counts what ended. What will go on elsewhere has not.
     pub fn ended(&self, sql: &str, took: Duration, outcome: Result<u64, &Error>) {
-        let goes_on = |error: &Error| error.kind() == Kind::NeedsTurn || self.link.wants_patience();
+        let goes_on = |error: &Error| error.kind() == Kind::NeedsTurn || self.link.needs_blocking();
         if let Some(observer) = &self.options.observer
             && !outcome.is_err_and(goes_on)
         {
@@ -326,9 +326,9 @@ impl Connection {
     /// `what_fails_before_it_runs_has_its_time_too` and `after_the_grace_no_text_is_looked_at`.
     fn admit(&self, sql: &str, purpose: For, budget: &Budget, began: Instant) -> Result<(), Error> {
         self.arm(budget, began);
-        let is_long = sql.len() > BRIEF_SQL_BYTES;
-        if self.watch.is_brief_over() || (is_long && self.watch.is_brief()) {
-            self.link.set_wants_patience();
+        let is_long = sql.len() > INLINE_SQL_BYTES;
+        if self.watch.is_inline_time_over() || (is_long && self.watch.is_inline()) {
+            self.link.set_needs_blocking();
             return Err(Error::interrupted());
         }
         let may_roll_back = !is_long && purpose != For::Describing;
@@ -434,25 +434,25 @@ impl Connection {
     }
 
     /// The last call failed because the backend answered `Refusal::NoTurn`; reading it clears it.
-    pub fn take_wants_turn(&mut self) -> bool {
-        self.link.take_wants_turn()
+    pub fn take_needs_write_lock(&mut self) -> bool {
+        self.link.take_needs_write_lock()
     }
 
     /// Until it is called with `None`: a statement that is not over by then, that needs a page from the object
-    /// store, a value of more than `BRIEF_VALUE_BYTES` or a function that may take long in one call, or whose text
-    /// has more than `BRIEF_SQL_BYTES`, is ended, and [`Connection::take_wants_patience`] says so. Ending a write ends its transaction.
+    /// store, a value of more than `INLINE_VALUE_BYTES` or a function that may take long in one call, or whose text
+    /// has more than `INLINE_SQL_BYTES`, is ended, and [`Connection::take_needs_blocking`] says so. Ending a write ends its transaction.
     ///
     /// INVARIANT: nothing that a statement can do holds up a thread that serves others for long. SQLite looks at
     /// its clock between operations only; a function's call is one, also in a CHECK or an index where nobody sees
     /// it coming. Tested by `what_may_take_long_in_one_call_is_not_brief`.
-    pub fn set_brief(&mut self, until: Option<Instant>) {
-        self.watch.set_brief(until);
-        self.link.set_brief(until.is_some());
+    pub fn set_inline(&mut self, until: Option<Instant>) {
+        self.watch.set_inline(until);
+        self.link.set_inline(until.is_some());
         let limits = &self.options.limits;
         let (value, pattern) = match until {
             Some(_) => (
-                BRIEF_VALUE_BYTES.min(limits.value_bytes),
-                BRIEF_PATTERN_BYTES.min(limits.like_pattern_bytes),
+                INLINE_VALUE_BYTES.min(limits.value_bytes),
+                INLINE_PATTERN_BYTES.min(limits.like_pattern_bytes),
             ),
             None => (limits.value_bytes, limits.like_pattern_bytes),
         };
@@ -474,8 +474,8 @@ impl Connection {
     }
 
     /// The last call failed because it was not brief; reading it clears it.
-    pub fn take_wants_patience(&mut self) -> bool {
-        self.link.take_wants_patience()
+    pub fn take_needs_blocking(&mut self) -> bool {
+        self.link.take_needs_blocking()
     }
 
     /// Since the last call a statement failed because the object store did not give it a sound page.
@@ -596,8 +596,8 @@ impl Connection {
         let link = &self.link;
         link.run(|| {
             link.take_fault();
-            link.take_wants_turn();
-            link.take_wants_patience();
+            link.take_needs_write_lock();
+            link.take_needs_blocking();
             if link.is_poisoned() {
                 return Err(poisoned());
             }
@@ -637,7 +637,7 @@ impl Connection {
         match self.link.take_fault() {
             Some(fault @ vfs::Fault::Read(_)) => {
                 // Such a schema stays as it is for as long as the connection lives: who may wait for the page takes another one.
-                self.marked.set(self.marked.get() || self.link.wants_patience());
+                self.marked.set(self.marked.get() || self.link.needs_blocking());
                 Err(Error::from_fault(&fault))
             }
             Some(vfs::Fault::Interrupted) => {
@@ -676,11 +676,11 @@ impl Connection {
 }
 
 /// Bytes of a value where only what is brief may run: the square of it takes SQLite less than a second.
-const BRIEF_VALUE_BYTES: u32 = 16 << 10;
+const INLINE_VALUE_BYTES: u32 = 16 << 10;
 /// Bytes of a LIKE or GLOB pattern there: its time grows with both lengths.
-const BRIEF_PATTERN_BYTES: u32 = 16;
+const INLINE_PATTERN_BYTES: u32 = 16;
 /// Bytes of a text that is prepared there. A megabyte takes SQLite up to a second, and it never looks at its clock.
-const BRIEF_SQL_BYTES: usize = 16 << 10;
+const INLINE_SQL_BYTES: usize = 16 << 10;
 
 fn poisoned() -> Error {
     Error::new(

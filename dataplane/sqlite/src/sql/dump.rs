@@ -113,7 +113,7 @@ impl Source for Limited<'_> {
                 None => Ok(Default::default()),
             };
             let exact = exact
-                .map_err(|error| no_room_or(error.into(), &mut exact_budget))?
+                .map_err(|error| pool_exhausted_or(error.into(), &mut exact_budget))?
                 .rows;
             let mut last = None;
             for (number, row) in rows.into_iter().enumerate() {
@@ -160,8 +160,8 @@ fn exact_columns(columns: &[&str], rows: &[Vec<Value>]) -> Option<String> {
         .then(|| list.collect::<Vec<_>>().join(","))
 }
 
-fn no_room_or(error: DumpError, budget: &mut Budget) -> DumpError {
-    match budget.take_found_no_room() {
+fn pool_exhausted_or(error: DumpError, budget: &mut Budget) -> DumpError {
+    match budget.take_pool_exhausted() {
         true => DumpError::Write(io::ErrorKind::OutOfMemory.into()),
         false => error,
     }
@@ -202,7 +202,7 @@ pub fn dump_tables(
     if begun {
         connection.rollback();
     }
-    result.map_err(|error| no_room_or(error, newest))
+    result.map_err(|error| pool_exhausted_or(error, newest))
 }
 
 fn whole(source: impl Source, patterns: &[String], out: &mut impl Write) -> Result<(), DumpError> {

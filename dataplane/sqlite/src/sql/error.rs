@@ -303,7 +303,7 @@ impl Error {
 const TOO_LARGE: &str = "the transaction, or all that its request commits, changes more than the limit of a transaction; use smaller ones, or raise transaction_bytes";
 
 /// Why a commit is refused that would be taken at another time.
-pub const CROWDED: &str = "large commits on their way fill the memory that this node has for them (twice materialize.node_overlay_bytes); run it again later, or in smaller parts";
+pub const OVERLOADED: &str = "large commits on their way fill the memory that this node has for them (twice materialize.node_overlay_bytes); run it again later, or in smaller parts";
 
 /// Codes with which the file answers; any other has its own reason.
 fn is_a_consequence(extended: c_int) -> bool {
@@ -341,7 +341,7 @@ fn of_fault(fault: &Fault) -> (Kind, Option<String>) {
         Fault::Refused(Refusal::TooLarge) => with(Kind::TooLarge, TOO_LARGE),
         Fault::Refused(Refusal::Crowded) => (
             Kind::TooLarge,
-            Some(format!("the transaction was rolled back: {CROWDED}")),
+            Some(format!("the transaction was rolled back: {OVERLOADED}")),
         ),
         Fault::Refused(Refusal::ReadOnly) => with(Kind::ReadOnly, "this connection may not write"),
         Fault::Interrupted => with(Kind::Interrupted, "interrupted"),

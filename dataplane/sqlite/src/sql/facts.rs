@@ -7,7 +7,7 @@ use rusqlite::hooks::{AuthAction, AuthContext, TransactionOperation};
 
 /// A statement that begins or ends a transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum TransactionStep {
+pub enum TransactionControl {
     /// BEGIN.
     Begin,
     /// COMMIT or END.
@@ -32,7 +32,7 @@ pub struct Classification {
     /// something to do with another schema.
     pub asks: bool,
     /// It begins or ends a transaction.
-    pub transaction: Option<TransactionStep>,
+    pub transaction: Option<TransactionControl>,
     /// It leaves or asks for state of the connection: TEMP objects, pragmas, `last_insert_rowid()`.
     pub touches_connection: bool,
 }
@@ -40,7 +40,7 @@ pub struct Classification {
 /// What was seen while a statement was prepared.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Facts {
-    pub(super) transaction: Option<TransactionStep>,
+    pub(super) transaction: Option<TransactionControl>,
     /// Which one, if that is a step with a savepoint.
     pub(super) savepoint: Name,
     /// It leaves or asks for state of the connection that a following user could see.
@@ -104,10 +104,10 @@ impl Facts {
         matches!(
             self.transaction,
             Some(
-                TransactionStep::Begin
-                    | TransactionStep::Savepoint
-                    | TransactionStep::Rollback
-                    | TransactionStep::RollbackTo
+                TransactionControl::Begin
+                    | TransactionControl::Savepoint
+                    | TransactionControl::Rollback
+                    | TransactionControl::RollbackTo
             )
         )
     }
@@ -162,10 +162,10 @@ pub(super) fn note(facts: &mut Facts, context: &AuthContext<'_>, runs: bool) {
         }
         AuthAction::Transaction { operation } => {
             facts.transaction = Some(match operation {
-                TransactionOperation::Begin => TransactionStep::Begin,
-                TransactionOperation::Rollback => TransactionStep::Rollback,
+                TransactionOperation::Begin => TransactionControl::Begin,
+                TransactionOperation::Rollback => TransactionControl::Rollback,
                 // rusqlite knows no name for "COMMIT".
-                _ => TransactionStep::Commit,
+                _ => TransactionControl::Commit,
             });
         }
         AuthAction::Savepoint {
@@ -174,9 +174,9 @@ pub(super) fn note(facts: &mut Facts, context: &AuthContext<'_>, runs: bool) {
         } => {
             facts.savepoint = Name::of(savepoint_name);
             facts.transaction = Some(match operation {
-                TransactionOperation::Begin => TransactionStep::Savepoint,
-                TransactionOperation::Rollback => TransactionStep::RollbackTo,
-                _ => TransactionStep::Release,
+                TransactionOperation::Begin => TransactionControl::Savepoint,
+                TransactionOperation::Rollback => TransactionControl::RollbackTo,
+                _ => TransactionControl::Release,
             });
         }
         _ => {}

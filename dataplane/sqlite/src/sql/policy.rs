@@ -28,7 +28,7 @@ enum Phase {
     /// A statement of a client is prepared, to be run.
     Prepare,
     /// A statement of a client is prepared, only to be described: what acts at once must not.
-    Look,
+    Describe,
     /// A statement runs; what is prepared now is SQLite's own.
     Step,
     /// The service's own statement.
@@ -70,7 +70,7 @@ struct State {
     /// Of the statement that runs.
     runs: Facts,
     /// It may only take a moment.
-    is_brief: bool,
+    is_inline: bool,
     /// It wrote a table that was none of its own when it was prepared.
     wrote_more: bool,
     /// It was prepared again, for a changed schema, and is not what those say any more.
@@ -100,7 +100,7 @@ impl Policy {
                 asked: false,
                 facts: Facts::default(),
                 runs: Facts::default(),
-                is_brief: false,
+                is_inline: false,
                 wrote_more: false,
                 is_outgrown: false,
                 denied: None,
@@ -115,8 +115,8 @@ impl Policy {
     }
 
     /// A client's statement is prepared next, only to be described.
-    pub(super) fn begin_look(&self) {
-        self.begin(Phase::Look);
+    pub(super) fn begin_describe(&self) {
+        self.begin(Phase::Describe);
     }
 
     fn begin(&self, phase: Phase) {
@@ -125,7 +125,7 @@ impl Policy {
             asked: false,
             facts: Facts::default(),
             runs: Facts::default(),
-            is_brief: false,
+            is_inline: false,
             wrote_more: false,
             is_outgrown: false,
             denied: None,
@@ -134,9 +134,9 @@ impl Policy {
     }
 
     /// A statement of which this is known runs next.
-    pub(super) fn begin_run(&self, facts: Facts, is_brief: bool) {
+    pub(super) fn begin_run(&self, facts: Facts, is_inline: bool) {
         let state = &mut *self.state.lock();
-        (state.runs, state.is_brief, state.wrote_more) = (facts, is_brief, false);
+        (state.runs, state.is_inline, state.wrote_more) = (facts, is_inline, false);
     }
 
     /// The last statement wrote what nobody knew it would: a module did, or a trigger that is newer.
@@ -186,7 +186,7 @@ impl Policy {
     /// SQLite's question.
     pub(super) fn authorize(&self, context: &AuthContext<'_>) -> Authorization {
         let written = written_by(&context.action).map_or(0, |table| self.tables.lock().bit_of(table));
-        let (phase, is_brief, is_known) = {
+        let (phase, is_inline, is_known) = {
             let mut state = self.state.lock();
             state.asked = true;
             state.facts.written |= written;
@@ -203,12 +203,12 @@ impl Policy {
                 return Authorization::Deny;
             }
             state.wrote_more |= state.phase == Phase::Step && written != 0 && !is_known;
-            (state.phase, state.is_brief, is_known)
+            (state.phase, state.is_inline, is_known)
         };
         // A module's, or one that was prepared again and has got a trigger.
         if phase == Phase::Step && written != 0 && !is_known {
-            if is_brief {
-                self.link.set_wants_patience();
+            if is_inline {
+                self.link.set_needs_blocking();
                 return Authorization::Deny;
             }
             self.modules_write.store(true, Ordering::Relaxed);
@@ -230,7 +230,7 @@ impl Policy {
             self.state.lock().runs.compares_polygons = true;
         }
         match self.objection(phase, &context.action) {
-            None if phase == Phase::Look && acts_when_prepared(&context.action) => Authorization::Ignore,
+            None if phase == Phase::Describe && acts_when_prepared(&context.action) => Authorization::Ignore,
             None => Authorization::Allow,
             Some(reason) => {
                 self.state.lock().denied.get_or_insert(reason);

@@ -92,7 +92,7 @@ impl Connection {
         if purpose == For::Running {
             self.mark(facts);
         }
-        let facts = self.look_for_modules(text, &statement, facts);
+        let facts = self.check_modules(text, &statement, facts);
         let statement = match facts.instead {
             Some(instead) if statement.is_explain() == 0 => {
                 statement.discard();
@@ -143,7 +143,7 @@ impl Connection {
         let may_wait = self.may_wait_to_read();
         match purpose {
             For::Running if !self.has_lost_transaction() => self.policy.begin_prepare(),
-            For::Running | For::Looking | For::Describing => self.policy.begin_look(),
+            For::Running | For::Looking | For::Describing => self.policy.begin_describe(),
         }
         let prepared = self.despite_migrations(prepare);
         let seen = self.policy.end_prepare();
@@ -166,9 +166,9 @@ impl Connection {
     }
 
     /// Before a brief write, where modules have written on this connection: whether it would do so by one.
-    fn look_for_modules(&self, text: &str, statement: &Statement<'_>, facts: Facts) -> Facts {
+    fn check_modules(&self, text: &str, statement: &Statement<'_>, facts: Facts) -> Facts {
         let is_known = facts.writes_by_module.is_some() || statement.readonly();
-        if is_known || !self.policy.modules_write() || !self.watch.is_brief() {
+        if is_known || !self.policy.modules_write() || !self.watch.is_inline() {
             return facts;
         }
         self.policy.begin_internal();
@@ -197,7 +197,7 @@ impl Connection {
     }
 
     /// A statement wrote what was not known of it, by a module or a trigger: which ones do is looked up anew.
-    pub(super) fn look_again(&self) {
+    pub(super) fn reclassify(&self) {
         for facts in self.facts.borrow_mut().values_mut() {
             facts.writes_by_module = None;
         }
@@ -256,20 +256,20 @@ impl Connection {
         // Who has no time left has none to look again either.
         if error.code() == Code::SqlManyStatements
             || error.kind() == Kind::Deadline
-            || self.link.wants_patience()
+            || self.link.needs_blocking()
         {
             return error;
         }
         if let Some(deadline) = deadline {
             self.watch.arm(deadline);
         }
-        self.policy.begin_look();
+        self.policy.begin_describe();
         let mut batch = Batch::new(&self.inner, text);
         let several = matches!(batch.next(), Ok(Some(_))) && !matches!(batch.next(), Ok(None));
         self.policy.end_prepare();
-        if self.watch.is_brief_over() {
+        if self.watch.is_inline_time_over() {
             // The look may have been cut short.
-            self.link.set_wants_patience();
+            self.link.set_needs_blocking();
         }
         if several {
             return Error::new(Code::SqlManyStatements, Kind::Invalid, "more than one statement");

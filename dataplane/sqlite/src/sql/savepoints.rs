@@ -4,7 +4,7 @@
 //!
 //! INVARIANT: the RELEASE of an inner savepoint does not end the refusals. Tested by `only_the_outermost_release_ends_a_lost_transaction`.
 
-use super::facts::{Facts, TransactionStep};
+use super::facts::{Facts, TransactionControl};
 use xxhash_rust::xxh3::xxh3_64;
 
 /// LIMIT: a lost transaction that nested deeper ends only as one does that BEGIN began.
@@ -28,7 +28,7 @@ impl Savepoints {
     /// A statement runs outside of a transaction, and may begin one.
     pub(super) fn begin(&mut self, facts: Facts) {
         self.0.clear();
-        if facts.transaction == Some(TransactionStep::Savepoint) {
+        if facts.transaction == Some(TransactionControl::Savepoint) {
             self.0.push(facts.savepoint);
         }
     }
@@ -37,16 +37,16 @@ impl Savepoints {
     pub(super) fn follow(&mut self, facts: Facts) -> bool {
         let place = || self.0.iter().rposition(|name| *name == facts.savepoint);
         match facts.transaction {
-            Some(TransactionStep::Savepoint) if (1..DEPTH_MAX).contains(&self.0.len()) => {
+            Some(TransactionControl::Savepoint) if (1..DEPTH_MAX).contains(&self.0.len()) => {
                 self.0.push(facts.savepoint)
             }
-            Some(TransactionStep::Savepoint) => self.0.clear(),
-            Some(TransactionStep::RollbackTo) => {
+            Some(TransactionControl::Savepoint) => self.0.clear(),
+            Some(TransactionControl::RollbackTo) => {
                 if let Some(place) = place() {
                     self.0.truncate(place + 1);
                 }
             }
-            Some(TransactionStep::Release) => {
+            Some(TransactionControl::Release) => {
                 if let Some(place) = place() {
                     self.0.truncate(place);
                     return place == 0;

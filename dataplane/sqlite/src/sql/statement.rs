@@ -3,9 +3,9 @@
 use super::budget::{Budget, Ended, reply_bytes};
 use super::connection::Connection;
 use super::error::Circumstances;
-use super::facts::{Facts, TransactionStep};
+use super::expected_panics::catch_expected_panic;
+use super::facts::{Facts, TransactionControl};
 use super::functions::polygons;
-use super::quietly::quietly;
 use super::result::{Column, StatementResult};
 use super::schema;
 use super::{Code, Error, Kind, Value};
@@ -16,7 +16,7 @@ use std::ffi::c_int;
 use std::time::{Duration, Instant};
 
 /// The backend hears about this often that statements go on. SQLite counts its steps for each statement apart, so it is silent about short ones.
-const TIME_BETWEEN_LOOKS: Duration = Duration::from_micros(100);
+const TIME_BETWEEN_CHECKS: Duration = Duration::from_micros(100);
 
 /// What a value, a column or a parameter costs in a result besides its bytes.
 const VALUE_OVERHEAD: u64 = size_of::<Value>() as u64;
@@ -63,23 +63,23 @@ impl Connection {
             ..facts
         })?;
         // SQLite would say that there is none, and clients would report that in place of why.
-        if was_lost && facts.transaction == Some(TransactionStep::Rollback) {
+        if was_lost && facts.transaction == Some(TransactionControl::Rollback) {
             return Ok(StatementResult::default());
         }
         self.check_transaction()?;
         self.admit_write(statement, facts)?;
-        let (is_brief, writes) = (self.watch.is_brief(), !statement.readonly());
+        let (is_inline, writes) = (self.watch.is_inline(), !statement.readonly());
         // INVARIANT: no module writes while only small values may be: FTS5 and FTS4 take no notice when one of their own is refused, and
         // the index would lack it for ever. Tested by `a_full_text_index_is_never_written_briefly`.
         let may_lose = writes && self.policy.modules_write() && facts.writes_by_module != Some(false);
-        if is_brief && (facts.may_hold || may_lose || self.watch.is_brief_over()) {
-            self.link.set_wants_patience();
+        if is_inline && (facts.may_hold || may_lose || self.watch.is_inline_time_over()) {
+            self.link.set_needs_blocking();
             return Err(Error::interrupted());
         }
         // INVARIANT: many short statements are throttled like a long one. Tested by
         // `many_short_statements_are_throttled_like_a_long_one`.
-        if !is_brief && began >= self.next_look.get() {
-            self.next_look.set(began + TIME_BETWEEN_LOOKS);
+        if !is_inline && began >= self.next_check.get() {
+            self.next_check.set(began + TIME_BETWEEN_CHECKS);
             self.link.backend().goes_on();
         }
         // Only with the turn, if it needs one: this takes the snapshot of an open transaction.
@@ -102,7 +102,7 @@ impl Connection {
         if facts.transaction.is_none() {
             self.watch.include_reads();
         }
-        self.policy.begin_run(facts, is_brief);
+        self.policy.begin_run(facts, is_inline);
         let was_open = !self.inner.is_autocommit();
         if !was_open {
             self.has_analyzed.set(false);
@@ -110,7 +110,7 @@ impl Connection {
             self.is_to_write.set(false);
             self.savepoints.borrow_mut().begin(facts);
         }
-        let may_commit = facts.transaction == Some(TransactionStep::Release) && self.is_writing();
+        let may_commit = facts.transaction == Some(TransactionControl::Release) && self.is_writing();
         let changes_before = self.inner.total_changes();
         let value_bytes = self.options.limits.value_bytes;
         if facts.compares_polygons {
@@ -133,7 +133,7 @@ impl Connection {
         let seen = self.policy.end_prepare().unwrap_or_default();
         self.mark(seen);
         if self.policy.wrote_more() {
-            self.look_again();
+            self.reclassify();
         }
         let result = match stepped {
             Ok(Some(rows)) => self
@@ -194,7 +194,7 @@ impl Connection {
         self.is_to_write.update(|is| is || is_write);
         if self.is_to_write.get()
             && self.is_autocommit()
-            && facts.transaction != Some(TransactionStep::Rollback)
+            && facts.transaction != Some(TransactionControl::Rollback)
         {
             self.has_written.set(true);
         }
@@ -204,15 +204,15 @@ impl Connection {
     fn undo_after(
         &self,
         error: &Error,
-        step: Option<TransactionStep>,
+        step: Option<TransactionControl>,
         may_write: bool,
         may_commit: bool,
-    ) -> Option<TransactionStep> {
+    ) -> Option<TransactionControl> {
         // INVARIANT: a RELEASE that could not commit ends its transaction, as a COMMIT does. SQLite has rolled back and still calls it
         // open: a second RELEASE would succeed. Tested by `a_release_that_cannot_commit_ends_the_transaction`.
         if may_commit && !self.is_autocommit() && !self.is_writing() {
             self.undo_transaction();
-            return Some(TransactionStep::Commit);
+            return Some(TransactionControl::Commit);
         }
         // SQLite has done so, unless it was still preparing the statement anew, or a module was half-way through what it writes at a RELEASE.
         // Tested by `an_end_whose_time_is_over_takes_its_transaction_along`.
@@ -223,19 +223,22 @@ impl Connection {
     }
 
     /// An error for whose reason SQLite rolled back the whole transaction, unless a constraint asked for that.
-    pub(super) fn after_loss(&self, step: Option<TransactionStep>, error: Error) -> Error {
-        if !self.inner.is_autocommit() || self.link.wants_patience() || error.kind() == Kind::Constraint {
+    pub(super) fn after_loss(&self, step: Option<TransactionControl>, error: Error) -> Error {
+        if !self.inner.is_autocommit() || self.link.needs_blocking() || error.kind() == Kind::Constraint {
             return error;
         }
         // INVARIANT: no COMMIT that ends its transaction is busy: clients would send it again, and take its silence for success. Tested by
         // `a_transaction_that_another_leader_has_overtaken_cannot_commit`.
         let is_stale =
             error.code() == Code::Sqlite(rusqlite::ffi::SQLITE_BUSY) && error.kind() == Kind::Conflict;
-        if step == Some(TransactionStep::Commit) && is_stale {
+        if step == Some(TransactionControl::Commit) && is_stale {
             return Error::overtaken();
         }
         // The client meant to go on, also after a step with a savepoint.
-        if !matches!(step, Some(TransactionStep::Commit | TransactionStep::Rollback)) {
+        if !matches!(
+            step,
+            Some(TransactionControl::Commit | TransactionControl::Rollback)
+        ) {
             self.lost_transaction.replace(Some(match error.kind() {
                 // To begin again would not help, and Knex reports the error of its ROLLBACK TO in place of this one.
                 Kind::Denied => error.clone(),
@@ -256,12 +259,12 @@ impl Connection {
         };
         let releases_all = self.savepoints.borrow_mut().follow(facts);
         match facts.transaction {
-            Some(TransactionStep::Begin | TransactionStep::Rollback) => {
+            Some(TransactionControl::Begin | TransactionControl::Rollback) => {
                 *lost = None;
                 Ok(())
             }
             // What the client took for its transaction ends here, and now it knows.
-            Some(step) if step == TransactionStep::Commit || releases_all => {
+            Some(step) if step == TransactionControl::Commit || releases_all => {
                 let error = error.clone();
                 *lost = None;
                 Err(error)
@@ -348,8 +351,8 @@ impl Connection {
             error.sqlite_error_code(),
             Some(rusqlite::ErrorCode::TooBig | rusqlite::ErrorCode::OutOfMemory)
         ) || is_pattern_too_long(&error);
-        if ended == Some(Ended::NotBrief) || (is_too_big && self.watch.is_brief()) {
-            self.link.set_wants_patience();
+        if ended == Some(Ended::NotInline) || (is_too_big && self.watch.is_inline()) {
+            self.link.set_needs_blocking();
         }
         Error::from_sqlite(
             error,
@@ -413,7 +416,7 @@ pub(super) fn columns(
         })
     };
     // SQLite cuts the last byte off a type that begins with a bracket, also in the middle of a character; rusqlite panics at that.
-    let typed = quietly(|| {
+    let typed = catch_expected_panic(|| {
         let typed = statement.columns();
         typed
             .map(|typed| column(typed.name(), typed.decl_type()))
@@ -466,7 +469,7 @@ pub(super) fn row_bytes(row: &[Value]) -> u64 {
 
 /// SQLite may have to copy a text to end it with a zero, and rusqlite panics where it gets no memory for that.
 pub(super) fn value_of<'r>(row: &'r Row<'_>, index: usize) -> rusqlite::Result<ValueRef<'r>> {
-    quietly(|| row.get_ref(index)).unwrap_or_else(|| Err(failure(rusqlite::ffi::SQLITE_NOMEM)))
+    catch_expected_panic(|| row.get_ref(index)).unwrap_or_else(|| Err(failure(rusqlite::ffi::SQLITE_NOMEM)))
 }
 
 /// How long [`owned`] makes a text.

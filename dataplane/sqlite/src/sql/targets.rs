@@ -38,7 +38,7 @@ impl Connection {
     pub(super) fn targets(&self, statement: &Statement<'_>, facts: Facts) -> rusqlite::Result<Targets> {
         let may_restore = self.restores_shadow_tables() && facts.writes_rows && !facts.is_command;
         let is_needed = facts.may_drop_table() || facts.creates_virtual_table || may_restore;
-        if !is_needed || statement.is_explain() != 0 || self.link.lacks_turn() {
+        if !is_needed || statement.is_explain() != 0 || self.link.lacks_write_lock() {
             return Ok(Targets::default());
         }
         let Some(sql) = statement.expanded_sql() else {

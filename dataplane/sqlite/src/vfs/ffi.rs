@@ -174,13 +174,13 @@ unsafe extern "C" fn access(
 unsafe extern "C" fn full_pathname(
     _vfs: *mut sqlite3_vfs,
     name: *const c_char,
-    room: c_int,
+    capacity: c_int,
     out: *mut c_char,
 ) -> c_int {
     // SAFETY: `name` is a C string, `out` has `room` bytes, and the two do not overlap.
     unsafe {
         let bytes = CStr::from_ptr(name).to_bytes_with_nul();
-        if bytes.len() > room as usize {
+        if bytes.len() > capacity as usize {
             return ffi::SQLITE_CANTOPEN;
         }
         ptr::copy_nonoverlapping(bytes.as_ptr().cast(), out, bytes.len());

@@ -161,20 +161,20 @@ pub struct Buffer {
     /// From `sqlite3_malloc64`.
     start: *mut u8,
     length: usize,
-    room: usize,
+    capacity: usize,
 }
 
 impl Buffer {
     /// Room for `room` bytes.
-    pub fn with_room(room: usize) -> Result<Buffer, Failure> {
+    pub fn with_capacity(capacity: usize) -> Result<Buffer, Failure> {
         // SAFETY: takes a number only.
-        let start = unsafe { ffi::sqlite3_malloc64(room.max(1) as u64) }.cast::<u8>();
+        let start = unsafe { ffi::sqlite3_malloc64(capacity.max(1) as u64) }.cast::<u8>();
         match start.is_null() {
             true => Err(Failure::NoMemory),
             false => Ok(Buffer {
                 start,
                 length: 0,
-                room,
+                capacity,
             }),
         }
     }
@@ -182,8 +182,8 @@ impl Buffer {
     /// Appends one byte, with more room where it is needed.
     #[inline]
     pub fn push_byte(&mut self, byte: u8) -> Result<(), Failure> {
-        if self.length == self.room {
-            self.grow(self.room.saturating_mul(2).max(1))?;
+        if self.length == self.capacity {
+            self.grow(self.capacity.saturating_mul(2).max(1))?;
         }
         // SAFETY: the memory is `room` bytes, of which those from `length` on are free.
         unsafe { self.start.add(self.length).write(byte) };
@@ -194,8 +194,8 @@ impl Buffer {
     /// Appends, with more room where it is needed.
     pub fn push(&mut self, bytes: &[u8]) -> Result<(), Failure> {
         let length = self.length + bytes.len();
-        if length > self.room {
-            self.grow(length.max(self.room.saturating_mul(2)))?;
+        if length > self.capacity {
+            self.grow(length.max(self.capacity.saturating_mul(2)))?;
         }
         // SAFETY: the memory is `room` bytes, of which those from `length` on are free; `bytes` is elsewhere.
         unsafe { ptr::copy_nonoverlapping(bytes.as_ptr(), self.start.add(self.length), bytes.len()) };
@@ -203,13 +203,13 @@ impl Buffer {
         Ok(())
     }
 
-    fn grow(&mut self, room: usize) -> Result<(), Failure> {
+    fn grow(&mut self, capacity: usize) -> Result<(), Failure> {
         // SAFETY: `start` is SQLite's memory; if there is no more, it stays as it is.
-        let moved = unsafe { ffi::sqlite3_realloc64(self.start.cast(), room as u64) }.cast::<u8>();
+        let moved = unsafe { ffi::sqlite3_realloc64(self.start.cast(), capacity as u64) }.cast::<u8>();
         if moved.is_null() {
             return Err(Failure::NoMemory);
         }
-        (self.start, self.room) = (moved, room);
+        (self.start, self.capacity) = (moved, capacity);
         Ok(())
     }
 

@@ -7,7 +7,7 @@
 //! which it answers with `SQLITE_NOMEM` and a rollback.
 //!
 //! Many connections at their limits would still fill the node. So past [`FREE`] a connection's heap counts for the database and
-//! for the node too, whose shares are looked at in steps of [`STEP`], not at each allocation.
+//! for the node too, whose shares are looked at in steps of [`CHUNK_BYTES`], not at each allocation.
 //!
 //! The allocator is also the only place that SQLite comes by while it prepares a statement. Its limits on depth hold for each expression and
 //! each compound, and multiply through nested ones; so here it is stopped where it has gone too deep into the stack, or goes on long after its time.
@@ -42,7 +42,7 @@ const LOOKASIDE_SLOTS: c_int = 4;
 const FREE: i64 = 4 << 20;
 
 /// Beyond that it takes so much at a time of what it shares with others.
-const STEP: i64 = 4 << 20;
+const CHUNK_BYTES: i64 = 4 << 20;
 
 /// Stack of a thread on which a connection runs that is not brief. Some of SQLite's recursions allocate nothing, and are stopped only by
 /// the next one that does: so it may use a small part. Pages that it does not touch take no memory.
@@ -52,14 +52,14 @@ pub const STACK_BYTES: usize = 64 << 20;
 const DEPTH_MAX: usize = STACK_BYTES / 32;
 
 /// The same where it is to be brief, on threads with Rust's 2 MiB.
-const BRIEF_DEPTH_MAX: usize = 128 << 10;
+const INLINE_DEPTH_MAX: usize = 128 << 10;
 
 /// Allocations between two looks at the clock: more than most statements need.
-const BETWEEN_LOOKS: u32 = 256;
+const CHECK_INTERVAL: u32 = 256;
 
 /// Looks that a statement gets after its time. One that runs is mostly interrupted before, which unlike a lack of memory leaves a reader
 /// its transaction.
-const LATE_LOOKS_MAX: u32 = 16;
+const LATE_CHECKS_MAX: u32 = 16;
 
 /// The first allocation of each second is a look too, and of those it gets so many: between two allocations may be a call that takes seconds.
 const LATE_SECONDS_MAX: u32 = 2;
@@ -132,7 +132,7 @@ impl Meter {
         let allocations = self.allocations.load(Ordering::Relaxed).wrapping_add(1);
         self.allocations.store(allocations, Ordering::Relaxed);
         let is_new_second = second != self.second.load(Ordering::Relaxed);
-        if !is_new_second && !allocations.is_multiple_of(BETWEEN_LOOKS) {
+        if !is_new_second && !allocations.is_multiple_of(CHECK_INTERVAL) {
             return false;
         }
         self.second.store(second, Ordering::Relaxed);
@@ -142,7 +142,7 @@ impl Meter {
         }
         let late_seconds = self.late_seconds.load(Ordering::Relaxed) + u32::from(is_new_second);
         self.late_seconds.store(late_seconds, Ordering::Relaxed);
-        allocations > LATE_LOOKS_MAX * BETWEEN_LOOKS || late_seconds > LATE_SECONDS_MAX
+        allocations > LATE_CHECKS_MAX * CHECK_INTERVAL || late_seconds > LATE_SECONDS_MAX
     }
 
     fn note_in_time(&self) {
@@ -151,8 +151,8 @@ impl Meter {
     }
 
     /// Whether it runs on a thread that has not [`STACK_BYTES`].
-    pub(super) fn set_brief(&self, is_brief: bool) {
-        let most = if is_brief { BRIEF_DEPTH_MAX } else { DEPTH_MAX };
+    pub(super) fn set_inline(&self, is_inline: bool) {
+        let most = if is_inline { INLINE_DEPTH_MAX } else { DEPTH_MAX };
         self.depth_max.store(most, Ordering::Relaxed);
     }
 
@@ -180,7 +180,7 @@ impl Meter {
         let fits = needed <= self.limit
             && !self.is_too_deep()
             && !self.is_overdue(coarse_seconds())
-            && (needed <= self.granted.load(Ordering::Relaxed) || self.take_steps(needed));
+            && (needed <= self.granted.load(Ordering::Relaxed) || self.reserve_chunks(needed));
         if !fits {
             self.refused.store(true, Ordering::Relaxed);
         }
@@ -188,9 +188,9 @@ impl Meter {
     }
 
     /// Takes as many steps as `needed` bytes need; false if the others left too little.
-    fn take_steps(&self, needed: i64) -> bool {
+    fn reserve_chunks(&self, needed: i64) -> bool {
         let granted = self.granted.load(Ordering::Relaxed);
-        let more = (needed - granted + STEP - 1) / STEP * STEP;
+        let more = (needed - granted + CHUNK_BYTES - 1) / CHUNK_BYTES * CHUNK_BYTES;
         let is_there = self.shared.as_ref().is_none_or(|shared| shared.grow(more as u64));
         if is_there {
             self.granted.store(granted + more, Ordering::Relaxed);
@@ -202,15 +202,15 @@ impl Meter {
         let used = self.used.load(Ordering::Relaxed) + bytes;
         self.used.store(used, Ordering::Relaxed);
         if bytes < 0 {
-            self.give_steps_back(used);
+            self.release_chunks(used);
         }
     }
 
     /// All but one step more than `used` needs, so that who frees and allocates by turns does not ask each time.
-    fn give_steps_back(&self, used: i64) {
+    fn release_chunks(&self, used: i64) {
         let granted = self.granted.load(Ordering::Relaxed);
-        let spare = (granted - used.max(0)).div_euclid(STEP) - 1;
-        let back = (spare * STEP).min(granted - FREE);
+        let spare = (granted - used.max(0)).div_euclid(CHUNK_BYTES) - 1;
+        let back = (spare * CHUNK_BYTES).min(granted - FREE);
         if let Some(shared) = self.shared.as_ref().filter(|_| back > 0) {
             shared.shrink(back as u64);
             self.granted.store(granted - back, Ordering::Relaxed);
@@ -387,7 +387,7 @@ mod tests {
 
     #[test]
     fn connections_share_what_is_not_free() {
-        let (mib, step) = (1 << 20, STEP as u64);
+        let (mib, step) = (1 << 20, CHUNK_BYTES as u64);
         let shared = Quota::new(3 * step, None);
         let meter = || Meter::new(1 << 40, Some(Arc::clone(&shared)));
         let take = |meter: &Meter, bytes: i64| {
@@ -398,14 +398,14 @@ mod tests {
         let (first, second) = (meter(), meter());
         assert!(take(&first, FREE) && take(&second, mib));
         assert_eq!(shared.used(), 0, "small ones ask nobody");
-        assert!(take(&first, 2 * STEP));
+        assert!(take(&first, 2 * CHUNK_BYTES));
         assert_eq!(shared.used(), 2 * step);
-        assert!(!take(&second, FREE + STEP), "the first has nearly all");
+        assert!(!take(&second, FREE + CHUNK_BYTES), "the first has nearly all");
         assert!(second.take_refused());
         assert!(take(&second, FREE - mib), "what is free is always there");
-        first.add(-2 * STEP);
+        first.add(-2 * CHUNK_BYTES);
         assert_eq!(shared.used(), step, "one is kept for the next statement");
-        assert!(take(&second, 2 * STEP));
+        assert!(take(&second, 2 * CHUNK_BYTES));
         drop(first);
         assert_eq!(shared.used(), 2 * step);
         drop(second);

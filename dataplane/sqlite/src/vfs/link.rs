@@ -62,8 +62,8 @@ pub struct Link {
     has_fault: AtomicBool,
     pinned: AtomicBool,
     read_only: AtomicBool,
-    wants_turn: AtomicBool,
-    wants_patience: AtomicBool,
+    needs_write_lock: AtomicBool,
+    needs_blocking: AtomicBool,
     lacked_page: AtomicBool,
     committed: AtomicBool,
     poisoned: AtomicBool,
@@ -82,8 +82,8 @@ impl Link {
             has_fault: AtomicBool::new(false),
             pinned: AtomicBool::new(false),
             read_only: AtomicBool::new(false),
-            wants_turn: AtomicBool::new(false),
-            wants_patience: AtomicBool::new(false),
+            needs_write_lock: AtomicBool::new(false),
+            needs_blocking: AtomicBool::new(false),
             lacked_page: AtomicBool::new(false),
             committed: AtomicBool::new(false),
             poisoned: AtomicBool::new(false),
@@ -141,8 +141,8 @@ impl Link {
     }
 
     /// Whether it runs on a thread that serves requests, and has a small stack.
-    pub fn set_brief(&self, is_brief: bool) {
-        self.meter.set_brief(is_brief);
+    pub fn set_inline(&self, is_inline: bool) {
+        self.meter.set_inline(is_inline);
     }
 
     /// Bytes of heap that SQLite took for this connection.
@@ -151,18 +151,18 @@ impl Link {
     }
 
     /// It may write, once it has the writer's turn.
-    pub fn lacks_turn(&self) -> bool {
+    pub fn lacks_write_lock(&self) -> bool {
         !self.is_read_only() && self.backend.lacks_turn()
     }
 
     /// Notes the refusal that the file would give to a write without the turn.
-    pub fn ask_for_turn(&self) {
+    pub fn request_write_lock(&self) {
         self.set_fault(Fault::Refused(Refusal::NoTurn));
     }
 
     /// True if the last write was refused with `Refusal::NoTurn`; reading it clears it.
-    pub fn take_wants_turn(&self) -> bool {
-        take_flag(&self.wants_turn)
+    pub fn take_needs_write_lock(&self) -> bool {
+        take_flag(&self.needs_write_lock)
     }
 
     /// The backend took a commit since the last [`Link::take_committed`].
@@ -206,18 +206,18 @@ impl Link {
     }
 
     /// The running statement takes longer than it may here.
-    pub fn set_wants_patience(&self) {
-        self.wants_patience.store(true, Ordering::Relaxed);
+    pub fn set_needs_blocking(&self) {
+        self.needs_blocking.store(true, Ordering::Relaxed);
     }
 
     /// The last statement was ended because it must not take long here.
-    pub fn wants_patience(&self) -> bool {
-        self.wants_patience.load(Ordering::Relaxed)
+    pub fn needs_blocking(&self) -> bool {
+        self.needs_blocking.load(Ordering::Relaxed)
     }
 
     /// True if the last statement was ended because it must not take long here; reading it clears it.
-    pub fn take_wants_patience(&self) -> bool {
-        take_flag(&self.wants_patience)
+    pub fn take_needs_blocking(&self) -> bool {
+        take_flag(&self.needs_blocking)
     }
 
     pub(super) fn set_pinned(&self, pinned: bool) {
@@ -235,10 +235,10 @@ impl Link {
 
     pub(super) fn set_fault(&self, fault: Fault) {
         if matches!(fault, Fault::Refused(Refusal::NoTurn)) {
-            self.wants_turn.store(true, Ordering::Relaxed);
+            self.needs_write_lock.store(true, Ordering::Relaxed);
         }
         if matches!(fault, Fault::Read(ReadError::WouldWait { .. })) {
-            self.set_wants_patience();
+            self.set_needs_blocking();
         }
         if matches!(
             fault,

@@ -30,7 +30,7 @@ struct Pinned {
 }
 
 /// Pages between two looks at the clock: more than a short transaction reads.
-const READS_BETWEEN_LOOKS: u64 = 16;
+const READS_BETWEEN_CHECKS: u64 = 16;
 
 /// Pages between BEGIN and COMMIT_ATOMIC_WRITE.
 #[derive(Default)]
@@ -81,7 +81,7 @@ impl MainFile {
             return Err(ffi::SQLITE_IOERR_SHORT_READ);
         };
         pinned.reads.update(|reads| reads + 1);
-        if pinned.reads.get().is_multiple_of(READS_BETWEEN_LOOKS) && self.link.ends_reads() {
+        if pinned.reads.get().is_multiple_of(READS_BETWEEN_CHECKS) && self.link.ends_reads() {
             return Err(self.fault(Fault::Interrupted, ffi::SQLITE_INTERRUPT));
         }
         let mut done = 0;

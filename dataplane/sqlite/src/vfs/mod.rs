@@ -29,6 +29,7 @@
 mod allocator;
 mod control;
 mod counters;
+mod deprecated;
 mod ffi;
 mod function;
 mod heap;

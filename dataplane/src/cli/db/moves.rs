@@ -257,7 +257,7 @@ pub(super) async fn check_reachable(target: Option<&Client>) -> anyhow::Result<(
     bail!(
         "the target at {} cannot be used: {}\nhelp: {help}",
         target.root(),
-        orion_core::causes::text(&error)
+        orion_core::error_chain::text(&error)
     )
 }
 

@@ -38,7 +38,7 @@ pub(in crate::cli) async fn export(client: &Client, name: &DatabaseName, path: &
             Err(error) if error.kind() == Kind::CommitUnknown => {
                 anyhow::bail!(
                     "{}; no file was made: run it again, and if it ends so again the server's log says why",
-                    orion_core::causes::text(&error)
+                    orion_core::error_chain::text(&error)
                 )
             }
             copied => Ok(copied?),

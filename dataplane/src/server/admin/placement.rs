@@ -41,7 +41,7 @@ impl NodeAdmin {
 #[async_trait]
 impl PlacementAdmin for NodeAdmin {
     async fn plan_move(&self, name: DatabaseName, request: StartMove) -> Result<MovePlan, Error> {
-        self.look_in_all_groups(&name).await?;
+        self.find_in_all_groups(&name).await?;
         self.placement.plan(&name, &request).await
     }
 
@@ -52,7 +52,7 @@ impl PlacementAdmin for NodeAdmin {
         request: StartMove,
     ) -> Result<Operation, Error> {
         if self.placement.operation(&name, id).is_none() {
-            self.look_in_all_groups(&name).await?;
+            self.find_in_all_groups(&name).await?;
         }
         self.placement.start(&name, id, &request).await
     }

@@ -88,7 +88,7 @@ async fn a_create_or_drop_waits_for_the_one_whose_client_left() {
     let create = || admin.create_database(wish("app"));
     let drop_it = || admin.drop_database("app".parse().expect("a name"), None);
     let stall = || orion_core::failpoints::Fault::inject("log::sync_error", "pause", dir.path());
-    let is_proposed = || until("it is on its way", || node.home.group.on_their_way() > 0);
+    let is_proposed = || until("it is on its way", || node.home.group.proposals_in_flight() > 0);
 
     let stalls = stall();
     tokio::select! {

@@ -164,7 +164,7 @@ impl Manifests {
             });
         }
         let bytes_before = before.as_ref().map_or(0, |object| object.json.len() as u64);
-        if !has_room(
+        if !has_capacity(
             group.catalog.objects.bytes(),
             bytes_before,
             new.to_string().len() as u64,
@@ -379,7 +379,7 @@ fn is_frozen(hosted: &Hosted, key: &ObjectKey) -> bool {
 }
 
 /// Whether an object may take so many bytes in the place of so many.
-fn has_room(all: u64, before: u64, after: u64) -> bool {
+fn has_capacity(all: u64, before: u64, after: u64) -> bool {
     after <= before || all - before + after <= OBJECT_BYTES_MAX
 }
 
@@ -429,13 +429,13 @@ mod tests {
 
     #[test]
     fn objects_grow_up_to_the_limit_and_shrink_beyond_it() {
-        assert!(has_room(OBJECT_BYTES_MAX - 10, 0, 10));
-        assert!(!has_room(OBJECT_BYTES_MAX - 10, 0, 11));
-        assert!(has_room(OBJECT_BYTES_MAX - 10, 5, 15));
+        assert!(has_capacity(OBJECT_BYTES_MAX - 10, 0, 10));
+        assert!(!has_capacity(OBJECT_BYTES_MAX - 10, 0, 11));
+        assert!(has_capacity(OBJECT_BYTES_MAX - 10, 5, 15));
         assert!(
-            !has_room(OBJECT_BYTES_MAX - 10, 5, 16),
+            !has_capacity(OBJECT_BYTES_MAX - 10, 5, 16),
             "what is there must not grow either"
         );
-        assert!(has_room(OBJECT_BYTES_MAX + 99, 20, 19));
+        assert!(has_capacity(OBJECT_BYTES_MAX + 99, 20, 19));
     }
 }

@@ -79,8 +79,8 @@ impl Reconciler {
             // Also where another node leads: what was written before it led here is no news.
             let mut due = objects.take_written();
             if hosted.group.serves() {
-                let looks_at_waiting = waiting.len() < WAITING_AT_ONCE || Instant::now() >= waiting_at;
-                if looks_at_waiting {
+                let checks_of_waiting = waiting.len() < WAITING_AT_ONCE || Instant::now() >= waiting_at;
+                if checks_of_waiting {
                     due.append(&mut waiting);
                 }
                 if all_at.is_none_or(|at| Instant::now() >= at) {
@@ -95,9 +95,9 @@ impl Reconciler {
                 due.extend(elapsed.map(|(key, _)| key.clone()));
                 timers.retain(|key, _| !due.contains(key));
                 waiting.retain(|key| !due.contains(key));
-                waiting.append(&mut self.look_at(&hosted, due, &reached, &mut timers).await);
+                waiting.append(&mut self.reconcile_objects(&hosted, due, &reached, &mut timers).await);
                 let at = Instant::now() + AGAIN_WAITING * (waiting.len() / WAITING_AT_ONCE) as u32;
-                waiting_at = if looks_at_waiting { at } else { at.min(waiting_at) };
+                waiting_at = if checks_of_waiting { at } else { at.min(waiting_at) };
             } else {
                 waiting.clear();
                 timers.clear();
@@ -122,7 +122,7 @@ impl Reconciler {
     }
 
     /// Returns those that are not as they are to be.
-    async fn look_at(
+    async fn reconcile_objects(
         &self,
         hosted: &Hosted,
         mut due: BTreeSet<ObjectKey>,

@@ -5,8 +5,8 @@ use orion_api::admin::Database as Made;
 use orion_api::client::{DownloadError, Downloads};
 use orion_api::hrana::Outcome;
 use orion_api::{Code, NodeId};
-use orion_core::alone;
-use orion_core::room::Room;
+use orion_core::contention;
+use orion_core::memory_pool::MemoryPool;
 use orion_crds::Database;
 use orion_engine::database::{Databases, Error, RequestOptions};
 use orion_http::hrana::{Outcomes, Service, StreamLimits, idempotency_key};
@@ -92,7 +92,7 @@ impl Scripts {
         allowed: Vec<Url>,
         stop: CancellationToken,
     ) -> Arc<Scripts> {
-        let replies = Room::new(REPLY_BYTES, 0, Duration::ZERO);
+        let replies = MemoryPool::new(REPLY_BYTES, 0, Duration::ZERO);
         Arc::new(Scripts {
             databases,
             service: Service::new(node, StreamLimits::default(), replies),
@@ -154,11 +154,11 @@ impl Scripts {
         let Some((script, url)) = script.and_then(|script| Some((script, script.url.as_ref()?))) else {
             return Ok(SourceSeen::Untried);
         };
-        let Some(_turn) = self.downloads.turn() else {
+        let Some(_guard) = self.downloads.turn() else {
             return Ok(SourceSeen::Untried);
         };
         let bytes = self.downloads.read(url).await.map_err(|why| not_read(&why));
-        let load = alone::aside_if(true, || Load::new(database, script, "the script", bytes?));
+        let load = contention::block_in_place_if(true, || Load::new(database, script, "the script", bytes?));
         if !is_wanted() {
             return Ok(SourceSeen::Untried);
         }

@@ -2,8 +2,8 @@
 //! idle.
 
 use super::merge::Merging;
+use super::prefetch::Prefetcher;
 use super::reader::Reader;
-use super::waking::Waking;
 use super::{Checkpoint, Error, Header, StoredPage, Writer};
 use crate::store::{Area, Operation, Store};
 use bytes::Bytes;
@@ -98,7 +98,7 @@ pub(super) struct Inner {
     pub(super) cache: Arc<dyn DbCache>,
     readers: Mutex<HashMap<Checkpoint, Slot>>,
     pub(super) merging: Merging,
-    pub(super) waking: Waking,
+    pub(super) prefetcher: Prefetcher,
     /// Milliseconds since 1970.
     pub(super) wall: fn() -> u64,
 }
@@ -123,8 +123,8 @@ impl Bases {
             ..MokaCacheOptions::default()
         });
         Bases(Arc::new(Inner {
-            objects: super::sealed::Sealed::new(store.objects_giving_way()),
-            waking: Waking::new(options.waking_bytes),
+            objects: super::sealed::Sealed::new(store.throttled_objects()),
+            prefetcher: Prefetcher::new(options.waking_bytes),
             store,
             options,
             cache: Arc::new(cache),
@@ -242,7 +242,7 @@ impl Bases {
 
     /// Ends the running merge of a database, if there is one, and waits for that.
     pub async fn end_merge(&self, database: DatabaseId) {
-        drop(self.without_merges(database, self.0.merging.turn(database)).await);
+        drop(self.without_merges(database, self.0.merging.lock(database)).await);
     }
 
     /// Waits until a merge of the database would be ended.
@@ -257,7 +257,7 @@ impl Bases {
     pub async fn purge(&self, database: DatabaseId) -> Result<(), Error> {
         self.0.readers.lock().retain(|at, _| at.database != database);
         // A merge would go on to write, and nobody would delete that.
-        let _turn = self.without_merges(database, self.0.merging.turn(database)).await;
+        let _guard = self.without_merges(database, self.0.merging.lock(database)).await;
         super::purge::purge(&self.0.store, database).await
     }
 

@@ -3,7 +3,7 @@
 use super::Checkpoint;
 use crate::store::{self, Corruption};
 use orion_api::{DatabaseId, Epoch};
-use orion_core::causes;
+use orion_core::error_chain;
 use slatedb::{CloseReason, ErrorKind};
 use std::time::Duration;
 
@@ -148,7 +148,7 @@ fn of_slatedb(error: &slatedb::Error) -> Kind {
 
 /// SlateDB keeps the object store's error behind an `Arc` somewhere among the sources.
 fn object_store_cause(error: &slatedb::Error) -> Option<&object_store::Error> {
-    causes::of(error).find_map(|error| {
+    error_chain::of(error).find_map(|error| {
         let shared = error.downcast_ref::<std::sync::Arc<object_store::Error>>();
         shared
             .map(|shared| shared.as_ref())

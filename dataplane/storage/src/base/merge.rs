@@ -7,14 +7,14 @@ use parking_lot::Mutex;
 use std::collections::{HashMap, HashSet};
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
-use tokio::sync::{Mutex as Turn, OwnedMutexGuard, watch};
+use tokio::sync::{Mutex as AsyncMutex, OwnedMutexGuard, watch};
 use tokio_util::sync::CancellationToken;
 
 /// Who merges on this node.
 #[derive(Default)]
 pub(super) struct Merging {
     /// One at a time: a second one would fence the first, and begin its work anew.
-    turns: Mutex<HashMap<DatabaseId, Weak<Turn<()>>>>,
+    locks: Mutex<HashMap<DatabaseId, Weak<AsyncMutex<()>>>>,
     /// When garbage was last collected after a merge, as long as that counts.
     collected: Mutex<HashMap<DatabaseId, Instant>>,
     /// Databases whose merge is to end, because a purge waits for it.
@@ -49,18 +49,18 @@ impl Merging {
     }
 
     /// Waits until nobody merges the tables of this database.
-    pub(super) async fn turn(&self, database: DatabaseId) -> OwnedMutexGuard<()> {
-        let turn = {
-            let mut turns = self.turns.lock();
-            turns.retain(|_, turn| turn.strong_count() > 0);
-            let known = turns.get(&database).and_then(Weak::upgrade);
+    pub(super) async fn lock(&self, database: DatabaseId) -> OwnedMutexGuard<()> {
+        let guard = {
+            let mut locks = self.locks.lock();
+            locks.retain(|_, guard| guard.strong_count() > 0);
+            let known = locks.get(&database).and_then(Weak::upgrade);
             known.unwrap_or_else(|| {
-                let turn = Arc::default();
-                turns.insert(database, Arc::downgrade(&turn));
-                turn
+                let guard = Arc::default();
+                locks.insert(database, Arc::downgrade(&guard));
+                guard
             })
         };
-        turn.lock_owned().await
+        guard.lock_owned().await
     }
 }
 
@@ -72,9 +72,9 @@ pub(super) async fn merge(
     tables: Tables,
 ) -> Result<(), Error> {
     let merging = &bases.0.merging;
-    let turn = merging.turn(database).await;
+    let guard = merging.lock(database).await;
     let merged = compaction::compact(bases, (database, epoch), tables).await;
-    drop(turn);
+    drop(guard);
     if !merging.may_collect(database, bases.0.options.garbage_age / 3, Instant::now()) {
         return merged;
     }
@@ -93,12 +93,12 @@ mod tests {
     #[tokio::test]
     async fn a_purge_ends_the_merge_of_its_database_only() {
         let (merging, database) = (Merging::default(), DatabaseId::random());
-        let turn = merging.turn(database).await;
-        let mut purge = Box::pin(merging.ended_for(database, merging.turn(database)));
+        let guard = merging.lock(database).await;
+        let mut purge = Box::pin(merging.ended_for(database, merging.lock(database)));
         assert!(poll!(&mut purge).is_pending());
         assert!(poll!(Box::pin(merging.unwanted(database))).is_ready());
         assert!(poll!(Box::pin(merging.unwanted(DatabaseId::random()))).is_pending());
-        drop(turn);
+        drop(guard);
         drop(purge.await);
         assert!(merging.purged.borrow().is_empty());
     }

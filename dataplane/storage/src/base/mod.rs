@@ -39,10 +39,10 @@ mod garbage;
 mod merge;
 mod no_wal;
 mod opening;
+mod prefetch;
 mod purge;
 mod reader;
 mod sealed;
-mod waking;
 mod writer;
 
 pub(crate) use bases::READ_AHEAD_MAX;

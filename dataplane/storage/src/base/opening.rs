@@ -2,7 +2,7 @@
 //!
 //! SlateDB finds the newest manifest twice, and each time reads that of the checkpoint, which is mostly the same one: seven requests in a row
 //! before a cold database gives its first page. The second time can tell nothing new of a checkpoint, so it gets the answers of the first.
-//! And where its database wakes (`waking.rs`), ranges of tables come from memory.
+//! And where its database wakes (`prefetch.rs`), ranges of tables come from memory.
 //!
 //! INVARIANT: it hides no change from who waits for one: a list makes it forget, and it answers only so often. Tested by
 //! `what_has_changed_is_seen_after_a_list_and_by_who_goes_on_asking`.

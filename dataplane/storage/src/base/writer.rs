@@ -37,7 +37,7 @@ const TABLES_LIMIT: usize = 256;
 pub(super) const TABLES_HIGH: usize = 64;
 
 /// How often a writer that waits for a merge looks whether there is room.
-const LOOK: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Bytes of values in one batch; a batch is copied as a whole on its way into the memtable.
 const BATCH_BYTES: usize = 1 << 20;
@@ -174,7 +174,7 @@ impl Writer {
             };
             from = Bound::Excluded(last.clone());
             let mut batch = Batch::default();
-            for (expiry, is_over) in self.look_at_records(expired, now_ms).await? {
+            for (expiry, is_over) in self.check_records(expired, now_ms).await? {
                 if is_over {
                     let key = format::expired_key(&expiry).unwrap_or_default();
                     batch.writes.delete(format::record_key(key));
@@ -221,13 +221,9 @@ impl Writer {
 
     /// Whether the record that is there now is over: it may be a newer one than its expiry was written for. One that is
     /// damaged is left to whoever reads it.
-    async fn look_at_records(
-        &mut self,
-        expired: Vec<Bytes>,
-        now_ms: u64,
-    ) -> Result<Vec<(Bytes, bool)>, Error> {
+    async fn check_records(&mut self, expired: Vec<Bytes>, now_ms: u64) -> Result<Vec<(Bytes, bool)>, Error> {
         let slate = &self.slate;
-        let look = |expiry: Bytes| async move {
+        let check = |expiry: Bytes| async move {
             let key = format::expired_key(&expiry).unwrap_or_default();
             let value = slate.get(format::record_key(key)).await?;
             let record = value.and_then(|value| Some(format::decode_record(key, &value).ok()?.0));
@@ -236,9 +232,9 @@ impl Writer {
         };
         // Neighbours one after the other: at once each of them would ask for the block that they share.
         let rows = expired.chunks(expired.len().div_ceil(READS_AT_ONCE).max(1));
-        let rows = rows.map(|row| stream::iter(row.to_vec()).then(&look).boxed());
-        let looks = stream::select_all(rows).try_collect();
-        let looked = bounded(self.base(), "reading records", self.write_timeout(), looks).await;
+        let rows = rows.map(|row| stream::iter(row.to_vec()).then(&check).boxed());
+        let checks = stream::select_all(rows).try_collect();
+        let looked = bounded(self.base(), "reading records", self.write_timeout(), checks).await;
         self.spend_on_failure(looked)
     }
 
@@ -268,7 +264,7 @@ impl Writer {
     /// what it has. Tested by `a_base_that_is_wiped_under_its_writer_is_not_built_upon`. (A table that is missing alone
     /// is found by who reads it.)
     pub async fn checkpoint(&mut self, version: Version) -> Result<Checkpoint, Error> {
-        self.make_room(TABLES_HIGH).await?;
+        self.free_memory(TABLES_HIGH).await?;
         let seen = self.see().await;
         self.spend_on_failure(seen)?;
         let options = CheckpointOptions {
@@ -366,7 +362,7 @@ impl Writer {
     /// Merges tables until nothing is left to merge, and learns of it.
     pub async fn compact(&mut self) -> Result<(), Error> {
         let bases = self.bases.clone();
-        let _turn = bases.0.merging.turn(self.database).await;
+        let _guard = bases.0.merging.lock(self.database).await;
         compaction::compact(&bases, self.base(), Tables::Due).await?;
         self.refresh().await
     }
@@ -411,24 +407,24 @@ impl Writer {
         if batch.writes.is_empty() {
             return Ok(());
         }
-        self.make_room(TABLES_HIGH).await?;
+        self.free_memory(TABLES_HIGH).await?;
         let write = self.slate.write(batch.writes);
         let written = bounded_upload(&self.bases, self.base(), "a write", write).await;
         self.spend_on_failure(written.map(|_| ()))
     }
 
     /// See LIMIT at the head.
-    async fn make_room(&mut self, tables: usize) -> Result<(), Error> {
+    async fn free_memory(&mut self, tables: usize) -> Result<(), Error> {
         if self.spent {
             return Err(Error::Spent);
         }
         while self.tables() >= tables {
             let bases = self.bases.clone();
-            let turn = bases.0.merging.turn(self.database);
-            let turn = tokio::time::timeout(LOOK, turn).await;
+            let guard = bases.0.merging.lock(self.database);
+            let guard = tokio::time::timeout(POLL_INTERVAL, guard).await;
             // Somebody merges, or did: there may be room already.
             self.refresh().await?;
-            if turn.is_ok() && self.tables() >= tables {
+            if guard.is_ok() && self.tables() >= tables {
                 compaction::compact(&bases, self.base(), Tables::Due).await?;
                 return self.refresh().await;
             }

@@ -63,7 +63,7 @@ impl Pages {
         let (first, last) = (*wanted.first()?, *wanted.last()?);
         let bytes = u64::from(last.get() - first.get() + 1) * u64::from(snapshot.extent.page_size?.bytes());
         let weight = bytes.div_ceil(REQUEST_BYTES).min(AT_ONCE as u64);
-        let _turn = self.cold_reads.acquire_many(weight as u32).await.ok()?;
+        let _guard = self.cold_reads.acquire_many(weight as u32).await.ok()?;
         let read = async {
             match first == last {
                 true => Ok(Vec::from_iter(

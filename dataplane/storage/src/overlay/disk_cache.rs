@@ -33,7 +33,7 @@ const BLOCK_BYTES: u64 = 4096;
 const RESERVE: u64 = 3 << 30;
 
 /// How often it looks at the room of the file system.
-const LOOK: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The node's cache of pages on its disk.
 #[derive(Debug)]
@@ -69,7 +69,7 @@ pub struct Counts {
     /// Of its file.
     pub bytes: u64,
     /// What that may grow to, by its limit and the room of the file system.
-    pub room_bytes: u64,
+    pub capacity_bytes: u64,
     pub hits: u64,
     pub misses: u64,
     /// Pages that did not come back as they were, and segments that were not written.
@@ -77,19 +77,19 @@ pub struct Counts {
 }
 
 /// What a page of so many bytes takes of the file.
-pub(super) fn room_for(page_bytes: usize) -> u64 {
+pub(super) fn stored_size_for(page_bytes: usize) -> u64 {
     (page_bytes as u64).max(BLOCK_BYTES)
 }
 
-fn room_of(image: &Image) -> u64 {
-    room_for(image.len())
+fn stored_size_of(image: &Image) -> u64 {
+    stored_size_for(image.len())
 }
 
 impl DiskCache {
     /// Of at most `bytes_max`, in the file system of `directory`. Its thread ends when nobody else has it.
     pub fn start(directory: &Path, bytes_max: u64) -> io::Result<Arc<DiskCache>> {
         let mut ring = Ring::new(tempfile::tempfile_in(directory)?, bytes_max, SEGMENT_BYTES);
-        ring.look();
+        ring.check_free_space();
         let cache = Arc::clone(&ring.cache);
         let thread = std::thread::Builder::new().name("orion-cache".to_owned());
         thread.spawn(move || ring.run())?;
@@ -101,10 +101,10 @@ impl DiskCache {
         let hash = self.hasher.hash_one(key);
         let state = &mut *self.state.lock();
         let is_full = state.waiting_bytes >= WAITING_SEGMENTS * self.segment_bytes;
-        if is_full || state.counts.room_bytes == 0 || state.places.contains_key(&hash) {
+        if is_full || state.counts.capacity_bytes == 0 || state.places.contains_key(&hash) {
             return;
         }
-        let room = room_of(&image);
+        let room = stored_size_of(&image);
         if state.waiting.insert(key, image).is_none() {
             state.waiting_bytes += room;
         }
@@ -195,14 +195,14 @@ impl Ring {
                 let is_short = |state: &mut State| state.waiting_bytes < cache.segment_bytes;
                 cache
                     .segment_waits
-                    .wait_while_for(&mut cache.state.lock(), is_short, LOOK);
+                    .wait_while_for(&mut cache.state.lock(), is_short, POLL_INTERVAL);
             }
-            self.look();
+            self.check_free_space();
             self.tell_of_errors();
         }
     }
 
-    fn look(&mut self) {
+    fn check_free_space(&mut self) {
         let system = rustix::fs::fstatvfs(&self.cache.file);
         self.fit(system.map_or(0, |system| system.f_bavail.saturating_mul(system.f_frsize)));
     }
@@ -220,7 +220,7 @@ impl Ring {
             self.cache.state.lock().counts.errors += u64::from(!is_cut);
         }
         let counts = &mut self.cache.state.lock().counts;
-        (counts.bytes, counts.room_bytes) = (self.bytes(), self.room as u64 * segment_bytes);
+        (counts.bytes, counts.capacity_bytes) = (self.bytes(), self.room as u64 * segment_bytes);
     }
 
     fn bytes(&self) -> u64 {
@@ -240,7 +240,7 @@ impl Ring {
         for (key, image) in &pages {
             let state = &mut *self.cache.state.lock();
             state.waiting.remove(key);
-            state.waiting_bytes -= room_of(image);
+            state.waiting_bytes -= stored_size_of(image);
         }
         true
     }
@@ -248,7 +248,7 @@ impl Ring {
     fn next_pages(&self) -> Option<Vec<(Key, Image)>> {
         let (state, mut left) = (self.cache.state.lock(), Some(self.cache.segment_bytes));
         let fitting = state.waiting.iter().take_while(|(_, image)| {
-            left = left.and_then(|left| left.checked_sub(room_of(image)));
+            left = left.and_then(|left| left.checked_sub(stored_size_of(image)));
             left.is_some()
         });
         let is_enough = state.waiting_bytes >= self.cache.segment_bytes;
@@ -267,7 +267,9 @@ impl Ring {
         out.seek(SeekFrom::Start(offset))?;
         for (_, image) in pages {
             out.write_all(image)?;
-            out.write_all(&orion_core::page::zeros(room_of(image) as usize - image.len()))?;
+            out.write_all(&orion_core::page::zeros(
+                stored_size_of(image) as usize - image.len(),
+            ))?;
         }
         out.flush()?;
         for (key, image) in pages {
@@ -281,7 +283,7 @@ impl Ring {
                 .places
                 .insert(hash, Place { offset, checksum });
             self.segments[segment].push(hash);
-            offset += room_of(image);
+            offset += stored_size_of(image);
         }
         Ok(())
     }

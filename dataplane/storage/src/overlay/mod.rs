@@ -21,6 +21,7 @@
 //! INVARIANT: an image is handed out only if its checksum is the one that was logged with it.
 
 mod cache;
+mod checksum;
 mod cold;
 mod disk_cache;
 mod expiries;
@@ -29,19 +30,18 @@ mod read_ahead;
 mod slot;
 mod snapshot;
 mod stored_keys;
-mod sum;
 mod waits;
 mod walk;
 mod warming;
 
 pub use cache::PageCache;
+pub use checksum::sum;
 pub use disk_cache::DiskCache;
 pub use disk_cache::Ring;
 pub use expiries::Expiries;
-pub use pages::{Pages, Patience, SnapshotView};
+pub use pages::{Pages, ReadMode, SnapshotView};
 pub use read_ahead::ReadAhead;
 pub use slot::{Content, Prior, Slot};
 pub use snapshot::{CHAIN_MAX, Footprint, Snapshot, StoredRecord, remove_above};
-pub use sum::sum;
 pub use waits::LONG_MAX as LONG_WAITS_MAX;
 pub use walk::{Walk, WalkError};

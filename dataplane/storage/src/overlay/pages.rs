@@ -14,7 +14,7 @@ use bytes::Bytes;
 use orion_api::{DatabaseId, Version};
 use orion_core::backend::{ReadError, View};
 use orion_core::page::{self, Delta, Extent, Image, PageNo};
-use orion_core::{causes, durable};
+use orion_core::{durable, error_chain};
 use std::sync::Arc;
 use std::thread::ThreadId;
 use std::time::Duration;
@@ -88,15 +88,15 @@ impl Pages {
 
     /// The image of a page of `snapshot`. On SQL threads only.
     pub fn page(&self, snapshot: &Snapshot, no: PageNo) -> Result<Image, ReadError> {
-        self.read(snapshot, no, Patience::ForBase)
+        self.read(snapshot, no, ReadMode::Blocking)
     }
 
     /// The image of a page of `snapshot`, zeros where it was never written, as far as `patience` goes.
-    pub fn read(&self, snapshot: &Snapshot, no: PageNo, patience: Patience) -> Result<Image, ReadError> {
+    pub fn read(&self, snapshot: &Snapshot, no: PageNo, read_mode: ReadMode) -> Result<Image, ReadError> {
         match snapshot.slot(no) {
-            Some(slot) => self.slot_image(snapshot, no, slot, patience),
+            Some(slot) => self.slot_image(snapshot, no, slot, read_mode),
             None => match snapshot.stored_version(no) {
-                Some(version) => self.stored(snapshot, no, version, patience),
+                Some(version) => self.stored(snapshot, no, version, read_mode),
                 None => Ok(zeros(snapshot)),
             },
         }
@@ -104,7 +104,7 @@ impl Pages {
 
     /// The image if all that it takes is in memory; never waits.
     pub fn in_memory(&self, snapshot: &Snapshot, no: PageNo) -> Option<Image> {
-        self.read(snapshot, no, Patience::None).ok()
+        self.read(snapshot, no, ReadMode::NonBlocking).ok()
     }
 
     /// Keeps the `images` that the proposer of a commit has, where the overlay of `after` has only differences.
@@ -145,7 +145,7 @@ impl Pages {
                 Content::Image(image) => self.cache.put(of, no, slot.version, image.clone()),
                 _ if self.cache.has(of, no, slot.version) || self.is_cold(before, no) => {}
                 // It is cached by that.
-                Content::Delta { .. } => drop(self.slot_image(before, no, slot, Patience::None)),
+                Content::Delta { .. } => drop(self.slot_image(before, no, slot, ReadMode::NonBlocking)),
             }
         }
         for (no, slot) in after.slots() {
@@ -154,7 +154,7 @@ impl Pages {
             };
             let mut changes = before.slot(no).into_iter().flat_map(|slot| slot.chain());
             if let Some(prior) = changes.find(|change| change.version == version)
-                && let Ok(image) = self.slot_image(before, no, prior, Patience::None)
+                && let Ok(image) = self.slot_image(before, no, prior, ReadMode::NonBlocking)
             {
                 self.cache.put(of, no, version, image);
             }
@@ -180,7 +180,7 @@ impl Pages {
         }
         self.runtime.spawn(async move {
             tokio::time::sleep(DISCARD_AFTER).await;
-            let freed = durable::aside(move || drop(before));
+            let freed = durable::run_blocking(move || drop(before));
             // The runtime ends, and frees it too.
             let _ = freed.await;
         });
@@ -195,7 +195,7 @@ impl Pages {
         snapshot: &Snapshot,
         no: PageNo,
         slot: &Slot,
-        patience: Patience,
+        read_mode: ReadMode,
     ) -> Result<Image, ReadError> {
         let of = (snapshot.database, snapshot.epoch);
         let (mut at, mut deltas, mut outdated) = (slot, Vec::new(), None);
@@ -211,7 +211,7 @@ impl Pages {
             deltas.push(Delta(delta));
             match prior {
                 Prior::Zeros => break zeros(snapshot),
-                Prior::Stored { version } => break self.stored(snapshot, no, *version, patience)?,
+                Prior::Stored { version } => break self.stored(snapshot, no, *version, read_mode)?,
                 Prior::Slot(below) => at = below,
             }
         };
@@ -238,7 +238,7 @@ impl Pages {
         snapshot: &Snapshot,
         no: PageNo,
         version: Version,
-        patience: Patience,
+        read_mode: ReadMode,
     ) -> Result<Image, ReadError> {
         let of = (snapshot.database, snapshot.epoch);
         if let Some(image) = self.cache.get(of, no, version) {
@@ -247,7 +247,7 @@ impl Pages {
         let Some(checkpoint) = &snapshot.checkpoint else {
             return Ok(zeros(snapshot));
         };
-        if patience == Patience::None {
+        if read_mode == ReadMode::NonBlocking {
             return Err(ReadError::WouldWait { page: no });
         }
         let (key, disk) = (Key::new(of, no, version), self.cache.disk());
@@ -276,7 +276,7 @@ impl Pages {
         checkpoint: &Checkpoint,
         no: PageNo,
     ) -> Result<Option<StoredPage>, ReadError> {
-        if ReadAhead::is_waking(snapshot.database, no) && self.bases.may_wake(snapshot.database) {
+        if ReadAhead::is_cold_start(snapshot.database, no) && self.bases.may_prefetch(snapshot.database) {
             let (bases, at) = (Arc::clone(&self.bases), *checkpoint);
             self.runtime.spawn(async move { bases.wake(&at).await });
         }
@@ -285,7 +285,7 @@ impl Pages {
         }
         if let Some(span) = self.read_ahead.missed(snapshot.database, snapshot.extent, no) {
             let read = async {
-                let _turn = self.spans.acquire().await;
+                let _guard = self.spans.acquire().await;
                 self.bases.pages(checkpoint, span).await
             };
             let pages = match self.block_on(checkpoint, no, read) {
@@ -341,7 +341,7 @@ impl Pages {
             if self.stored_keys.lacks(at, key) {
                 return Ok(None);
             }
-            let _turn = self.records.acquire().await;
+            let _guard = self.records.acquire().await;
             self.bases.record(at, key).await
         });
         // Connections to the object store belong to the runtime that opens them, which is not to be a client's loop.
@@ -386,10 +386,12 @@ fn delta_version(snapshot: &Snapshot, no: PageNo) -> Option<Version> {
 fn of_base<T>(page: PageNo, read: Result<Result<T, base::Error>, Duration>) -> Result<T, ReadError> {
     match read {
         Ok(Ok(value)) => Ok(value),
-        Ok(Err(error)) if error.kind() == base::Kind::Corrupt => Err(corrupt(page, causes::text(&error))),
+        Ok(Err(error)) if error.kind() == base::Kind::Corrupt => {
+            Err(corrupt(page, error_chain::text(&error)))
+        }
         Ok(Err(error)) => Err(ReadError::Unavailable {
             page,
-            detail: causes::text(&error),
+            detail: error_chain::text(&error),
         }),
         Err(waited) => {
             let detail = format!("the object store did not answer within {waited:?}");
@@ -415,16 +417,16 @@ pub(super) fn zeros(snapshot: &Snapshot) -> Image {
 pub struct SnapshotView {
     pub snapshot: Arc<Snapshot>,
     pub pages: Arc<Pages>,
-    pub patience: Patience,
+    pub read_mode: ReadMode,
 }
 
 /// Whether a read may wait for the object store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Patience {
+pub enum ReadMode {
     /// No: the thread serves connections.
-    None,
+    NonBlocking,
     /// On SQL threads.
-    ForBase,
+    Blocking,
 }
 
 impl View for SnapshotView {
@@ -433,6 +435,6 @@ impl View for SnapshotView {
     }
 
     fn page(&self, no: PageNo) -> Result<Image, ReadError> {
-        self.pages.read(&self.snapshot, no, self.patience)
+        self.pages.read(&self.snapshot, no, self.read_mode)
     }
 }

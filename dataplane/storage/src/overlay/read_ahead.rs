@@ -32,7 +32,7 @@ pub(super) const SPANS_AT_ONCE: usize = 32;
 pub(super) const SINGLE_MAX: usize = 4;
 
 /// Misses of a thread in one database that a point query does not have, also where nothing is cached.
-const WAKING_MISSES: usize = 6;
+const COLD_MISSES: usize = 6;
 
 /// The page cache has room for so many spans at least: twice as many as the latest misses can be in.
 const SPANS_MIN: u64 = 2 * RECENT as u64;
@@ -126,8 +126,8 @@ impl ReadAhead {
     }
 
     /// Whether a miss that is not noted yet shows a database to be cold as a whole: it is of the page that every connection reads first, or follows many.
-    pub(super) fn is_waking(database: DatabaseId, no: PageNo) -> bool {
-        no == PageNo::FIRST || OWN.with_borrow(|own| own.of(database).count() >= WAKING_MISSES)
+    pub(super) fn is_cold_start(database: DatabaseId, no: PageNo) -> bool {
+        no == PageNo::FIRST || OWN.with_borrow(|own| own.of(database).count() >= COLD_MISSES)
     }
 
     /// Whether a database has most of the node's misses, and is too large to come to the page cache by that.

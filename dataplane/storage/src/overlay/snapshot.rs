@@ -52,7 +52,7 @@ pub struct Snapshot {
     ///
     /// INVARIANT: a materialization touches the notes of its own pages only, because entries wait while it is applied. Tested by
     /// `a_materialization_leaves_the_notes_of_other_pages_alone`.
-    pub notes: OrdMap<PageNo, Version>,
+    pub version_index: OrdMap<PageNo, Version>,
     records: OrdMap<Bytes, StoredRecord>,
     /// Of all its records, in the overlay and in the base.
     pub expiries: Expiries,
@@ -100,7 +100,7 @@ impl Snapshot {
             shrinks: Arc::new([]),
             replaced: Arc::new([]),
             slots: OrdMap::new(),
-            notes: OrdMap::new(),
+            version_index: OrdMap::new(),
             records: OrdMap::new(),
             expiries: Expiries::default(),
             overlay_bytes: 0,
@@ -137,7 +137,7 @@ impl Snapshot {
 
     /// As of which version the base has a page that has no slot. None: it is zeros.
     pub(super) fn stored_version(&self, no: PageNo) -> Option<Version> {
-        (no.get() <= self.base_limit).then(|| self.notes.get(&no).map_or(self.origin, |noted| *noted))
+        (no.get() <= self.base_limit).then(|| self.version_index.get(&no).map_or(self.origin, |noted| *noted))
     }
 
     /// Under which a read would look for what the checkpoint has of a page. None where it would not: that was overwritten or cut off since.
@@ -151,7 +151,7 @@ impl Snapshot {
 
     /// It has so many slots and notes that going through all of them takes a millisecond or more.
     pub fn is_large(&self) -> bool {
-        self.slots.len() + self.notes.len() >= LARGE_SLOTS
+        self.slots.len() + self.version_index.len() >= LARGE_SLOTS
     }
 
     /// What whoever reads it keeps in memory.
@@ -163,18 +163,18 @@ impl Snapshot {
     }
 
     /// How many notes it has.
-    pub fn notes(&self) -> u64 {
-        self.notes.len() as u64
+    pub fn version_index_len(&self) -> u64 {
+        self.version_index.len() as u64
     }
 
     /// The same version without its notes. What the page cache has of its base is not found any more.
-    pub fn without_notes(&self) -> Snapshot {
+    pub fn without_version_index(&self) -> Snapshot {
         Snapshot {
             origin: self
                 .checkpoint
                 .as_ref()
                 .map_or(self.origin, |stored| stored.version),
-            notes: OrdMap::new(),
+            version_index: OrdMap::new(),
             replaced: Arc::new([]),
             ..self.clone()
         }
@@ -275,7 +275,7 @@ impl Snapshot {
     fn cut(&mut self, page_count: u32) {
         let removed = remove_above(&mut self.slots, page_count);
         let gone: u64 = removed.iter().map(|slot| slot.chain_bytes()).sum();
-        remove_above(&mut self.notes, page_count);
+        remove_above(&mut self.version_index, page_count);
         self.let_go(gone);
         self.base_limit = self.base_limit.min(page_count);
         self.shrinks = self
@@ -327,7 +327,7 @@ impl Snapshot {
             let before = self.stored_version(no).filter(|before| Some(*before) != stored);
             replaced.extend(before.map(|version| (no, version)));
             // Without one it is an image or made from zeros: nobody asks for its note until the next materialization has written one.
-            next.notes.extend(stored.map(|version| (no, version)));
+            next.version_index.extend(stored.map(|version| (no, version)));
         }
         next.replaced = replaced.into();
         next.records = self

@@ -6,7 +6,7 @@
 //! `stretches_are_few_at_once_and_end_where_the_disk_cache_is_too_small`.
 
 use super::cache::Key;
-use super::disk_cache::{DiskCache, room_for};
+use super::disk_cache::{DiskCache, stored_size_for};
 use super::read_ahead::{REQUEST_BYTES, SINGLE_MAX, request_pages};
 use super::{Pages, Snapshot};
 use crate::base::{Bases, Checkpoint};
@@ -24,7 +24,7 @@ const REQUESTS: u32 = 8;
 const AT_ONCE: usize = 2;
 
 /// What the disk cache must be able to take when one begins.
-const UNDER_WAY_BYTES: u64 = AT_ONCE as u64 * (REQUESTS * REQUEST_BYTES) as u64;
+const IN_FLIGHT_BYTES: u64 = AT_ONCE as u64 * (REQUESTS * REQUEST_BYTES) as u64;
 
 const HOUR: Duration = Duration::from_secs(3600);
 
@@ -37,37 +37,39 @@ pub struct Warming(Mutex<State>);
 
 #[derive(Debug, Default)]
 struct State {
-    under_way: Vec<Stretch>,
+    in_flight: Vec<Stretch>,
     hour_began: Option<Instant>,
     /// Asked for since then, by what it takes of the disk cache.
     bytes: u64,
 }
 
 /// Under way until it is dropped.
-struct Turn(Arc<Warming>, Stretch);
+struct FetchGuard(Arc<Warming>, Stretch);
 
-impl Drop for Turn {
+impl Drop for FetchGuard {
     fn drop(&mut self) {
-        self.0.0.lock().under_way.retain(|stretch| *stretch != self.1);
+        self.0.0.lock().in_flight.retain(|stretch| *stretch != self.1);
     }
 }
 
 impl Warming {
-    fn begin(self: &Arc<Self>, stretch: Stretch, room_bytes: u64, now: Instant) -> Option<Turn> {
+    fn begin(self: &Arc<Self>, stretch: Stretch, capacity_bytes: u64, now: Instant) -> Option<FetchGuard> {
         let state = &mut *self.0.lock();
         if state.hour_began.is_none_or(|began| now >= began + HOUR) {
             (state.hour_began, state.bytes) = (Some(now), 0);
         }
-        if state.bytes >= room_bytes || state.under_way.len() >= AT_ONCE || state.under_way.contains(&stretch)
+        if state.bytes >= capacity_bytes
+            || state.in_flight.len() >= AT_ONCE
+            || state.in_flight.contains(&stretch)
         {
             return None;
         }
-        state.under_way.push(stretch);
-        Some(Turn(Arc::clone(self), stretch))
+        state.in_flight.push(stretch);
+        Some(FetchGuard(Arc::clone(self), stretch))
     }
 }
 
-impl Turn {
+impl FetchGuard {
     /// One request. Who reads such a page hears of failures.
     async fn read(
         &self,
@@ -80,7 +82,7 @@ impl Turn {
         let [first, .., last] = wanted else {
             return;
         };
-        self.0.0.lock().bytes += u64::from(last.no.get() - first.no.get() + 1) * room_for(page_bytes);
+        self.0.0.lock().bytes += u64::from(last.no.get() - first.no.get() + 1) * stored_size_for(page_bytes);
         for (no, page) in bases.pages(at, first.no..=last.no).await.unwrap_or_default() {
             let found = wanted.binary_search_by_key(&no, |key| key.no);
             if let Some(index) = found.ok().filter(|_| page.image.len() == page_bytes) {
@@ -95,18 +97,18 @@ impl Pages {
     pub fn warming(&self, snapshot: &Snapshot, no: PageNo) -> Option<impl Future<Output = ()> + use<>> {
         let warming = self.warming.as_ref()?;
         let (disk, at) = (Arc::clone(self.cache.disk()?), **snapshot.checkpoint.as_ref()?);
-        let (size, room_bytes) = (snapshot.extent.page_size?, disk.counts().room_bytes);
-        let fits = u64::from(snapshot.extent.page_count) * room_for(size.len()) <= room_bytes / 2;
+        let (size, capacity_bytes) = (snapshot.extent.page_size?, disk.counts().capacity_bytes);
+        let fits = u64::from(snapshot.extent.page_count) * stored_size_for(size.len()) <= capacity_bytes / 2;
         let pays = fits
             && self
                 .read_ahead
                 .is_busy_and_large(snapshot.database, snapshot.extent);
-        if !pays || disk.takes_bytes() < UNDER_WAY_BYTES {
+        if !pays || disk.takes_bytes() < IN_FLIGHT_BYTES {
             return None;
         }
         let pages = request_pages(size);
         let stretch = (no.get() - 1) / (pages * REQUESTS);
-        let turn = warming.begin((snapshot.database, stretch), room_bytes, Instant::now())?;
+        let guard = warming.begin((snapshot.database, stretch), capacity_bytes, Instant::now())?;
         let lacking = |request: u32| {
             let numbers =
                 (1..=pages).filter_map(|within| PageNo::new((request * pages).checked_add(within)?));
@@ -117,7 +119,7 @@ impl Pages {
         let requests = Vec::from_iter(requests.filter(|wanted| wanted.len() > SINGLE_MAX));
         let bases = Arc::clone(&self.bases);
         Some(async move {
-            let read = |wanted| turn.read(&bases, &at, wanted, &disk, size.len());
+            let read = |wanted| guard.read(&bases, &at, wanted, &disk, size.len());
             join_all(requests.iter().map(Vec::as_slice).map(read)).await;
         })
     }

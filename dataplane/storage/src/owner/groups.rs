@@ -71,7 +71,7 @@ pub struct Taking {
 /// That a group is to be recovered, from somebody who may say it again at any time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Wish {
+pub struct RecoveryRequest {
     /// Whose.
     pub id: Uuid,
     /// The incarnation that was lost when it was said first.
@@ -112,7 +112,7 @@ pub struct Recovered {
 
 /// Which life of a group is the newest.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Life {
+pub enum GroupHistory {
     /// The first: nobody ever recovered the group.
     First,
     /// It was recovered.
@@ -121,13 +121,13 @@ pub enum Life {
     BeingRecovered(Taking),
 }
 
-impl Life {
+impl GroupHistory {
     /// Its number.
     pub fn incarnation(&self) -> Incarnation {
         match self {
-            Life::First => Incarnation(1),
-            Life::Again(recovered) => recovered.incarnation,
-            Life::BeingRecovered(taking) => Incarnation(taking.incarnation.0 + 1),
+            GroupHistory::First => Incarnation(1),
+            GroupHistory::Again(recovered) => recovered.incarnation,
+            GroupHistory::BeingRecovered(taking) => Incarnation(taking.incarnation.0 + 1),
         }
     }
 }
@@ -164,7 +164,7 @@ impl Chains {
     /// Claims the beginning of a group that nobody ever began. May be repeated.
     ///
     /// INVARIANT: a chain of the archive is of one group. A member that was cut off may have written into it after the end of a group of
-    /// this name (`node/ending.rs`), and whoever begins would go on behind that. Tested by
+    /// this name (`node/group_deletion.rs`), and whoever begins would go on behind that. Tested by
     /// `a_group_ends_without_databases_and_gets_none_after_that`.
     /// INVARIANT: nor before the end of a recovered one is over: while its own beginning is there it deletes all under its name. Tested by
     /// `no_group_begins_before_the_end_of_a_recovered_one_is_over`.
@@ -199,13 +199,13 @@ impl Chains {
     }
 
     /// The newest life of a group: a list, and two reads where it was ever recovered.
-    pub async fn life(&self, group: &GroupName) -> Result<Life, Error> {
+    pub async fn life(&self, group: &GroupName) -> Result<GroupHistory, Error> {
         let taken: Sequence<'_, Taking> = self.group(group, "taken");
         let Some((number, taking)) = taken.highest().await? else {
-            return Ok(Life::First);
+            return Ok(GroupHistory::First);
         };
         let recovered = self.recovered(group, Incarnation(number + 1)).await?;
-        Ok(recovered.map_or(Life::BeingRecovered(taking), Life::Again))
+        Ok(recovered.map_or(GroupHistory::BeingRecovered(taking), GroupHistory::Again))
     }
 
     /// Who ended an incarnation, if anybody did. One request.
@@ -214,9 +214,13 @@ impl Chains {
     }
 
     /// Writes a wish down; answers what it was when it was said first.
-    pub async fn wish(&self, group: &GroupName, wish: Wish) -> Result<Wish, Error> {
-        let wished = self.group(group, &format!("wished/{}", wish.id));
-        Ok(first(wished.add(1, &wish).await?, &wish))
+    pub async fn record_request(
+        &self,
+        group: &GroupName,
+        request: RecoveryRequest,
+    ) -> Result<RecoveryRequest, Error> {
+        let wished = self.group(group, &format!("wished/{}", request.id));
+        Ok(first(wished.add(1, &request).await?, &request))
     }
 
     /// Ends an incarnation; answers the recovery that ended it, which may be an earlier one.

@@ -26,6 +26,7 @@
 //! releasing the name undoes it.
 
 mod chains;
+mod deprecated;
 mod forgotten;
 mod groups;
 #[cfg(test)]
@@ -41,7 +42,9 @@ use object_store::path::Path;
 use orion_api::{DatabaseId, Epoch};
 
 pub use chains::{Chains, Created};
-pub use groups::{Founded, Founding, Life, Plan, Recovered, Taking, Wish};
+#[allow(deprecated, reason = "re-exports the former names")]
+pub use deprecated::{Life, Wish};
+pub use groups::{Founded, Founding, GroupHistory, Plan, Recovered, RecoveryRequest, Taking};
 pub use moves::{Answer, Mailbox};
 pub use names::{NameClaim, NameRelease};
 pub use orion_core::incarnation::Incarnation;

@@ -19,13 +19,13 @@ const DROPS: usize = 2;
 #[derive(Clone, Copy, Debug)]
 struct Rules {
     puts_if_absent: bool,
-    looks_before: bool,
+    checks_before: bool,
     knows_its_own: bool,
 }
 
 const OURS: Rules = Rules {
     puts_if_absent: true,
-    looks_before: true,
+    checks_before: true,
     knows_its_own: true,
 };
 
@@ -133,7 +133,7 @@ impl Model for Rules {
                 let found = follows(&owner(rival, epoch), state.at(epoch - 1));
                 next.rivals[rival] = match found {
                     Ok(None) => Step::Looked(epoch),
-                    _ if !self.looks_before => Step::Looked(epoch),
+                    _ if !self.checks_before => Step::Looked(epoch),
                     Ok(Some(_)) | Err(_) => Step::Lost(epoch),
                 };
             }
@@ -206,9 +206,9 @@ fn each_epoch_has_one_owner_who_knows_it() {
 
 #[test]
 fn each_rule_of_the_chain_is_needed() {
-    let violated = |rules: Rules, law| {
+    let violated = |rules: Rules, property| {
         let checked = rules.checker().threads(2).spawn_bfs().join();
-        checked.assert_any_discovery(law);
+        checked.assert_any_discovery(property);
     };
     let owns = "whoever thinks that it owns an epoch does, and nobody else";
     violated(
@@ -227,7 +227,7 @@ fn each_rule_of_the_chain_is_needed() {
     );
     violated(
         Rules {
-            looks_before: false,
+            checks_before: false,
             ..OURS
         },
         "an epoch follows without a gap, and none a tombstone",

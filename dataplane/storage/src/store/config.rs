@@ -8,9 +8,9 @@
 //! | `gs://bucket/prefix` | Google Cloud Storage |
 //! | `az://container/prefix` | Azure Blob Storage (`az://account@container/prefix` is not read: the account is a credential) |
 
-use super::answers::Checking;
 use super::credentials::{self, CredentialsError};
 use super::directory::Directory;
+use super::response_check::Checking;
 use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey, S3ConditionalPut};
 use object_store::azure::{AzureConfigKey, MicrosoftAzureBuilder};
 use object_store::gcp::{GoogleCloudStorageBuilder, GoogleConfigKey};
@@ -99,7 +99,7 @@ impl Default for Retry {
 
 impl Retry {
     /// For who would else have to begin long work again: it rides out some seconds of throttling, and not half a second.
-    pub fn patient(self) -> Retry {
+    pub fn with_long_retries(self) -> Retry {
         Retry {
             attempts: self.attempts.max(8),
             pause: self.pause.max(Duration::from_millis(500)),

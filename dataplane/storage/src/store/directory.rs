@@ -56,7 +56,7 @@ impl Directory {
     /// LIMIT: not where it goes between this look and the beginning of the request.
     fn must_be_there(&self) -> impl Future<Output = Result<()>> + use<> {
         let (lasting, was_there) = (self.root.join(LASTING), Arc::clone(&self.was_there));
-        pieces::aside(move || {
+        pieces::run_blocking(move || {
             // In this order: another request may make it meanwhile.
             let (was, is) = (was_there.load(Relaxed), lasting.try_exists()?);
             was_there.fetch_or(is, Relaxed);
@@ -113,7 +113,7 @@ impl Directory {
     async fn put_large(&self, path: &Path, payload: PutPayload, mode: PutMode) -> Result<PutResult> {
         let target = self.inner.path_to_filesystem(path)?;
         let is_new = mode == PutMode::Create;
-        let written = pieces::aside(move || {
+        let written = pieces::run_blocking(move || {
             let file = Unnamed::new(target)?;
             file.write(&payload, 0)?;
             if !is_new {
@@ -192,7 +192,7 @@ impl ObjectStore for Directory {
             return self.inner.put_multipart_opts(path, options).await;
         }
         let target = self.inner.path_to_filesystem(path)?;
-        let file = pieces::aside(|| Unnamed::new(target)).await?;
+        let file = pieces::run_blocking(|| Unnamed::new(target)).await?;
         Ok(Box::new(Upload::new(file)))
     }
 

@@ -1,7 +1,7 @@
 //! What can go wrong with an object, as a kind that says what the caller may do.
 
 use object_store::path::Path;
-use orion_core::causes;
+use orion_core::error_chain;
 use std::error::Error as StdError;
 use std::sync::Arc;
 use std::time::Duration;
@@ -83,12 +83,12 @@ impl Error {
 
     /// A text of `error` that stays the same while its trouble lasts: without the causes of a request to the store, which say how long it took.
     pub fn lasting_text(error: &(dyn StdError + 'static)) -> String {
-        match causes::of(error)
+        match error_chain::of(error)
             .skip(1)
             .find_map(|cause| cause.downcast_ref::<Error>())
         {
             Some(of_store) => format!("{error}: {of_store}"),
-            None => causes::text(error),
+            None => error_chain::text(error),
         }
     }
 }
@@ -125,7 +125,7 @@ impl Kind {
     /// Where only a generic error came, the operating system's error kind tells more (a local directory without
     /// permission). Throttling (503, 429) and failures of the server come here too and are unavailable.
     fn of_source(error: &object_store::Error) -> Kind {
-        let io = causes::of(error).find_map(|error| error.downcast_ref::<std::io::Error>());
+        let io = error_chain::of(error).find_map(|error| error.downcast_ref::<std::io::Error>());
         match io.map(std::io::Error::kind) {
             Some(std::io::ErrorKind::PermissionDenied | std::io::ErrorKind::ReadOnlyFilesystem) => {
                 Kind::Denied
@@ -138,7 +138,7 @@ impl Kind {
 impl Corruption {
     /// The corruption that caused `error`, if one did.
     pub fn find<'a>(error: &'a (dyn StdError + 'static)) -> Option<&'a Corruption> {
-        causes::of(error).find_map(|error| error.downcast_ref::<Corruption>())
+        error_chain::of(error).find_map(|error| error.downcast_ref::<Corruption>())
     }
 
     /// As an error of the `object_store` crate, for layers that must speak its language: one that nobody takes for a

@@ -81,7 +81,7 @@ impl Health {
     }
 
     /// What is wrong, if anything is.
-    pub(super) fn trouble(&self, now: Instant) -> Option<Kind> {
+    pub(super) fn problem(&self, now: Instant) -> Option<Kind> {
         let state = self.state.lock();
         let is_silent = |since: Instant| now.saturating_duration_since(since) >= SILENCE;
         let of_put = state.failed_put.map(|(kind, _)| kind);
@@ -116,13 +116,13 @@ mod tests {
     #[test]
     fn the_newest_answer_counts() {
         let (health, now) = (Health::default(), Instant::now());
-        assert_eq!(health.trouble(now), None);
+        assert_eq!(health.problem(now), None);
         let waiting = health.asked();
         health.answered(Operation::Get, Some(Kind::Denied));
         drop(waiting);
-        assert_eq!(health.trouble(now), Some(Kind::Denied));
+        assert_eq!(health.problem(now), Some(Kind::Denied));
         health.answered(Operation::Get, None);
-        assert_eq!(health.trouble(now), None);
+        assert_eq!(health.problem(now), None);
     }
 
     #[test]
@@ -131,11 +131,11 @@ mod tests {
         health.answered(Operation::Put, Some(Kind::Denied));
         health.answered(Operation::Get, None);
         let late = Instant::now() + STALE_FAILURE;
-        assert_eq!(health.trouble(late), Some(Kind::Denied));
+        assert_eq!(health.problem(late), Some(Kind::Denied));
         assert_eq!(health.take_probe(late), Some(Probe::Write));
         assert_eq!(health.take_probe(late), None);
         health.answered(Operation::Put, None);
-        assert_eq!(health.trouble(late), None);
+        assert_eq!(health.problem(late), None);
     }
 
     #[test]
@@ -157,16 +157,16 @@ mod tests {
         let health = Health::default();
         let waiting = health.asked();
         let late = Instant::now() + SILENCE;
-        assert_eq!(health.trouble(late), Some(Kind::Unavailable));
+        assert_eq!(health.problem(late), Some(Kind::Unavailable));
         let other = health.asked();
         drop(other);
-        assert_eq!(health.trouble(late), Some(Kind::Unavailable), "one still waits");
+        assert_eq!(health.problem(late), Some(Kind::Unavailable), "one still waits");
         let other = health.asked();
         health.answered(Operation::Get, None);
         drop(other);
-        assert_eq!(health.trouble(late), None, "it answered another one since");
-        assert_eq!(health.trouble(late + SILENCE), Some(Kind::Unavailable));
+        assert_eq!(health.problem(late), None, "it answered another one since");
+        assert_eq!(health.problem(late + SILENCE), Some(Kind::Unavailable));
         drop(waiting);
-        assert_eq!(health.trouble(late + SILENCE), None, "nobody waits");
+        assert_eq!(health.problem(late + SILENCE), None, "nobody waits");
     }
 }

@@ -76,7 +76,7 @@ async fn count<T>(
     // Clients do not say of a list that it was refused, only that it failed.
     let known = failure
         .filter(|_| operation == Operation::List)
-        .and_then(|_| metrics.trouble());
+        .and_then(|_| metrics.problem());
     metrics.health.answered(operation, known.or(failure));
     drop(waiting);
     outcome
@@ -100,7 +100,7 @@ impl fmt::Display for Metered {
 impl ObjectStore for Metered {
     async fn put_opts(&self, path: &Path, payload: PutPayload, options: PutOptions) -> Result<PutResult> {
         let bytes = payload.content_length() as u64;
-        let _turn = self.uploads.clone().turn(Lane::of(path, bytes), bytes).await;
+        let _permit = self.uploads.clone().acquire(Lane::of(path, bytes), bytes).await;
         self.metrics.moved(Operation::Put, Area::of(path), bytes);
         let put = self.inner.put_opts(path, payload, options);
         self.count(Operation::Put, path, put).await
@@ -203,12 +203,12 @@ impl MultipartUpload for MeteredUpload {
         let bytes = payload.content_length() as u64;
         self.metrics.moved(Operation::Put, self.area, bytes);
         let (metrics, area) = (self.metrics.clone(), self.area);
-        let (turn, part) = (
-            self.uploads.clone().turn(Some(Lane::Tables), bytes),
+        let (permit, part) = (
+            self.uploads.clone().acquire(Some(Lane::Tables), bytes),
             self.inner.put_part(payload),
         );
         Box::pin(async move {
-            let _turn = turn.await;
+            let _permit = permit.await;
             count(&metrics, Operation::Put, area, part).await
         })
     }

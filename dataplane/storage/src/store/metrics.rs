@@ -174,11 +174,11 @@ impl Metrics {
     }
 
     /// What is wrong with the store, as far as its answers show it.
-    pub fn trouble(&self) -> Option<Kind> {
-        self.health.trouble(Instant::now())
+    pub fn problem(&self) -> Option<Kind> {
+        self.health.problem(Instant::now())
     }
 
-    /// For one caller when [`Metrics::trouble`] is stale: that one is to make the request.
+    /// For one caller when [`Metrics::problem`] is stale: that one is to make the request.
     pub fn take_probe(&self) -> Option<Probe> {
         self.health.take_probe(Instant::now())
     }

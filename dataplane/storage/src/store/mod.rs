@@ -7,9 +7,9 @@
 //! to a [`Kind`] from types and the protocols' codes alone; what no type tells apart counts as unavailable, because asking again is safe
 //! for every operation of this module and wrong data is not.
 
-mod answers;
 mod config;
 mod credentials;
+mod deprecated;
 mod directory;
 mod error;
 mod health;
@@ -18,6 +18,7 @@ mod metered;
 mod metrics;
 mod pieces;
 mod put_if_absent;
+mod response_check;
 mod uploads;
 
 use bytes::Bytes;
@@ -43,7 +44,7 @@ use uploads::Uploads;
 #[derive(Clone, Debug)]
 pub struct Store {
     objects: Arc<dyn ObjectStore>,
-    giving_way: Arc<dyn ObjectStore>,
+    throttled: Arc<dyn ObjectStore>,
     metrics: Arc<Metrics>,
     timeout: Duration,
 }
@@ -74,10 +75,10 @@ impl Store {
     fn over(objects: Arc<dyn ObjectStore>, uploads: Uploads) -> Store {
         let metrics = Arc::new(Metrics::default());
         Store {
-            giving_way: Arc::new(Metered::new(
+            throttled: Arc::new(Metered::new(
                 objects.clone(),
                 metrics.clone(),
-                uploads.giving_way(),
+                uploads.throttled(),
             )),
             objects: Arc::new(Metered::new(objects, metrics.clone(), uploads)),
             metrics,
@@ -91,8 +92,8 @@ impl Store {
     }
 
     /// The same for merges, whose uploads leave most of a slow link to others.
-    pub(crate) fn objects_giving_way(&self) -> Arc<dyn ObjectStore> {
-        self.giving_way.clone()
+    pub(crate) fn throttled_objects(&self) -> Arc<dyn ObjectStore> {
+        self.throttled.clone()
     }
 
     /// Bound on one operation with all its attempts.

@@ -98,7 +98,7 @@ impl Unnamed {
     }
 
     pub(super) fn write(&self, payload: &PutPayload, at: u64) -> io::Result<()> {
-        let _turn = self.is_renamed.lock();
+        let _permit = self.is_renamed.lock();
         let mut out = InPieces::new(&self.file);
         out.seek(SeekFrom::Start(at))?;
         payload.iter().try_for_each(|bytes| out.write_all(bytes))
@@ -197,7 +197,7 @@ impl MultipartUpload for Upload {
         let file = self.file.clone();
         Box::pin(async move {
             let file = file.ok_or_else(|| failed(ErrorKind::NotFound.into()))?;
-            aside(move || file.write(&data, at)).await
+            run_blocking(move || file.write(&data, at)).await
         })
     }
 
@@ -206,7 +206,7 @@ impl MultipartUpload for Upload {
             .file
             .take()
             .ok_or_else(|| failed(ErrorKind::NotFound.into()))?;
-        aside(move || file.replace()).await?;
+        run_blocking(move || file.replace()).await?;
         // Nobody compares tags of what was uploaded in parts.
         Ok(PutResult {
             e_tag: None,
@@ -222,10 +222,13 @@ impl MultipartUpload for Upload {
 }
 
 /// Runs what waits for the disk where it may.
-pub(super) async fn aside<T: Send + 'static>(
+pub(super) async fn run_blocking<T: Send + 'static>(
     work: impl FnOnce() -> io::Result<T> + Send + 'static,
 ) -> Result<T> {
-    durable::aside(work).await.and_then(|done| done).map_err(failed)
+    durable::run_blocking(work)
+        .await
+        .and_then(|done| done)
+        .map_err(failed)
 }
 
 pub(super) fn failed(source: io::Error) -> Error {

@@ -200,7 +200,7 @@ async fn attributes_that_a_directory_refuses_are_no_trouble() {
         .put_opts(&"x".into(), "0".into(), attributes.into())
         .await;
     assert_eq!(Kind::of(&put.expect_err("it keeps none")), Kind::Unsupported);
-    assert_eq!(store.metrics().trouble(), None);
+    assert_eq!(store.metrics().problem(), None);
 }
 
 #[tokio::test(start_paused = true)]
@@ -214,13 +214,13 @@ async fn a_list_that_is_not_answered_is_trouble_until_it_is() {
         object_store::memory::InMemory::new(),
         slow,
     )));
-    let trouble = || store.metrics().health.trouble(Instant::now() + SILENCE);
+    let problem = || store.metrics().health.problem(Instant::now() + SILENCE);
     let prefix = Path::from("names");
     let mut list = std::pin::pin!(store.list(&prefix));
     assert!(futures::poll!(&mut list).is_pending());
-    assert_eq!(trouble(), Some(Kind::Unavailable));
+    assert_eq!(problem(), Some(Kind::Unavailable));
     assert_eq!(list.await.expect("listed"), []);
-    assert_eq!(trouble(), None);
+    assert_eq!(problem(), None);
 }
 
 fn with_keys(url: &str) -> Config {

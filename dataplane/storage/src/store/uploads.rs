@@ -43,7 +43,7 @@ impl Lane {
         }
     }
 
-    fn room(self) -> Arc<Semaphore> {
+    fn semaphore(self) -> Arc<Semaphore> {
         Arc::new(Semaphore::new(self.bytes() as usize))
     }
 
@@ -79,7 +79,7 @@ impl Uploads {
     /// Of one behind a network.
     pub(super) fn remote() -> Uploads {
         Uploads {
-            lanes: Some(Lane::ALL.map(Lane::room)),
+            lanes: Some(Lane::ALL.map(Lane::semaphore)),
             gate: None,
         }
     }
@@ -87,15 +87,15 @@ impl Uploads {
     /// The same lanes, in whose line of tables these stand with no more than can be under way.
     ///
     /// INVARIANT: merges, which have dozens of parts at a time, keep no materialization waiting for minutes. Tested by `merges_give_way`.
-    pub(super) fn giving_way(&self) -> Uploads {
+    pub(super) fn throttled(&self) -> Uploads {
         Uploads {
             lanes: self.lanes.clone(),
-            gate: Some(Lane::Tables.room()),
+            gate: Some(Lane::Tables.semaphore()),
         }
     }
 
     /// Waits until so many bytes may be sent; to be kept until they are.
-    pub(super) async fn turn(self, lane: Option<Lane>, bytes: u64) -> Option<impl Sized> {
+    pub(super) async fn acquire(self, lane: Option<Lane>, bytes: u64) -> Option<impl Sized> {
         let (lanes, lane) = self.lanes.zip(lane)?;
         let bytes = u32::try_from(bytes).unwrap_or(u32::MAX).min(lane.bytes());
         // None is ever closed.
@@ -138,7 +138,7 @@ mod tests {
             objects.put(&"table".into(), part).await.expect("put");
             began.elapsed().as_secs()
         };
-        let merged = futures::future::join_all((0..7).map(|_| put(store.objects_giving_way())));
+        let merged = futures::future::join_all((0..7).map(|_| put(store.throttled_objects())));
         assert_eq!(
             futures::join!(merged, put(store.objects())),
             (vec![1, 1, 2, 3, 3, 4, 4], 2)

@@ -6,7 +6,7 @@
 
 mod generate;
 
-use super::running::{PATIENCE, Running, config};
+use super::running::{Running, TIMEOUT, config};
 use super::seeded;
 use generate::Words;
 use orion_api::{Code, Value};
@@ -63,7 +63,7 @@ impl Wire {
             if let Some(reply) = self.whole() {
                 return Some(reply);
             }
-            match tokio::time::timeout(PATIENCE, self.stream.read(&mut chunk)).await {
+            match tokio::time::timeout(TIMEOUT, self.stream.read(&mut chunk)).await {
                 Err(_) => panic!("nothing comes, and the connection is not closed"),
                 Ok(Ok(0) | Err(_)) => return None,
                 Ok(Ok(many)) => self.ahead.extend_from_slice(&chunk[..many]),
@@ -285,7 +285,7 @@ async fn whatever_is_sent_is_answered_and_hurts_nobody() {
             }
         }
     };
-    tokio::time::timeout(PATIENCE, given_back)
+    tokio::time::timeout(TIMEOUT, given_back)
         .await
         .expect("all room comes back");
     tokio::time::timeout(Duration::from_secs(30), running.stop())

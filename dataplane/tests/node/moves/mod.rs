@@ -4,7 +4,7 @@ mod drain;
 mod one_server;
 mod two_servers;
 
-use crate::running::{PATIENCE, Running, output_of};
+use crate::running::{Running, TIMEOUT, output_of};
 use orion_api::admin::{CreateGroup, Operation, OperationId, OperationStatus, StartMove};
 use orion_api::client::{Client, SqlOptions, Started};
 use orion_api::hrana::Statement;
@@ -36,7 +36,7 @@ async fn create_group(server: &Running, group: &str) {
 
 /// Repeats `read` until it returns something.
 async fn eventually<T>(what: &str, read: impl AsyncFn() -> Option<T>) -> T {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     loop {
         if let Some(found) = read().await {
             return found;

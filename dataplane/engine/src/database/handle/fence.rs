@@ -2,14 +2,14 @@
 
 use super::{Database, stopped};
 use crate::database::Error;
-use crate::database::queue::{Holder, Turn};
+use crate::database::queue::{Holder, WriteLockGuard};
 use std::pin::pin;
 use std::time::Duration;
 use tokio::sync::oneshot;
 
 /// Keeps all writers of a database waiting until it is dropped.
 pub struct WriteLock {
-    _turn: Turn,
+    _write_lock: WriteLockGuard,
 }
 
 impl Database {
@@ -17,9 +17,9 @@ impl Database {
     /// holds the lock after `drain_timeout` is rolled back.
     pub async fn lock_writes(&self, drain_timeout: Duration) -> Result<WriteLock, Error> {
         self.touch();
-        let mut granted = pin!(self.queue.turn());
-        let turn = match tokio::time::timeout(drain_timeout, &mut granted).await {
-            Ok(turn) => turn?,
+        let mut granted = pin!(self.queue.acquire_write_lock());
+        let write_lock = match tokio::time::timeout(drain_timeout, &mut granted).await {
+            Ok(write_lock) => write_lock?,
             Err(_) => {
                 let _eviction = self.queue.evict_transactions();
                 granted.await?
@@ -30,6 +30,8 @@ impl Database {
         self.queue.answer_when_visible(Holder::Stream, answer);
         self.queue.wake();
         applied.await.map_err(|_| stopped())??;
-        Ok(WriteLock { _turn: turn })
+        Ok(WriteLock {
+            _write_lock: write_lock,
+        })
     }
 }

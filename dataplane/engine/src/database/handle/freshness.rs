@@ -1,7 +1,7 @@
 //! Read policies: how long a request waits until this copy is new enough for it, and when it is left to the leader.
 
 use super::Database;
-use crate::database::{Admission, Elsewhere, Error, RequestOptions};
+use crate::database::{Admission, Error, ForwardTo, RequestOptions};
 use orion_api::Code;
 use orion_api::hrana::ReadPolicy;
 use std::time::Duration;
@@ -46,7 +46,7 @@ impl Database {
         };
         if *keys != *self.entry.token_keys.load() {
             return Err(Error {
-                elsewhere: Some(Elsewhere::Leader(self.group.name.clone())),
+                elsewhere: Some(ForwardTo::Leader(self.group.name.clone())),
                 ..Error::new(
                     Code::Unavailable,
                     "other keys count under the database's tokens since this one was checked; nothing was done, try again",
@@ -86,7 +86,7 @@ impl Database {
                 "nobody who leads the database's group confirmed how new this copy is",
             )),
             Err(_) => Err(Error {
-                elsewhere: Some(Elsewhere::Leader(self.group.name.clone())),
+                elsewhere: Some(ForwardTo::Leader(self.group.name.clone())),
                 ..Error::new(
                     Code::StaleRead,
                     "this copy was not confirmed to be the newest within the read time-out",
@@ -144,7 +144,7 @@ impl Database {
             .await
             .map_err(|_| Error {
                 // Nobody is further than a leader that is sure to be one. Tested by `the_leaders_wait_for_an_index_is_the_last`.
-                elsewhere: (!self.group.is_current()).then(|| Elsewhere::Leader(self.group.name.clone())),
+                elsewhere: (!self.group.is_current()).then(|| ForwardTo::Leader(self.group.name.clone())),
                 ..Error::new(
                     Code::StaleRead,
                     "this copy did not become as fresh as asked within the read time-out",

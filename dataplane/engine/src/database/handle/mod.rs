@@ -14,7 +14,7 @@ use super::queue::Queue;
 use super::session::IdleSessions;
 use super::stream::Stream;
 use super::threads::SqlThreads;
-use super::{Access, Elsewhere, Error, Finished, Options, Position, RequestOptions, Work, WorkResult};
+use super::{Access, Error, Finished, ForwardTo, Options, Position, RequestOptions, Work, WorkResult};
 use orion_api::hrana::ReadPolicy;
 use orion_api::{Code, DatabaseId};
 use orion_core::entry::TokenKeys;
@@ -41,7 +41,7 @@ pub struct Database {
     pub(super) options: Arc<Options>,
     pub(super) stream_lane: Arc<Lane>,
     /// For the stream that has the writer's turn.
-    pub(super) turn_lane: Arc<Lane>,
+    pub(super) write_lock_lane: Arc<Lane>,
     pub(super) streams: AtomicUsize,
     pub(super) tasks: TaskTracker,
     hints: Arc<Hints>,
@@ -86,7 +86,7 @@ impl Database {
             queue,
             threads,
             stream_lane: Lane::new(options.read_threads_max, options.waiting_max),
-            turn_lane: Lane::new(1, options.waiting_max),
+            write_lock_lane: Lane::new(1, options.waiting_max),
             streams: AtomicUsize::new(0),
             tasks,
             hints,
@@ -238,8 +238,8 @@ impl Database {
     }
 
     /// Who knows its newest keys, if that is not this node.
-    pub fn leader_elsewhere(&self) -> Option<Elsewhere> {
-        (!self.is_led_here()).then(|| Elsewhere::Leader(self.group.name.clone()))
+    pub fn remote_leader(&self) -> Option<ForwardTo> {
+        (!self.is_led_here()).then(|| ForwardTo::Leader(self.group.name.clone()))
     }
 
     /// Whether a node is a member of its group.

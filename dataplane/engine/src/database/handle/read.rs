@@ -1,10 +1,10 @@
 //! Reads: a unit's run on one of the database's `readers`.
 
 use super::{Database, stopped};
-use crate::database::brief::briefly;
 use crate::database::hints::Unit;
+use crate::database::inline::run_inline;
 use crate::database::interrupt::interruptible;
-use crate::database::{Elsewhere, Error, Progress, Work};
+use crate::database::{Error, ForwardTo, Progress, Work};
 use orion_api::{Code, Version};
 use orion_sqlite::sql::Connection;
 use std::sync::atomic::Ordering;
@@ -14,7 +14,7 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 
 /// How often a member that does not lead looks whether its read is worth waiting for.
-const LOOK: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// How a read on a reader ended.
 pub(super) enum Read<W> {
@@ -34,16 +34,16 @@ impl Database {
     /// what came next would run outside of it. Tested by `a_transaction_that_needs_a_page_of_the_base_reads_one_version`.
     pub(super) async fn read<W: Work>(&self, mut work: W, unit: Unit) -> Result<Read<W>, Error> {
         self.queue.throttle.note_request();
-        if self.hints.is_brief(unit)
-            && let Some(until) = self.queue.brief_until()
+        if self.hints.is_inline(unit)
+            && let Some(until) = self.queue.inline_until()
             && let Some(mut reader) = self.readers.take()
         {
             let run = |connection: &mut Connection| resume(connection, &mut work);
-            let progress = briefly(&mut reader.connection, &reader.backend, until, run);
+            let progress = run_inline(&mut reader.connection, &reader.backend, until, run);
             let version = reader.backend.read_version();
             let lacked_page = reader.connection.take_lacked_page();
             self.readers.give_back(reader);
-            if lacked_page && let Some(leader) = self.leader_elsewhere() {
+            if lacked_page && let Some(leader) = self.remote_leader() {
                 return Err(no_page(leader));
             }
             if progress != Progress::NeedsPatience {
@@ -79,7 +79,7 @@ impl Database {
             drop(reply.send(result));
         });
         let answer = submitted?.answer(receiver);
-        let read = match self.leader_elsewhere() {
+        let read = match self.remote_leader() {
             None => answer.await,
             Some(leader) => Box::pin(self.unless_in_vain(answer, &thread))
                 .await
@@ -92,7 +92,7 @@ impl Database {
             Err(error) => matches!(error.code, Code::Unavailable | Code::Corrupt),
         };
         // The leader may have it: in its cache, or in a newer checkpoint where this member lags so far that its own is gone.
-        if lacked_page && let Some(leader) = self.leader_elsewhere() {
+        if lacked_page && let Some(leader) = self.remote_leader() {
             return Err(no_page(leader));
         }
         let (work, progress, version, _) = read?;
@@ -110,7 +110,7 @@ impl Database {
     ) -> Option<T> {
         let mut read = std::pin::pin!(read);
         loop {
-            if let Ok(read) = tokio::time::timeout(LOOK, &mut read).await {
+            if let Ok(read) = tokio::time::timeout(POLL_INTERVAL, &mut read).await {
                 return Some(read);
             }
             let is_in_vain = self
@@ -132,7 +132,7 @@ impl Database {
     }
 }
 
-fn no_page(leader: Elsewhere) -> Error {
+fn no_page(leader: ForwardTo) -> Error {
     let message = "this member could not read a sound page from the object store; nothing was done";
     Error {
         elsewhere: Some(leader),
@@ -146,6 +146,6 @@ fn resume<W: Work>(connection: &mut Connection, work: &mut W) -> Progress {
     if !connection.is_autocommit() || connection.has_lost_transaction() {
         connection.rollback();
     }
-    connection.take_wants_turn();
+    connection.take_needs_write_lock();
     progress
 }

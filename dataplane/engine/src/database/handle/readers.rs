@@ -7,7 +7,7 @@ use crate::database::backend::ConnectionBackend;
 use crate::database::counters::{Counted, Counters};
 use crate::database::queue::Queue;
 use crate::database::{Error, Options};
-use orion_core::alone::aside_if;
+use orion_core::contention::block_in_place_if;
 use orion_core::entry::Limits;
 use orion_sqlite::sql::{Connection, Role};
 use orion_sqlite::vfs::Table;
@@ -67,8 +67,8 @@ impl Readers {
 
     /// Keeps a reader for the next unit, if nothing is left behind on it that this could see, and there is room.
     pub(super) fn give_back(&self, reader: Reader) {
-        let has_room = self.counters.readers.load(Ordering::Relaxed) <= self.options.readers_node_max;
-        if has_room && reader.connection.is_shareable() {
+        let has_capacity = self.counters.readers.load(Ordering::Relaxed) <= self.options.readers_node_max;
+        if has_capacity && reader.connection.is_shareable() {
             reader
                 .connection
                 .release_cached_pages_beyond(self.counters.idle_heap_bytes());
@@ -78,7 +78,7 @@ impl Readers {
             }
         }
         // This may be a thread that serves connections.
-        aside_if(reader.connection.is_slow_to_close(), || drop(reader));
+        block_in_place_if(reader.connection.is_slow_to_close(), || drop(reader));
     }
 
     pub(super) fn close_idle(&self) {

@@ -17,11 +17,11 @@ impl Database {
     /// Waits while the overlay, or those of all databases together, are at their limit. What would only be
     /// refused by the log is refused at once: behind entries that wait for room on the disk it would wait for
     /// its time-out.
-    pub(in crate::database) async fn wait_for_room(&self) -> Result<(), Error> {
-        if self.group.refuses_for_room() {
+    pub(in crate::database) async fn wait_for_capacity(&self) -> Result<(), Error> {
+        if self.group.refuses_for_full_disk() {
             return Err(disk_full());
         }
-        let is_stuck = || self.entry.is_stuck.load(Ordering::Relaxed);
+        let is_corrupt = || self.entry.is_corrupt.load(Ordering::Relaxed);
         let is_full = || self.queue.is_overlay_full();
         if !is_full() {
             return Ok(());
@@ -30,14 +30,14 @@ impl Database {
         // for minutes. Tested by `at_the_nodes_limit_the_largest_overlays_go_and_not_those_of_who_waits`.
         match self.queue.is_own_overlay_full() {
             true => self.group.catalog.ask_for_materialization(self.entry.id),
-            false => self.group.catalog.ask_for_room(),
+            false => self.group.catalog.request_materialization(),
         }
-        let _urgent = (!is_stuck()).then(Urgent::new);
+        let _urgent = (!is_corrupt()).then(Urgent::new);
         let wait = self.queue.groups.wait_applied(|| !is_full());
         tokio::time::timeout(self.options.overlay_wait, wait)
             .await
-            .map_err(|_| match is_stuck() {
-                true => stuck(),
+            .map_err(|_| match is_corrupt() {
+                true => corrupt(),
                 false => overloaded(),
             })
     }
@@ -55,14 +55,14 @@ impl Database {
         self.check_leads()?;
         self.wait_to_write(options).await?;
         let mut first_return = None;
-        let no_room = loop {
+        let overlay_full = loop {
             self.check_leads()?;
-            if let Err(no_room) = self.wait_for_room().await {
-                break no_room;
+            if let Err(overlay_full) = self.wait_for_capacity().await {
+                break overlay_full;
             }
             work = match self.queue_up(work, unit, options).await? {
                 Reply::Finished(finished) => return Ok(finished),
-                Reply::NoRoom(work) => work,
+                Reply::OverlayFull(work) => work,
             };
             if first_return.get_or_insert_with(Instant::now).elapsed() > self.options.commit_deadline {
                 break overloaded();
@@ -78,7 +78,7 @@ impl Database {
             work,
             seen: self.position(),
             staleness: Duration::ZERO,
-            idempotency: Some(replayed.ok_or(no_room)?),
+            idempotency: Some(replayed.ok_or(overlay_full)?),
         })
     }
 
@@ -96,8 +96,8 @@ impl Database {
             reply,
         });
         let place = match &options.idempotency {
-            None if self.hints.is_brief(unit) => {
-                let place = self.queue.push_briefly(request)?;
+            None if self.hints.is_inline(unit) => {
+                let place = self.queue.push_inline(request)?;
                 if ticket.was_long() {
                     self.hints.note_long(unit);
                 }
@@ -141,8 +141,8 @@ impl Database {
     }
 }
 
-fn stuck() -> Error {
-    Error::new(Code::Unavailable, group::Database::STUCK)
+fn corrupt() -> Error {
+    Error::new(Code::Unavailable, group::Database::CORRUPT)
 }
 
 fn overloaded() -> Error {

@@ -3,10 +3,10 @@
 //! INVARIANT: at most one holder of the turn, so at most one writer of a database at a time. Tested by
 //! `transactions_of_many_clients_are_as_if_one_ran_after_the_other`.
 
-use super::landing::not_applied;
-use super::{Job, Key, Queue, State, Turn};
+use super::completion::not_applied;
+use super::{Job, Key, Queue, State, WriteLockGuard};
 use crate::database::Error;
-use crate::database::brief::BRIEF;
+use crate::database::inline::INLINE_TIME_MAX;
 use crate::database::request::Erased;
 use orion_api::Code;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -16,7 +16,7 @@ use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
 
 /// How long a driver stays on an SQL thread before it queues up again.
-const TURN: Duration = Duration::from_millis(5);
+const TIME_SLICE: Duration = Duration::from_millis(5);
 
 /// What a driver does next for the one who has the turn.
 pub(super) enum Begun {
@@ -25,7 +25,7 @@ pub(super) enum Begun {
         key: Option<Box<Key>>,
         generation: u64,
     },
-    Turn(oneshot::Sender<Turn>),
+    WriteLock(oneshot::Sender<WriteLockGuard>),
 }
 
 /// How a driver may spend its time.
@@ -33,15 +33,15 @@ pub(super) enum Begun {
 pub(super) enum Pace {
     /// On an SQL thread: each request as long as it takes, but none begins after this: other databases wait, and a
     /// thread that is busy for long is taken for one with a heavy query.
-    Patient(Instant),
+    Blocking(Instant),
     /// On a thread that serves connections: until then, and without waiting.
-    Brief(Instant),
+    Inline(Instant),
 }
 
 impl Pace {
     fn is_over(self) -> bool {
         match self {
-            Pace::Patient(until) | Pace::Brief(until) => Instant::now() >= until,
+            Pace::Blocking(until) | Pace::Inline(until) => Instant::now() >= until,
         }
     }
 }
@@ -55,12 +55,12 @@ impl Queue {
     }
 
     /// The same, on this thread as long as that is brief.
-    pub(super) fn drive_briefly(self: &Arc<Self>) {
+    pub(super) fn drive_inline(self: &Arc<Self>) {
         if !self.begin_driving() {
             return;
         }
-        match self.brief_until() {
-            Some(until) => Arc::clone(self).drive(None, Pace::Brief(until)),
+        match self.inline_until() {
+            Some(until) => Arc::clone(self).drive(None, Pace::Inline(until)),
             None => Arc::clone(self).hand_over(None),
         }
     }
@@ -68,21 +68,21 @@ impl Queue {
     /// Until when the database may have this thread, which serves connections, if at all.
     ///
     /// INVARIANT: a database that keeps stalling such threads is kept off them. Tested by `a_database_that_stalls_a_loop_is_kept_off_it`.
-    pub(in crate::database) fn brief_until(&self) -> Option<Instant> {
+    pub(in crate::database) fn inline_until(&self) -> Option<Instant> {
         let now = Instant::now();
         if !self.stalls.are_tolerated(now) {
             self.counters.kept_off.fetch_add(1, Relaxed);
             return None;
         }
-        Some(now + BRIEF)
+        Some(now + INLINE_TIME_MAX)
     }
 
     /// True if there is something to do and nobody is at it: then the caller is to see to it.
     pub(super) fn begin_driving(&self) -> bool {
         let state = &mut *self.state.lock();
-        let has_work = (state.head.fresh.is_some() && !state.is_held())
+        let has_work = (state.head.pending.is_some() && !state.is_held())
             || state.head.failed.is_some()
-            || (!state.turn_is_taken && !state.jobs.is_empty());
+            || (!state.is_write_locked && !state.jobs.is_empty());
         if state.is_driven || !has_work {
             return false;
         }
@@ -97,31 +97,31 @@ impl Queue {
     pub(super) fn drive(self: Arc<Self>, mut begun: Option<Begun>, pace: Pace) {
         loop {
             let is_begun = begun.is_some();
-            let (takeoff, work) = if is_begun {
+            let (proposal_draft, work) = if is_begun {
                 (None, begun.take())
             } else {
                 let state = &mut *self.state.lock();
-                let takeoff = self.prepare_takeoff(state);
-                let work = if takeoff.is_none() {
+                let proposal_draft = self.prepare_proposal(state);
+                let work = if proposal_draft.is_none() {
                     self.next_work(state)
                 } else {
                     None
                 };
-                if takeoff.is_none() && work.is_none() {
+                if proposal_draft.is_none() && work.is_none() {
                     state.is_driven = false;
                     return;
                 }
-                (takeoff, work)
+                (proposal_draft, work)
             };
-            if let Some(takeoff) = takeoff {
-                self.take_off(takeoff);
+            if let Some(proposal_draft) = proposal_draft {
+                self.propose_pending(proposal_draft);
             }
             match work {
                 None => {}
                 Some(work) if !is_begun && pace.is_over() => return self.hand_over(Some(work)),
-                Some(Begun::Turn(grant)) => {
+                Some(Begun::WriteLock(grant)) => {
                     // If the stream does not wait any more, the turn comes back and is dropped here.
-                    drop(grant.send(Turn {
+                    drop(grant.send(WriteLockGuard {
                         queue: Arc::clone(&self),
                         term: self.group.serving_term().unwrap_or(0),
                     }));
@@ -138,9 +138,9 @@ impl Queue {
                         Ok(None) => {}
                         Err(_) => self.panicked(),
                     }
-                    self.state.lock().turn_is_taken = false;
+                    self.state.lock().is_write_locked = false;
                     // This thread may give way to all others by now, and the commit's deadline runs.
-                    if matches!(pace, Pace::Patient(_)) && pace.is_over() {
+                    if matches!(pace, Pace::Blocking(_)) && pace.is_over() {
                         return self.hand_over(None);
                     }
                 }
@@ -154,25 +154,25 @@ impl Queue {
         // The lane takes any number, and is blocked only within a request's run: there is at most one driver.
         // Tested by `a_stuck_write_is_undone_and_its_queue_goes_on`.
         let _ = self.threads.submit(&self.lane, move || {
-            let until = Instant::now() + TURN;
-            queue.drive(begun, Pace::Patient(until));
+            let until = Instant::now() + TIME_SLICE;
+            queue.drive(begun, Pace::Blocking(until));
         });
     }
 
     /// What the next one does who gets the turn, which is then taken.
     fn next_work(&self, state: &mut State) -> Option<Begun> {
-        if state.turn_is_taken || state.head.failed.is_some() {
+        if state.is_write_locked || state.head.failed.is_some() {
             return None;
         }
         if self.is_full(&state.head) {
             return None;
         }
         let job = state.jobs.pop()?;
-        state.turn_is_taken = true;
+        state.is_write_locked = true;
         state.runs_on = None;
         state.commits = None;
         Some(match job {
-            Job::Turn(grant) => Begun::Turn(grant),
+            Job::WriteLock(grant) => Begun::WriteLock(grant),
             Job::Request { request, key } => Begun::Request {
                 request,
                 key,
@@ -189,6 +189,6 @@ impl Queue {
         let head = &mut self.state.lock().head;
         head.failed
             .get_or_insert_with(|| Error::new(Code::Internal, "another request failed; nothing was applied"));
-        head.fresh_answers.send(&Err(not_applied(&self.group)));
+        head.pending_answers.send(&Err(not_applied(&self.group)));
     }
 }

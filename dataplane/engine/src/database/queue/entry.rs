@@ -2,7 +2,7 @@
 //! Runs outside of the queue's lock.
 
 use super::Queue;
-use super::takeoff::Takeoff;
+use super::propose::ProposalDraft;
 use crate::database::head::{Below, PAGE_HEAD};
 use bytes::Bytes;
 use orion_core::entry::{Commit, CommitBody, PageChange, PageContent, Pages as Part};
@@ -21,8 +21,8 @@ pub(super) struct Load {
 
 impl Queue {
     /// Makes the entry of a flight.
-    pub(super) fn load(&self, Takeoff { flight, below, .. }: &Takeoff) -> Load {
-        let layer = &flight.layer;
+    pub(super) fn load(&self, ProposalDraft { proposed, below, .. }: &ProposalDraft) -> Load {
+        let layer = &proposed.layer;
         let mut pages = Vec::with_capacity(layer.images.len());
         let mut images = Vec::with_capacity(layer.images.len());
         let mut depths = BTreeMap::new();
@@ -44,12 +44,12 @@ impl Queue {
             page_count: layer.page_count(),
             page_size: layer.page_size(),
             pages,
-            records: flight.records.clone(),
+            records: proposed.records.clone(),
             ..CommitBody::default()
         };
         let parts = self.split(&mut body);
         let (commit, chain) = Commit::link(below.chain(), &body);
-        flight.set_entry(depths, chain);
+        proposed.set_entry(depths, chain);
         Load {
             parts,
             commit,

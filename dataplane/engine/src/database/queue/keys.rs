@@ -8,7 +8,7 @@ use crate::database::{Error, IdempotencyKey, Recorded};
 use bytes::Bytes;
 use orion_api::Code;
 use orion_core::clock::now_ms;
-use orion_core::room::GRAIN;
+use orion_core::memory_pool::GRAIN;
 use orion_sqlite::vfs::Batch;
 use orion_storage::base::Checkpoint;
 use orion_storage::overlay::Snapshot;
@@ -101,7 +101,7 @@ impl Queue {
     pub(super) fn admit_key(&self, key: &Key) -> Result<Option<Recorded>, Error> {
         let recorded = self.recorded(key)?;
         if recorded.is_none() {
-            self.check_room_for_a_key()?;
+            self.check_key_capacity()?;
         }
         Ok(recorded)
     }
@@ -142,7 +142,7 @@ impl Queue {
 
     /// INVARIANT: what is refused is a new key, and never is a key dropped early to make room
     /// (`keys_beyond_the_limit_are_refused_until_the_time_of_others_is_over`).
-    fn check_room_for_a_key(&self) -> Result<(), Error> {
+    fn check_key_capacity(&self) -> Result<(), Error> {
         let state = self.state.lock();
         let published = self.database.published.load();
         let kept = published.expiries.live(now_ms()) + state.head.records_above(published.version);
@@ -160,22 +160,25 @@ impl Queue {
     /// INVARIANT: its key is kept too. A twin that comes late would overwrite what others have written since. Tested by
     /// `a_write_that_changes_no_page_is_not_done_again`.
     /// LIMIT: not in a database without pages, which has no page size yet.
-    pub(super) fn step_for_a_record(&self, step_before: u64) {
+    pub(super) fn add_commit_for_record(&self, commit_count_before: u64) {
         let state = &mut *self.state.lock();
         let extent = state.head.extent();
-        if let Some(page_size) = extent.page_size.filter(|_| state.head.step == step_before) {
-            state.head.step(Batch {
+        if let Some(page_size) = extent
+            .page_size
+            .filter(|_| state.head.commit_count == commit_count_before)
+        {
+            state.head.add_commit(Batch {
                 page_count: extent.page_count,
                 page_size,
                 pages: Vec::new(),
             });
-            state.first_fresh.get_or_insert_with(Instant::now);
+            state.first_pending.get_or_insert_with(Instant::now);
         }
     }
 
     /// Keeps the reply with the request's commits, if it committed anything.
-    pub(super) fn record(&self, key: &Key, step_before: u64, request: &dyn Erased) -> Recorded {
-        if self.state.lock().head.step == step_before {
+    pub(super) fn record(&self, key: &Key, commit_count_before: u64, request: &dyn Erased) -> Recorded {
+        if self.state.lock().head.commit_count == commit_count_before {
             return Recorded::Nothing;
         }
         // Not under the lock, for which Raft waits: the reply may be large.

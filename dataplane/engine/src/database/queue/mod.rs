@@ -1,7 +1,7 @@
 //! The commit queue of one database: requests in, merged entries out, answers when they are applied.
 //!
 //! # Flow
-//! 1. A request that writes is queued (here). If nobody drives the queue, the request's own thread does for at most [`BRIEF`],
+//! 1. A request that writes is queued (here). If nobody drives the queue, the request's own thread does for at most [`INLINE_TIME_MAX`],
 //!    since a hand-over to another thread costs more than a short statement; an SQL thread goes on with what is left.
 //! 2. The `driver` gives the writer's turn to one job after the other. A request runs on the shared `writer` connection, as SQLite
 //!    transactions of its own, unless its idempotency key is known (`keys`); a stream runs on its own connection.
@@ -13,26 +13,26 @@
 //!
 //! LIMIT: requests that wait for the turn, and for their entry; bytes of an entry, beyond which it goes in parts; entries in the air.
 
-mod boarding;
+mod completion;
 mod driver;
 mod entry;
+mod group_commit;
 mod keys;
-mod landing;
-mod steps;
-mod takeoff;
+mod pending_commits;
+mod propose;
 mod writer;
 
-use super::brief::Stalls;
-use super::convoy::Abandonment;
+use super::chunked_commit::Abandonment;
 use super::counters::Counters;
 use super::handle::stopped;
 use super::head::Head;
+use super::inline::Stalls;
 use super::lane::Lane;
-use super::line::Line;
 use super::request::Erased;
 use super::settings::Quotas;
 use super::threads::SqlThreads;
 use super::throttle::Throttle;
+use super::wait_queue::WaitQueue;
 use super::{Error, Options};
 use keys::Key;
 use orion_api::{Code, Version};
@@ -45,7 +45,7 @@ use std::time::{Duration, Instant};
 use tokio::sync::{oneshot, watch};
 use writer::Writer;
 
-pub(super) use landing::{disk_full, landing, not_proposed};
+pub(super) use completion::{disk_full, not_proposed, outcome_to_result};
 
 /// The queue, shared by its requests, its driver and Raft's callbacks.
 pub(super) struct Queue {
@@ -82,16 +82,16 @@ impl Drop for Eviction<'_> {
 
 struct State {
     head: Head,
-    jobs: Line<Job>,
-    turn_is_taken: bool,
+    jobs: WaitQueue<Job>,
+    is_write_locked: bool,
     /// The step on which the request began that an SQL thread runs: until it makes its own, all that is fresh is others'.
     runs_on: Option<u64>,
     commits: Option<Commits>,
     /// A driver runs or is about to.
     is_driven: bool,
-    first_fresh: Option<Instant>,
+    first_pending: Option<Instant>,
     /// The round of the event loop on which the first of what is fresh ran is not over.
-    is_boarding: bool,
+    is_window_open: bool,
     /// When a loop that serves others too last brought a request.
     last_write: Option<Instant>,
     /// What is in the air goes in parts, and alone: nothing is proposed until it has landed. This makes members drop them if it fails.
@@ -100,13 +100,13 @@ struct State {
 
 impl State {
     fn is_idle(&self) -> bool {
-        let in_the_air = self.head.flights.iter().any(|waiting| !waiting.landed);
+        let in_flight_count = self.head.in_flight.iter().any(|waiting| !waiting.completed);
         !self.is_driven
-            && !self.is_boarding
-            && !self.turn_is_taken
+            && !self.is_window_open
+            && !self.is_write_locked
             && self.jobs.is_empty()
-            && self.head.fresh.is_none()
-            && !in_the_air
+            && self.head.pending.is_none()
+            && !in_flight_count
     }
 }
 
@@ -125,21 +125,21 @@ enum Job {
         request: Box<dyn Erased>,
         key: Option<Box<Key>>,
     },
-    Turn(oneshot::Sender<Turn>),
+    WriteLock(oneshot::Sender<WriteLockGuard>),
 }
 
 /// The writer's turn, held by a stream; given back when dropped.
 ///
 /// INVARIANT: while it is taken nothing is discarded.
-pub(super) struct Turn {
+pub(super) struct WriteLockGuard {
     queue: Arc<Queue>,
     /// In which this node led when it gave the turn; 0 if it did not.
     pub(super) term: u64,
 }
 
-impl Drop for Turn {
+impl Drop for WriteLockGuard {
     fn drop(&mut self) {
-        self.queue.state.lock().turn_is_taken = false;
+        self.queue.state.lock().is_write_locked = false;
         self.queue.wake();
     }
 }
@@ -187,13 +187,13 @@ impl Queue {
             lane: Lane::new(1, usize::MAX),
             state: Mutex::new(State {
                 head,
-                jobs: Line::default(),
-                turn_is_taken: false,
+                jobs: WaitQueue::default(),
+                is_write_locked: false,
                 runs_on: None,
                 commits: None,
                 is_driven: false,
-                first_fresh: None,
-                is_boarding: false,
+                first_pending: None,
+                is_window_open: false,
                 last_write: None,
                 in_parts: None,
             }),
@@ -216,16 +216,16 @@ impl Queue {
     }
 
     /// Queues a request that writes, and if nobody drives the queue, drives it here and now as long as that is brief.
-    pub(super) fn push_briefly(self: &Arc<Self>, request: Box<dyn Erased>) -> Result<u64, Error> {
+    pub(super) fn push_inline(self: &Arc<Self>, request: Box<dyn Erased>) -> Result<u64, Error> {
         let place = self.enqueue(Job::Request { request, key: None })?;
-        self.drive_briefly();
+        self.drive_inline();
         Ok(place)
     }
 
     /// Waits for the writer's turn.
-    pub(super) async fn turn(self: &Arc<Self>) -> Result<Turn, Error> {
+    pub(super) async fn acquire_write_lock(self: &Arc<Self>) -> Result<WriteLockGuard, Error> {
         let (sender, receiver) = oneshot::channel();
-        let place = self.enqueue(Job::Turn(sender))?;
+        let place = self.enqueue(Job::WriteLock(sender))?;
         let _waits = Waits { queue: self, place };
         self.wake();
         receiver.await.map_err(|_| stopped())
@@ -258,12 +258,13 @@ impl Queue {
             );
             return Err(Error::new(Code::Overloaded, message));
         }
-        let boards = matches!(job, Job::Request { .. }) && state.begin_boarding(self.options.merge_time);
+        let opens_window =
+            matches!(job, Job::Request { .. }) && state.open_group_commit_window(self.options.merge_time);
         let place = state.jobs.join(job);
         drop(state);
         self.throttle.note_request();
-        if boards {
-            self.end_boarding_with_round();
+        if opens_window {
+            self.close_window_after_round();
         }
         Ok(place)
     }
@@ -296,7 +297,7 @@ impl Queue {
 
     /// The same of its own alone.
     pub(super) fn is_own_overlay_full(&self) -> bool {
-        self.database.is_stuck.load(Ordering::Relaxed)
+        self.database.is_corrupt.load(Ordering::Relaxed)
             || self.database.published.load().overlay_bytes >= self.options.overlay_bytes
     }
 
@@ -317,8 +318,8 @@ impl Queue {
 
     /// Bytes of pages that are in no entry yet.
     #[cfg(test)]
-    pub(super) fn fresh_bytes(&self) -> u64 {
-        self.state.lock().head.fresh_bytes
+    pub(super) fn pending_bytes(&self) -> u64 {
+        self.state.lock().head.pending_bytes
     }
 
     /// The number of the last transaction that went in parts.
@@ -329,8 +330,8 @@ impl Queue {
 
     /// Requests that are in no entry yet.
     #[cfg(test)]
-    pub(super) fn fresh_requests(&self) -> usize {
-        self.state.lock().head.fresh_requests
+    pub(super) fn pending_requests(&self) -> usize {
+        self.state.lock().head.pending_requests
     }
 
     /// Whether a driver runs or is about to.

@@ -5,13 +5,13 @@
 use super::driver::{Begun, Pace};
 use super::{Holder, Key, Queue};
 use crate::database::backend::ConnectionBackend;
-use crate::database::brief::briefly;
 use crate::database::counters::Counted;
+use crate::database::inline::run_inline;
 use crate::database::request::{Erased, Started, lodge};
 use crate::database::{Error, Position, Progress};
 use orion_api::Code;
 use orion_core::entry::Limits;
-use orion_sqlite::sql::{CROWDED, Connection, Role};
+use orion_sqlite::sql::{Connection, OVERLOADED, Role};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
@@ -32,8 +32,8 @@ impl Writer {
     /// Runs what is left of a request, and leaves no transaction behind.
     fn resume(&mut self, request: &mut dyn Erased, pace: Pace) -> Progress {
         let progress = match pace {
-            Pace::Patient(_) => self.backend.spend(|| request.resume(&mut self.connection)),
-            Pace::Brief(until) => briefly(&mut self.connection, &self.backend, until, |connection| {
+            Pace::Blocking(_) => self.backend.spend(|| request.resume(&mut self.connection)),
+            Pace::Inline(until) => run_inline(&mut self.connection, &self.backend, until, |connection| {
                 request.resume(connection)
             }),
         };
@@ -72,8 +72,8 @@ impl Queue {
         let limits = **self.database.limits.load();
         let is_outdated = |writer: &Writer| writer.generation != generation || writer.limits != limits;
         // Opening a connection, and looking for a key, may wait for the object store.
-        let needs_patience = key.is_some() || slot.as_ref().is_none_or(is_outdated);
-        if needs_patience && matches!(pace, Pace::Brief(_)) {
+        let needs_blocking = key.is_some() || slot.as_ref().is_none_or(is_outdated);
+        if needs_blocking && matches!(pace, Pace::Inline(_)) {
             return Some(Begun::Request {
                 request,
                 key,
@@ -90,14 +90,14 @@ impl Queue {
                 return None;
             }
         };
-        writer.backend.set_turn(true);
+        writer.backend.set_write_lock(true);
         let ran = self.run_on(writer, request, key, pace);
-        writer.backend.set_turn(false);
+        writer.backend.set_write_lock(false);
         writer.used = Instant::now();
         let is_shareable = writer.connection.is_shareable();
-        if !is_shareable || matches!(ran, Ran::Undone(_)) || self.is_spare(writer) {
+        if !is_shareable || matches!(ran, Ran::Undone(_)) || self.is_surplus(writer) {
             // This may be a thread that serves connections.
-            orion_core::alone::aside_if(writer.connection.is_slow_to_close(), || *slot = None);
+            orion_core::contention::block_in_place_if(writer.connection.is_slow_to_close(), || *slot = None);
         } else {
             writer
                 .connection
@@ -116,7 +116,7 @@ impl Queue {
 
     /// LIMIT: the node keeps `writers_node_max` writers that nobody waits for. Those that it has stay, and not the newest: written in turn,
     /// each database would else find its own closed. Tested by `writers_beyond_the_nodes_limit_are_not_kept`.
-    fn is_spare(&self, writer: &mut Writer) -> bool {
+    fn is_surplus(&self, writer: &mut Writer) -> bool {
         writer.is_kept |= self.counters.writers.load(Ordering::Relaxed) <= self.options.writers_node_max;
         !writer.is_kept && self.state.lock().jobs.is_empty()
     }
@@ -139,7 +139,7 @@ impl Queue {
         }
         if slot.is_none() {
             let backend = ConnectionBackend::new(Arc::clone(self));
-            backend.set_turn(true);
+            backend.set_write_lock(true);
             let connection = backend.open(self.options.connection(Role::Writer, &limits, &self.quotas))?;
             *slot = Some(Writer {
                 connection,
@@ -187,17 +187,17 @@ impl Queue {
         }
         let before = {
             let state = &mut *self.state.lock();
-            state.runs_on = matches!(pace, Pace::Patient(_)).then_some(state.head.step);
+            state.runs_on = matches!(pace, Pace::Blocking(_)).then_some(state.head.commit_count);
             state.head.mark()
         };
         writer.connection.begin_unit();
         writer.backend.take_overtaken();
         let progress = writer.resume(&mut *request, pace);
-        let was_crowded = writer.backend.take_crowded();
+        let was_overloaded = writer.backend.take_overloaded();
         debug_assert_ne!(progress, Progress::NeedsTurn, "the shared writer has the turn");
         if progress == Progress::NeedsPatience {
             request.begin_anew();
-            return if self.state.lock().head.step == before.step {
+            return if self.state.lock().head.commit_count == before.commit_count {
                 Ran::Unfinished(request)
             } else {
                 self.undo(before);
@@ -210,9 +210,9 @@ impl Queue {
             return Ran::Undone(None);
         }
         // As a whole, so that it can be sent again: under a key its error would else be kept as its reply.
-        if was_crowded {
+        if was_overloaded {
             self.undo(before);
-            let message = format!("nothing was done: {CROWDED}");
+            let message = format!("nothing was done: {OVERLOADED}");
             request.reply(Err(Error::new(Code::Overloaded, message)), None);
             return Ran::Undone(None);
         }
@@ -223,13 +223,13 @@ impl Queue {
             return Ran::Undone(None);
         }
         if key.is_some() && writer.connection.has_written() {
-            self.step_for_a_record(before.step);
+            self.add_commit_for_record(before.commit_count);
         }
         // INVARIANT: what was committed under a key stands on the state in which the key was looked for: another leader may have
         // committed the same since. Tested by `a_key_that_another_leader_used_meanwhile_is_not_used_again`.
         let has_old_key = key.is_some() && {
             let head = &self.state.lock().head;
-            head.generation != looked_at && head.step != before.step
+            head.generation != looked_at && head.commit_count != before.commit_count
         };
         // INVARIANT: a request that had no transaction open is never told SQLITE_BUSY_SNAPSHOT: it did not choose what it began on. Tested by
         // `a_request_that_another_leader_overtakes_is_not_told_that_it_is_busy`.
@@ -239,10 +239,10 @@ impl Queue {
             request.reply(Err(Error::not_leader(&self.group, message)), None);
             return Ran::Undone(None);
         }
-        let recorded = key.map(|key| self.record(&key, before.step, &*request));
+        let recorded = key.map(|key| self.record(&key, before.commit_count, &*request));
         drop(before);
         self.reply_when_visible(request, |request, at| request.reply(at, recorded));
-        self.state.lock().head.fresh_requests += 1;
+        self.state.lock().head.pending_requests += 1;
         self.counters.units.fetch_add(1, Ordering::Relaxed);
         Ran::Done
     }

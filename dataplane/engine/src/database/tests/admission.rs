@@ -1,7 +1,7 @@
 //! Requests that were let in by keys of before.
 
 use super::{Setup, until};
-use crate::database::{Admission, Elsewhere, RequestOptions};
+use crate::database::{Admission, ForwardTo, RequestOptions};
 use crate::node::tests::Script;
 use orion_core::entry::{FORMAT_LEVEL, TokenKeys};
 
@@ -41,7 +41,7 @@ async fn who_was_let_in_by_keys_of_before_is_answered_by_nobody_but_the_leader()
     revoke(&setup).await;
     assert_eq!(
         ask(before).await,
-        Err(Some(Elsewhere::Leader(group.name.clone())))
+        Err(Some(ForwardTo::Leader(group.name.clone())))
     );
     assert_eq!(ask(by_token(&setup)).await, Ok(()));
     assert_eq!(ask(Admission::Within).await, Ok(()));

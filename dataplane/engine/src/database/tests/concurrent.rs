@@ -21,7 +21,7 @@ const TRANSACTIONS: i64 = 40;
 const JOURNAL: &str = "CREATE TABLE journal (at INTEGER PRIMARY KEY AUTOINCREMENT, client, number)";
 
 /// What a reader looks at.
-const LOOK: [&str; 3] = [
+const QUERIES: [&str; 3] = [
     "SELECT * FROM t0 ORDER BY id",
     "SELECT count(*), sum(n) FROM t1",
     "SELECT name FROM sqlite_schema ORDER BY name",
@@ -85,11 +85,11 @@ async fn read(setup: &Setup) -> Vec<(i64, Vec<Outcome>)> {
     let mut seen = Vec::new();
     for _ in 0..TRANSACTIONS {
         let newest = "SELECT coalesce(max(at), 0) FROM journal";
-        let look = [newest].into_iter().chain(LOOK).map(str::to_owned);
-        let mut outcomes = transact(setup, "BEGIN", look).await.outcomes;
+        let queries = [newest].into_iter().chain(QUERIES).map(str::to_owned);
+        let mut outcomes = transact(setup, "BEGIN", queries).await.outcomes;
         let at = outcomes[1].as_ref().expect("the journal is there")[0][0].clone();
         let Value::Integer(at) = at else { panic!("{at:?}") };
-        seen.push((at, outcomes.drain(2..2 + LOOK.len()).collect()));
+        seen.push((at, outcomes.drain(2..2 + QUERIES.len()).collect()));
     }
     seen
 }
@@ -126,10 +126,10 @@ async fn transactions_of_many_clients_are_as_if_one_ran_after_the_other() {
         "what was acknowledged is there, and nothing else"
     );
     assert_eq!(journal.len() as i64, WRITERS * TRANSACTIONS);
-    let look = |stock: &mut rusqlite::Connection| LOOK.map(|sql| stock.run(sql)).to_vec();
+    let query = |stock: &mut rusqlite::Connection| QUERIES.map(|sql| stock.run(sql)).to_vec();
     let mut check_seen = |stock: &mut rusqlite::Connection, now: i64| {
         while let Some((_, saw)) = seen.pop_if(|(at, _)| *at == now) {
-            assert_eq!(saw, look(stock), "what was read at entry {now}");
+            assert_eq!(saw, query(stock), "what was read at entry {now}");
         }
     };
     check_seen(&mut stock, 0);
@@ -152,8 +152,8 @@ async fn transactions_of_many_clients_are_as_if_one_ran_after_the_other() {
         check_seen(&mut stock, at);
     }
     assert!(seen.is_empty(), "entries that nobody wrote were read");
-    let in_the_end: Vec<Outcome> = setup.run(&LOOK).await.into_iter().map(outcome).collect();
-    assert_eq!(in_the_end, look(&mut stock));
+    let in_the_end: Vec<Outcome> = setup.run(&QUERIES).await.into_iter().map(outcome).collect();
+    assert_eq!(in_the_end, query(&mut stock));
     let check = setup.run(&["PRAGMA quick_check"]).await.remove(0);
     assert_eq!(outcome(check), Ok(vec![vec![Value::Text("ok".into())]]));
     setup.node.stop().await;

@@ -89,10 +89,10 @@ impl Work for Panics {
         let mut budget = orion_sqlite::sql::Budget::lasting(Duration::from_secs(5), 1 << 20);
         let sql = self.first.expect("a statement");
         let result = connection.execute(sql, &orion_sqlite::sql::Args::default(), true, &mut budget);
-        if result.is_err() && connection.take_wants_turn() {
+        if result.is_err() && connection.take_needs_write_lock() {
             return Progress::NeedsTurn;
         }
-        if result.is_err() && connection.take_wants_patience() {
+        if result.is_err() && connection.take_needs_blocking() {
             return Progress::NeedsPatience;
         }
         panic!("on order");
@@ -125,12 +125,12 @@ async fn a_panic_on_the_writer_commits_nothing_and_the_next_request_is_served() 
 }
 
 /// Commits a row together with rows of a temporary table, for which there is no room any more.
-struct FindsNoRoom {
+struct ExceedsTempSpace {
     temp: Arc<Quota>,
     done: usize,
 }
 
-impl FindsNoRoom {
+impl ExceedsTempSpace {
     const STATEMENTS: [&str; 6] = [
         "CREATE TEMP TABLE s (a)",
         // More than is kept in memory, so that there is a file.
@@ -144,7 +144,7 @@ impl FindsNoRoom {
     ];
 }
 
-impl Work for FindsNoRoom {
+impl Work for ExceedsTempSpace {
     fn statements(&self, visit: &mut dyn FnMut(&str)) {
         Self::STATEMENTS.iter().for_each(|sql| visit(sql));
     }
@@ -159,10 +159,10 @@ impl Work for FindsNoRoom {
             let mut budget = Budget::lasting(Duration::from_secs(60), 1 << 20);
             let result = connection.execute(sql, &Args::NONE, true, &mut budget);
             self.temp.shrink(taken);
-            if result.is_err() && connection.take_wants_turn() {
+            if result.is_err() && connection.take_needs_write_lock() {
                 return Progress::NeedsTurn;
             }
-            if result.is_err() && connection.take_wants_patience() {
+            if result.is_err() && connection.take_needs_blocking() {
                 return Progress::NeedsPatience;
             }
             self.done += 1;
@@ -183,7 +183,7 @@ async fn a_commit_that_failed_after_it_was_taken_is_undone_or_not_known() {
         options.database.temp_quota = Arc::clone(&temp);
     })
     .await;
-    let work = || FindsNoRoom {
+    let work = || ExceedsTempSpace {
         temp: Arc::clone(&temp),
         done: 0,
     };

@@ -81,9 +81,9 @@ async fn what_the_writer_saw_is_what_all_members_have() {
     let mut visible = Vec::new();
     let mut open = None;
     while Instant::now() < deadline {
-        let turn = queue.turn().await.expect("the turn");
+        let write_lock = queue.acquire_write_lock().await.expect("the turn");
         let backend = ConnectionBackend::new(Arc::clone(queue));
-        backend.set_turn(true);
+        backend.set_write_lock(true);
         for _ in 0..random.random_range(1..5) {
             let count = match random.random_range(0..4) {
                 0 => random.random_range(1..=model.len().max(1)),
@@ -101,7 +101,7 @@ async fn what_the_writer_saw_is_what_all_members_have() {
         let (sender, applied) = oneshot::channel();
         queue.answer_when_visible(Holder::Stream, Box::new(move |at| drop(sender.send(at))));
         visible.push(applied);
-        drop(turn);
+        drop(write_lock);
         // Often the next ones go on while these are in the air.
         if random.random_bool(0.3) {
             for applied in visible.drain(..) {

@@ -291,7 +291,7 @@ async fn a_conflict_waits_for_the_first_request() {
     let dir = tempfile::tempdir().expect("a folder");
     let setup = Setup::start(dir.path(), |_| {}).await;
     for round in 1..=20 {
-        let before = setup.database.queue.turn().await.expect("the turn");
+        let before = setup.database.queue.acquire_write_lock().await.expect("the turn");
         let version = setup.database.position().version;
         let [first, other] = [1, 2].map(|hash| {
             let database = Arc::clone(&setup.database);
@@ -357,11 +357,11 @@ async fn no_large_reply_waits_in_line() {
     assert_eq!(recorded(send()).await, Some(Recorded::Stored));
     setup.materialize().await;
     let bases = &setup.node.home.group.pages.bases;
-    let turn = setup.database.queue.turn().await.expect("the turn");
+    let write_lock = setup.database.queue.acquire_write_lock().await.expect("the turn");
     let twin = send();
     setup.until_waiting(1).await;
     bases.close_idle(Duration::ZERO);
-    drop(turn);
+    drop(write_lock);
     assert!(matches!(recorded(twin).await, Some(Recorded::Replayed(reply)) if reply.len() > 200_000));
     assert_eq!(bases.open_readers(), 1, "it was read again");
     setup.node.stop().await;
@@ -374,10 +374,10 @@ async fn a_key_that_reaches_the_base_while_its_twin_waits_is_found() {
     setup.materialize().await;
     // In line: the first, a turn that lasts, the twin. The base has told both that it has no such key.
     let queue = Arc::clone(&setup.database.queue);
-    let before = queue.turn().await.expect("the turn");
+    let before = queue.acquire_write_lock().await.expect("the turn");
     let first = send(&setup);
     setup.until_waiting(1).await;
-    let between = tokio::spawn(async move { queue.turn().await });
+    let between = tokio::spawn(async move { queue.acquire_write_lock().await });
     setup.until_waiting(2).await;
     let twin = send(&setup);
     setup.until_waiting(3).await;
@@ -423,7 +423,10 @@ async fn without_room_the_outcome_of_a_key_on_its_way_is_unknown() {
     let setup = Setup::start(dir.path(), |_| {}).await;
     let stalls = orion_core::failpoints::Fault::inject("log::sync_error", "pause", dir.path());
     let first = send(&setup);
-    until("it is proposed", || setup.node.home.group.on_their_way() == 1).await;
+    until("it is proposed", || {
+        setup.node.home.group.proposals_in_flight() == 1
+    })
+    .await;
     fail::cfg("log::no_spare", "return").expect("the disk is full too");
     let again = keyed(&setup.database, "k", 1, INSERT).await;
     drop(stalls.turn_into("log::no_spare", "off"));

@@ -164,10 +164,10 @@ impl Work for Heap {
 async fn who_waits_for_long_is_not_woken_by_each_commit() {
     let dir = tempfile::tempdir().expect("a folder");
     let setup = Setup::start(dir.path(), |_| {}).await;
-    let (group, looks) = (&setup.node.home.group, AtomicU64::new(0));
+    let (group, checks) = (&setup.node.home.group, AtomicU64::new(0));
     let end = group.applied_index().0 + 1000;
     let waits = group.wait_applied_for_client(|| {
-        looks.fetch_add(1, Ordering::Relaxed);
+        checks.fetch_add(1, Ordering::Relaxed);
         group.applied_index().0 >= end
     });
     let writes = async {
@@ -179,7 +179,7 @@ async fn who_waits_for_long_is_not_woken_by_each_commit() {
     tokio::join!(waits, writes);
     // Some dozens until they are a tenth of a second apart.
     let most = 100 + began.elapsed().as_millis() as u64 / 100;
-    assert!(looks.into_inner() <= most);
+    assert!(checks.into_inner() <= most);
     setup.node.stop().await;
 }
 
@@ -380,9 +380,9 @@ async fn changed_limits_hold_at_once_for_connections_that_are_open() {
 async fn reads_that_wait_hold_no_reader() {
     let dir = tempfile::tempdir().expect("a folder");
     let setup = Setup::start(dir.path(), |options| options.database.read_threads_max = 1).await;
-    let not_brief = ["SELECT length(randomblob(100000))"];
+    let not_inline = ["SELECT length(randomblob(100000))"];
     let mut reads: Vec<_> = (0..40)
-        .map(|_| Box::pin(maybe_done(setup.run(&not_brief))))
+        .map(|_| Box::pin(maybe_done(setup.run(&not_inline))))
         .collect();
     for read in &mut reads {
         let _ = futures::poll!(read);

@@ -1,22 +1,22 @@
 //! Databases over a whole node: turns, answers, limits and what they say when something fails.
 
 mod admission;
-mod brief;
+mod chunked_commit;
 mod concurrent;
-mod convoy;
+mod disconnects;
 mod failures;
 mod history;
 mod idempotency;
-mod leaving;
+mod inline;
 mod limits;
 mod migrations;
 mod overrun;
+mod propose;
 mod reads;
 mod sharing;
 mod streams;
-mod takeoff;
 mod throttle;
-mod turns;
+mod write_lock;
 
 use super::{Access, Database, Error, RequestOptions, Stream};
 use crate::node::tests::{Script, options, until};

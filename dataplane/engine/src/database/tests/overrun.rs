@@ -146,7 +146,7 @@ async fn a_stuck_statement_leaves_other_databases_their_threads() {
     // It is found also where nobody waits for it.
     client.abort();
     until("it is written off", || threads.written_off() == 1).await;
-    assert_eq!(threads.aside(), 0);
+    assert_eq!(threads.detached(), 0);
     assert_eq!(getpriority_process(hold.get().copied()), Ok(19));
     let created = setup.node.create(None, "other", Limits::default(), None).await;
     created.expect("created");

@@ -6,7 +6,7 @@ use crate::node::Node;
 use crate::node::tests::Script;
 use orion_api::Code;
 use orion_sqlite::sql::{Connection, Kind};
-use orion_storage::overlay::Patience;
+use orion_storage::overlay::ReadMode;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::runtime::Handle;
@@ -155,7 +155,7 @@ async fn what_a_drop_overtakes_does_not_see_an_empty_database() {
         let queue = &setup.database.queue;
         super::until("it has let go", || {
             queue.catch_up();
-            queue.head_view(Patience::None).is_none()
+            queue.head_view(ReadMode::NonBlocking).is_none()
         })
         .await;
         setup.node.stop().await;

@@ -349,7 +349,7 @@ struct WritesLate {
 
 impl WritesLate {
     /// Where it must run, if not here.
-    fn goes_elsewhere(&self, connection: &Connection) -> Option<Progress> {
+    fn forward_target(&self, connection: &Connection) -> Option<Progress> {
         let thread = std::thread::current();
         let has_time = thread.name().is_some_and(|name| name.starts_with("orion-sql"));
         match connection.options().role == Role::Writer {
@@ -371,7 +371,7 @@ impl Work for WritesLate {
     }
 
     fn resume(&mut self, connection: &mut Connection) -> Progress {
-        if let Some(elsewhere) = self.goes_elsewhere(connection) {
+        if let Some(elsewhere) = self.forward_target(connection) {
             return elsewhere;
         }
         self.wait();
@@ -388,7 +388,7 @@ impl Work for WritesLate {
 async fn a_key_that_another_leader_used_meanwhile_is_not_used_again() {
     let dir = tempfile::tempdir().expect("a folder");
     let setup = Setup::start(dir.path(), |_| {}).await;
-    let (looked, mut looks) = mpsc::unbounded_channel();
+    let (looked, mut checks) = mpsc::unbounded_channel();
     let (go_on, goes_on) = blocking::channel();
     let database = Arc::clone(&setup.database);
     let client = tokio::spawn(async move {
@@ -402,7 +402,7 @@ async fn a_key_that_another_leader_used_meanwhile_is_not_used_again() {
         let work = WritesLate { looked, goes_on };
         database.run(work, &options).await.map(drop)
     });
-    looks.recv().await.expect("the key was looked for");
+    checks.recv().await.expect("the key was looked for");
     overtake(&setup).await;
     go_on.send(()).expect("it waits");
     let error = client.await.expect("no panic").expect_err("not applied");
@@ -420,7 +420,7 @@ impl Work for WritesAfterReading {
     }
 
     fn resume(&mut self, connection: &mut Connection) -> Progress {
-        if let Some(elsewhere) = self.0.goes_elsewhere(connection) {
+        if let Some(elsewhere) = self.0.forward_target(connection) {
             return elsewhere;
         }
         let mut budget = Budget::lasting(Duration::from_secs(60), 1 << 20);
@@ -440,14 +440,14 @@ impl Work for WritesAfterReading {
 async fn a_request_that_another_leader_overtakes_is_not_told_that_it_is_busy() {
     let dir = tempfile::tempdir().expect("a folder");
     let setup = Setup::start(dir.path(), |_| {}).await;
-    let (looked, mut looks) = mpsc::unbounded_channel();
+    let (looked, mut checks) = mpsc::unbounded_channel();
     let (go_on, goes_on) = blocking::channel();
     let database = Arc::clone(&setup.database);
     let client = tokio::spawn(async move {
         let work = WritesAfterReading(WritesLate { looked, goes_on });
         database.run(work, &RequestOptions::default()).await.map(drop)
     });
-    looks.recv().await.expect("it read");
+    checks.recv().await.expect("it read");
     overtake(&setup).await;
     go_on.send(()).expect("it waits");
     let error = client.await.expect("no panic").expect_err("not applied");
@@ -478,7 +478,7 @@ impl Work for CommitsTwice {
             }
             let mut budget = Budget::lasting(Duration::from_secs(60), 1 << 20);
             let result = connection.execute(INSERT, &Args::NONE, true, &mut budget);
-            if result.is_err() && connection.take_wants_turn() {
+            if result.is_err() && connection.take_needs_write_lock() {
                 return Progress::NeedsTurn;
             }
             result.expect("inserted");
@@ -579,14 +579,14 @@ async fn a_transaction_that_writes_is_not_behind_streams_that_read() {
     let setup = Setup::start(dir.path(), |options| options.database.read_threads_max = 1).await;
     let stream = setup.stream();
     on(&stream, &["BEGIN IMMEDIATE"]).await.expect("it runs");
-    assert!(stream.holds_turn());
+    assert!(stream.holds_write_lock());
     let (release, held) = blocking::channel::<()>();
     let reads = move || held.recv().unwrap_or_default();
     let lane = &setup.database.stream_lane;
     setup.database.threads.submit(lane, reads).expect("queued");
     let commits = tokio::time::timeout(Duration::from_secs(20), on(&stream, &[INSERT, "COMMIT"]));
     commits.await.expect("it has a thread").expect("it runs");
-    assert!(!stream.holds_turn());
+    assert!(!stream.holds_write_lock());
     assert_eq!(setup.number(COUNT).await, 1);
     drop(release);
     setup.node.stop().await;

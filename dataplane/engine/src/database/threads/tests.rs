@@ -47,7 +47,7 @@ fn until(threads: &SqlThreads, what: &str, holds: impl Fn(&mut State) -> bool) {
 }
 
 /// Until no thread is awake, and the relief thread watches no more closely than this.
-fn until_all_rest(threads: &SqlThreads, watch: Watch) {
+fn until_all_idle(threads: &SqlThreads, watch: Watch) {
     until(threads, "all rest", |state| {
         state.awake == 0 && state.watch <= watch
     });
@@ -56,7 +56,7 @@ fn until_all_rest(threads: &SqlThreads, watch: Watch) {
 #[test]
 fn a_task_behind_long_ones_does_not_wait_for_the_next_look() {
     let threads = SqlThreads::start_looking(100 * DEADLINE, 3, 2, || 0).expect("threads");
-    until_all_rest(&threads, Watch::Seldom);
+    until_all_idle(&threads, Watch::Seldom);
     let lane = Lane::new(3, 3);
     let held = [occupy(&threads, &lane), occupy(&threads, &lane)];
     let waits = submit_one(&threads, &lane).expect("queued");
@@ -68,7 +68,7 @@ fn a_task_behind_long_ones_does_not_wait_for_the_next_look() {
 #[test]
 fn a_task_that_needs_a_new_thread_does_not_wait_for_the_next_look() {
     let threads = SqlThreads::start_looking(100 * DEADLINE, 1, 2, || 1).expect("threads");
-    until_all_rest(&threads, Watch::Seldom);
+    until_all_idle(&threads, Watch::Seldom);
     let lane = Lane::new(2, 2);
     let held = occupy(&threads, &lane);
     until(&threads, "the only thread is at something long", |state| {
@@ -118,7 +118,10 @@ fn those_that_wait_for_the_object_store_keep_no_task_from_a_thread() {
     };
     let held = Vec::from_iter((0..=WAITING_MAX).map(waits));
     let one_more = submit_one(&threads, &lane).expect("queued");
-    assert!(one_more.recv_timeout(50 * RELIEF).is_err(), "there is a limit");
+    assert!(
+        one_more.recv_timeout(50 * WATCHDOG_DELAY).is_err(),
+        "there is a limit"
+    );
     drop(held);
     one_more.recv_timeout(DEADLINE).expect("it runs");
     threads.stop();
@@ -146,7 +149,7 @@ fn a_heavy_task_gives_way_and_its_thread_is_replaced() {
         .collect();
     let waits = submit_one(&threads, &other).expect("queued");
     waits.recv_timeout(DEADLINE).expect("a thread for another one");
-    assert_eq!(threads.shared.state.lock().aside, 3);
+    assert_eq!(threads.shared.state.lock().detached, 3);
     for id in ids {
         assert_eq!(getpriority_process(Some(id)), Ok((nice_value() + NICER).min(19)));
     }
@@ -157,12 +160,12 @@ fn a_heavy_task_gives_way_and_its_thread_is_replaced() {
 #[test]
 fn a_heavy_task_that_comes_alone_after_a_quiet_time_gives_way() {
     let threads = start(2);
-    until_all_rest(&threads, Watch::Asleep);
+    until_all_idle(&threads, Watch::Asleep);
     let (own, (done, waits)) = (Arc::clone(&threads), mpsc::channel());
     let spins = move || {
         let until = Instant::now() + DEADLINE;
-        while own.gave_way() == 0 && Instant::now() < until {}
-        let _ = done.send(own.gave_way());
+        while own.throttled_tasks() == 0 && Instant::now() < until {}
+        let _ = done.send(own.throttled_tasks());
     };
     threads.submit(&Lane::new(1, 1), spins).expect("queued");
     assert_eq!(waits.recv(), Ok(1));
@@ -174,11 +177,11 @@ fn a_task_that_steps_aside_leaves_its_place_and_gives_way_only_once_it_is_heavy(
     let threads = start(1);
     let (own, (says, hears), (goes_on, waits)) = (Arc::clone(&threads), mpsc::channel(), mpsc::channel());
     let task = move || {
-        own.step_aside();
+        own.detach_current_thread();
         let _ = says.send(nice_value());
         let _ = waits.recv();
         let until = Instant::now() + DEADLINE;
-        while own.gave_way() == 0 && Instant::now() < until {}
+        while own.throttled_tasks() == 0 && Instant::now() < until {}
         let _ = says.send(nice_value());
     };
     threads.submit(&Lane::new(1, 1), task).expect("queued");
@@ -197,14 +200,14 @@ fn a_thread_that_stepped_aside_comes_back_and_takes_the_place_of_the_next() {
     for _ in 0..20 {
         let (own, (says, hears)) = (Arc::clone(&threads), mpsc::channel());
         let task = move || {
-            let was_aside = own.shared.state.lock().aside > 0;
+            let was_detached = own.shared.state.lock().detached > 0;
             let other = submit_one(&own, &Lane::new(1, 1)).expect("queued");
-            own.step_aside();
-            let _ = says.send((was_aside, other.recv_timeout(DEADLINE)));
+            own.detach_current_thread();
+            let _ = says.send((was_detached, other.recv_timeout(DEADLINE)));
         };
         threads.submit(&lane, task).expect("queued");
         assert_eq!(hears.recv(), Ok((false, Ok(()))));
-        until(&threads, "it comes back", |state| state.aside == 0);
+        until(&threads, "it comes back", |state| state.detached == 0);
     }
     assert_eq!(threads.shared.state.lock().next, 2);
     threads.stop();
@@ -217,7 +220,7 @@ fn urgent_work_does_not_give_way() {
     let spins = || orion_core::clock::work_for(10 * HEAVY);
     let task = move || {
         own.urgently(spins);
-        let _ = done.send(own.gave_way());
+        let _ = done.send(own.throttled_tasks());
     };
     threads.submit(&Lane::new(1, 1), task).expect("queued");
     // One that waits, so that the threads are watched.

@@ -7,9 +7,9 @@ use crate::node::Hosted;
 use bytes::Bytes;
 use futures::future;
 use orion_api::{DatabaseId, DatabaseName, Epoch, Version};
-use orion_core::causes;
 use orion_core::clock::now_ms;
 use orion_core::entry::{self, Kind, Limits};
+use orion_core::error_chain;
 use orion_core::page::Chain;
 use orion_group::group;
 use orion_storage::owner::{Cause, Claim, NameClaim, Owner};
@@ -134,7 +134,7 @@ impl Hosted {
         }
     }
 
-    /// INVARIANT: a member without databases starts on any store (`witness.rs`). With one it would never start
+    /// INVARIANT: a member without databases starts on any store (`lineage.rs`). With one it would never start
     /// there again, nor could it be recovered. Tested by
     /// `an_empty_group_takes_no_database_on_another_object_store`.
     pub(super) async fn check_store(&self) -> Result<(), LifecycleError> {
@@ -161,7 +161,7 @@ impl Hosted {
     /// Deletes the owner chain of a database that no log has. Its create fails or succeeds all the same.
     async fn purge_unmade(&self, id: DatabaseId) {
         if let Err(error) = self.group.pages.bases.purge(id).await {
-            tracing::warn!(database = %id, error = causes::text(&error), "small objects of a database that never was are left");
+            tracing::warn!(database = %id, error = error_chain::text(&error), "small objects of a database that never was are left");
         }
     }
 

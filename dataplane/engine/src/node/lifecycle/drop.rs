@@ -7,9 +7,9 @@ use crate::node::Hosted;
 use bytes::Bytes;
 use futures::{StreamExt, future, stream};
 use orion_api::DatabaseId;
-use orion_core::causes;
 use orion_core::clock::now_ms;
 use orion_core::entry::{self, Kind};
+use orion_core::error_chain;
 use orion_group::group::{self, State};
 use orion_storage::owner::{Claim, Owner};
 use std::collections::HashSet;
@@ -21,7 +21,7 @@ use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
 
 /// LIMIT: drops that are finished in one turn, the newest first. A new leader does that again for a whole day's, and purges would wait.
-const FINISHED_IN_A_TURN: usize = 1000;
+const FINISHED_PER_PASS_MAX: usize = 1000;
 
 /// After that nobody tries any more to say in the object store that a database is dropped, until it is purged.
 const FINISHED_WITHIN: Duration = Duration::from_secs(24 * 3600);
@@ -119,7 +119,7 @@ impl Hosted {
             finished = tidied.unwrap_or_default();
             stop.run_until_cancelled(self.sweep_imports()).await;
             if let Some(Err(error)) = stop.run_until_cancelled(self.forget_purged(now_ms())).await {
-                tracing::warn!(group = %self.group.name, error = causes::text(&error), "old tombstones were not let go; it will be tried again");
+                tracing::warn!(group = %self.group.name, error = error_chain::text(&error), "old tombstones were not let go; it will be tried again");
             }
         }
     }
@@ -138,7 +138,7 @@ impl Hosted {
             }
         }
         unfinished.sort_by_key(|(age, _)| *age);
-        unfinished.truncate(FINISHED_IN_A_TURN);
+        unfinished.truncate(FINISHED_PER_PASS_MAX);
         due.extend(unfinished.into_iter().map(|(_, database)| (database, false)));
         let due = stream::iter(due).take_while(|_| future::ready(self.group.serves()));
         let tidied = due.map(|(database, is_over)| async move {
@@ -147,7 +147,7 @@ impl Hosted {
                 false => self.finish_drop(&database).await.map_err(Into::into),
             };
             let warn = |error: Box<dyn Error + Send + Sync>| {
-                tracing::warn!(database = %database.id, error = causes::text(&*error), "a dropped database was not tidied up; it will be tried again");
+                tracing::warn!(database = %database.id, error = error_chain::text(&*error), "a dropped database was not tidied up; it will be tried again");
             };
             result.map_err(warn).ok().map(|()| database.id)
         });

@@ -17,7 +17,7 @@ use orion_api::admin::IMPORT_FORMAT;
 use orion_api::{DatabaseId, DatabaseName};
 use orion_core::entry::{self, Limits};
 use orion_core::page::{Extent, PageNo, PageSize};
-use orion_core::{causes, durable};
+use orion_core::{durable, error_chain};
 use orion_group::group::{self, ImportMarker, imported_header};
 use orion_storage::base::{self, Checkpoint, Header, Writer};
 use std::fs::File;
@@ -149,7 +149,7 @@ async fn store(
             return Err(ImportError::Cancelled);
         }
         let (file, length) = (Arc::clone(&import.file), (bytes - offset).min(READ_BYTES));
-        let read = durable::aside(move || {
+        let read = durable::run_blocking(move || {
             let mut part = vec![0; length as usize];
             file.read_exact_at(&mut part, offset).map(|()| Bytes::from(part))
         });
@@ -219,7 +219,7 @@ impl Hosted {
             Ok::<_, ImportError>(())
         };
         if let Err(error) = discard.await {
-            let error = causes::text(&error);
+            let error = error_chain::text(&error);
             tracing::warn!(database = %marker.name, error, "a failed import was not cleaned up; retrying later");
         }
     }

@@ -200,7 +200,7 @@ impl Hosted {
             version: snapshot.version,
             size_bytes: snapshot.extent.bytes(),
             overlay_bytes: snapshot.overlay_bytes,
-            is_stuck: database.is_stuck.load(Ordering::Relaxed),
+            is_stuck: database.is_corrupt.load(Ordering::Relaxed),
             is_unmergeable: self.group.catalog.unmergeable.lock().contains(&database.id),
             created_at_ms: database.created_at_ms,
             dropped_at_ms,

@@ -1,8 +1,8 @@
 //! Clients: appends with versions at whoever serves, and strong reads at any node.
 
 use super::World;
-use super::member::Life;
-use super::truth::{DATABASES, PAGE, name_of, page_of, read};
+use super::checker::{DATABASES, PAGE, name_of, page_of, read};
+use super::member::RunningNode;
 use bytes::Bytes;
 use orion_api::DatabaseId;
 use orion_core::entry::{Commit, CommitBody, Create, Kind, PageChange, PageContent, Proposal};
@@ -17,11 +17,11 @@ use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
 /// How long a client waits.
-const PATIENCE: Duration = Duration::from_secs(2);
+const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// What became of an append.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Told {
+pub(super) enum Observed {
     Done,
     NotDone,
     Unknown,
@@ -30,71 +30,71 @@ pub(super) enum Told {
 /// One client, until `stop`; what it has begun it ends.
 pub(super) async fn run(world: Arc<World>, stop: CancellationToken) {
     while !stop.is_cancelled() {
-        tokio::time::sleep(world.chance.millis(1..30)).await;
-        let Some(life) = world.chance.pick(&world.lives()) else {
+        tokio::time::sleep(world.rng.millis(1..30)).await;
+        let Some(running) = world.rng.pick(&world.running_nodes()) else {
             continue;
         };
         let element = world.elements.fetch_add(1, Ordering::Relaxed) + 1;
         let list = element / OPERATIONS;
-        if world.chance.happens(0.5) {
-            append(&world, &life, list, element).await;
+        if world.rng.happens(0.5) {
+            append(&world, &running, list, element).await;
         } else {
-            strong_read(&world, &life, list).await;
+            strong_read(&world, &running, list).await;
         }
     }
 }
 
-async fn append(world: &World, anybody: &Life, list: i64, element: i64) {
+async fn append(world: &World, anybody: &RunningNode, list: i64, element: i64) {
     // Mostly somebody who serves; there may be two who believe so.
-    let serving: Vec<Life> = world
-        .lives()
+    let serving: Vec<RunningNode> = world
+        .running_nodes()
         .into_iter()
-        .filter(|life| life.group.serves())
+        .filter(|running| running.group.serves())
         .collect();
-    let life = world.chance.pick(&serving).unwrap_or_else(|| anybody.clone());
-    let began = world.truth.time(world);
-    let node = life.node;
-    world.chance.note(format_args!("append {element} at {node}"));
-    let told = tokio::time::timeout(PATIENCE, commit(&life, list, element));
-    let told = match life.ends.run_until_cancelled(told).await {
+    let running = world.rng.pick(&serving).unwrap_or_else(|| anybody.clone());
+    let began = world.checker.time(world);
+    let node = running.node;
+    world.rng.note(format_args!("append {element} at {node}"));
+    let told = tokio::time::timeout(TIMEOUT, commit(&running, list, element));
+    let told = match running.ends.run_until_cancelled(told).await {
         Some(Ok(told)) => told,
-        Some(Err(_)) | None => Told::Unknown,
+        Some(Err(_)) | None => Observed::Unknown,
     };
     let ended = match told {
-        Told::NotDone => return world.chance.note(format_args!("{element} was not appended")),
-        Told::Unknown => None,
-        Told::Done => Some(world.truth.time(world)),
+        Observed::NotDone => return world.rng.note(format_args!("{element} was not appended")),
+        Observed::Unknown => None,
+        Observed::Done => Some(world.checker.time(world)),
     };
     world
-        .chance
+        .rng
         .note(format_args!("append {element}: acknowledged {}", ended.is_some()));
     let what = What::Append(element);
-    world.truth.happened(list, Operation { what, began, ended });
+    world.checker.happened(list, Operation { what, began, ended });
 }
 
-pub(super) async fn commit(life: &Life, list: i64, element: i64) -> Told {
-    let Some(database) = life.group.catalog.find(&name_of(list)) else {
-        create(life).await;
-        return Told::NotDone;
+pub(super) async fn commit(running: &RunningNode, list: i64, element: i64) -> Observed {
+    let Some(database) = running.group.catalog.find(&name_of(list)) else {
+        create(running).await;
+        return Observed::NotDone;
     };
-    let kind = next_version(life, &database, list, element);
+    let kind = next_version(running, &database, list, element);
     let (sender, receiver) = oneshot::channel();
-    let proposed = life
+    let proposed = running
         .group
         .propose(Proposal::new(kind), move |outcome| drop(sender.send(outcome)));
     if proposed.is_err() {
-        return Told::NotDone;
+        return Observed::NotDone;
     }
     match receiver.await.unwrap_or(Outcome::Unknown) {
-        Outcome::Applied(Applied::Done(_)) => Told::Done,
-        Outcome::Applied(_) | Outcome::NotLeader => Told::NotDone,
-        Outcome::Unknown => Told::Unknown,
+        Outcome::Applied(Applied::Done(_)) => Observed::Done,
+        Outcome::Applied(_) | Outcome::NotLeader => Observed::NotDone,
+        Outcome::Unknown => Observed::Unknown,
     }
 }
 
 /// On top of what this node has applied.
-fn next_version(life: &Life, database: &Database, list: i64, element: i64) -> Kind {
-    let mut elements = read(life, database, list);
+fn next_version(running: &RunningNode, database: &Database, list: i64, element: i64) -> Kind {
+    let mut elements = read(running, database, list);
     elements.push(element);
     let mut image: Vec<u8> = elements
         .iter()
@@ -119,7 +119,7 @@ fn next_version(life: &Life, database: &Database, list: i64, element: i64) -> Ki
     Kind::Commit(Commit::link(before.chain, &body).0)
 }
 
-async fn create(life: &Life) {
+async fn create(running: &RunningNode) {
     for number in 0..DATABASES {
         let id = DatabaseId::from_bytes([number as u8 + 1; 16]);
         let create = Create {
@@ -131,31 +131,31 @@ async fn create(life: &Life) {
             name_position: 1,
         };
         // Who does not lead cannot, and what is there already is refused.
-        let _ = life.group.write(Kind::Create(create)).await;
+        let _ = running.group.write(Kind::Create(create)).await;
     }
 }
 
-async fn strong_read(world: &World, life: &Life, list: i64) {
-    let began = world.truth.time(world);
-    let by_quorum = world.chance.happens(0.2);
+async fn strong_read(world: &World, running: &RunningNode, list: i64) {
+    let began = world.checker.time(world);
+    let by_quorum = world.rng.happens(0.2);
     let caught_up = async {
-        if !by_quorum && life.group.is_current() {
+        if !by_quorum && running.group.is_current() {
             return true;
         }
-        life.group.catch_up(by_quorum).await.is_ok()
+        running.group.catch_up(by_quorum).await.is_ok()
     };
-    let answered = tokio::time::timeout(PATIENCE, caught_up);
-    if !matches!(life.ends.run_until_cancelled(answered).await, Some(Ok(true))) {
+    let answered = tokio::time::timeout(TIMEOUT, caught_up);
+    if !matches!(running.ends.run_until_cancelled(answered).await, Some(Ok(true))) {
         return;
     }
-    let Some(database) = life.group.catalog.find(&name_of(list)) else {
+    let Some(database) = running.group.catalog.find(&name_of(list)) else {
         return;
     };
-    let seen = read(life, &database, list);
-    let ended = Some(world.truth.time(world));
+    let seen = read(running, &database, list);
+    let ended = Some(world.checker.time(world));
     world
-        .chance
-        .note(format_args!("node {} shows {list}: {seen:?}", life.node));
+        .rng
+        .note(format_args!("node {} shows {list}: {seen:?}", running.node));
     let what = What::Read(Some(seen));
-    world.truth.happened(list, Operation { what, began, ended });
+    world.checker.happened(list, Operation { what, began, ended });
 }

@@ -4,7 +4,7 @@
 //! The real one is shown against damage and faults by its own tests (`log/tests`).
 
 use super::Broken;
-use super::chance::Chance;
+use super::rng::SimRng;
 use bytes::Bytes;
 use openraft::entry::RaftEntry;
 use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
@@ -30,7 +30,7 @@ const MESSAGE_BYTES: usize = 4 << 10;
 
 /// What a process that starts again finds.
 #[derive(Debug, Default)]
-pub(super) struct Platter {
+pub(super) struct DurableState {
     stored: Mutex<Stored>,
     /// Milliseconds that each flush takes besides, at most.
     slow: AtomicU64,
@@ -46,7 +46,7 @@ struct Stored {
     entries: BTreeMap<u64, Bytes>,
 }
 
-impl Platter {
+impl DurableState {
     /// Each flush takes so much longer from now on.
     pub(super) fn crawl(&self, millis: u64) {
         self.crawl.store(millis, Ordering::Relaxed);
@@ -95,8 +95,8 @@ struct Cached {
 impl Log {
     /// What the platter holds; flushes until `ends`.
     pub(super) fn open(
-        platter: &Arc<Platter>,
-        chance: &Arc<Chance>,
+        platter: &Arc<DurableState>,
+        rng: &Arc<SimRng>,
         broken: Broken,
         ends: CancellationToken,
     ) -> Result<Log, Error> {
@@ -108,7 +108,7 @@ impl Log {
         let (jobs, queue) = mpsc::unbounded_channel();
         let flusher = Flusher {
             platter: Arc::clone(platter),
-            chance: Arc::clone(chance),
+            rng: Arc::clone(rng),
             queue,
         };
         tokio::spawn(flusher.run(ends));
@@ -135,8 +135,8 @@ impl Log {
 }
 
 struct Flusher {
-    platter: Arc<Platter>,
-    chance: Arc<Chance>,
+    platter: Arc<DurableState>,
+    rng: Arc<SimRng>,
     queue: mpsc::UnboundedReceiver<(Change, Done)>,
 }
 
@@ -150,12 +150,12 @@ impl Flusher {
             }
             let slow = self.platter.slow.load(Ordering::Relaxed);
             let least = self.platter.crawl.load(Ordering::Relaxed);
-            let takes = self.chance.millis(least + 1..least + 4 + slow);
+            let takes = self.rng.millis(least + 1..least + 4 + slow);
             let is_over = ends
                 .run_until_cancelled(tokio::time::sleep(takes))
                 .await
                 .is_none();
-            if is_over && self.chance.happens(0.5) {
+            if is_over && self.rng.happens(0.5) {
                 // CRASH: before the first byte of the frame was written. Else all of it was, and nobody was told.
                 return;
             }

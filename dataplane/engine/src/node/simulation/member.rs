@@ -3,7 +3,7 @@
 
 use super::World;
 use super::clock::Drifting;
-use super::disk::{Log, Platter};
+use super::disk::{DurableState, Log};
 use crate::node::cluster::Companion;
 use crate::node::first_entries;
 use crate::node::options::Cluster;
@@ -31,18 +31,18 @@ pub(super) struct Member {
     pub(super) address: String,
     votes: bool,
     pub(super) clock: Arc<Drifting>,
-    pub(super) platter: Arc<Platter>,
+    pub(super) platter: Arc<DurableState>,
     dir: PathBuf,
     format_level: AtomicU32,
-    lives: AtomicU32,
-    life: Mutex<Option<Life>>,
+    running_nodes: AtomicU32,
+    running: Mutex<Option<RunningNode>>,
     /// Held while it starts.
     starting: tokio::sync::Mutex<()>,
 }
 
 /// A process.
 #[derive(Clone)]
-pub(super) struct Life {
+pub(super) struct RunningNode {
     pub(super) node: u64,
     pub(super) group: Arc<Group>,
     pub(super) ends: CancellationToken,
@@ -52,7 +52,7 @@ impl Member {
     /// A machine with an empty disk.
     pub(super) fn new(world: &World, id: u64, address: String, votes: bool) -> Member {
         // Slower than the others by at most a fifth: the others are faster by at most a quarter.
-        let rate = world.chance.number(800..1001);
+        let rate = world.rng.number(800..1001);
         Member {
             id,
             address,
@@ -61,15 +61,15 @@ impl Member {
             platter: Arc::default(),
             dir: world.dir.path().join(format!("{id}")),
             format_level: AtomicU32::new(orion_core::entry::FORMAT_LEVEL),
-            lives: AtomicU32::new(0),
-            life: Mutex::new(None),
+            running_nodes: AtomicU32::new(0),
+            running: Mutex::new(None),
             starting: tokio::sync::Mutex::default(),
         }
     }
 
     /// Its process, if it runs.
-    pub(super) fn life(&self) -> Option<Life> {
-        self.life.lock().clone()
+    pub(super) fn running(&self) -> Option<RunningNode> {
+        self.running.lock().clone()
     }
 
     /// From the next start on it runs a release that reads one format level more.
@@ -81,12 +81,12 @@ impl Member {
     /// Starts its process, unless it runs.
     pub(super) async fn start(&self, world: &Arc<World>) -> Result<(), group::Error> {
         let _one = self.starting.lock().await;
-        if self.life().is_some() {
+        if self.running().is_some() {
             return Ok(());
         }
-        let number = self.lives.fetch_add(1, Ordering::Relaxed) + 1;
+        let number = self.running_nodes.fetch_add(1, Ordering::Relaxed) + 1;
         world
-            .chance
+            .rng
             .note(format_args!("node {} starts, life {number}", self.id));
         let dir = self.dir.join(format!("{number}"));
         keep_snapshot(&self.dir.join(format!("{}", number - 1)), &dir);
@@ -107,7 +107,7 @@ impl Member {
             node: NodeId(self.id),
             committed_below: 0,
             format_level: level,
-            log: Log::open(&self.platter, &world.chance, world.broken, ends.clone())?,
+            log: Log::open(&self.platter, &world.rng, world.broken, ends.clone())?,
             clock: Clock::simulated(Arc::clone(&self.clock) as Arc<dyn orion_core::clock::Simulated>),
             dir,
             pages: Arc::new(pages),
@@ -148,7 +148,7 @@ impl Member {
             true,
             ends.clone(),
         ));
-        *self.life.lock() = Some(Life {
+        *self.running.lock() = Some(RunningNode {
             node: self.id,
             group,
             ends,
@@ -158,13 +158,13 @@ impl Member {
 
     /// Its process is killed. What it had not flushed is gone.
     pub(super) fn crash(&self, world: &World) {
-        let Some(life) = self.life.lock().take() else {
+        let Some(running) = self.running.lock().take() else {
             return;
         };
-        world.chance.note(format_args!("node {} is killed", self.id));
-        life.ends.cancel();
+        world.rng.note(format_args!("node {} is killed", self.id));
+        running.ends.cancel();
         // Nobody hears of what it still does.
-        tokio::spawn(async move { life.group.stop().await });
+        tokio::spawn(async move { running.group.stop().await });
     }
 }
 

@@ -16,40 +16,40 @@
 //! By hand: `ORION_SEED=1 ORION_ROUNDS=10000 cargo test … a_group_keeps_its_promises_in_each_run -- --nocapture`; one run again:
 //! `ORION_ROUNDS=1` with the seed that was named.
 
-mod chance;
+mod checker;
 mod clients;
 mod clock;
 mod disk;
 mod member;
 mod nemesis;
 mod net;
+mod rng;
 mod tests;
-mod truth;
 
-use chance::Chance;
-use member::{Life, Member};
+use checker::Checker;
+use member::{Member, RunningNode};
 use net::Net;
 use orion_api::GroupName;
-use orion_core::lapse::{self, Lapse};
+use orion_core::injected_bug::{self, InjectedBug};
 use orion_raft::raft;
 use orion_storage::owner::Chains;
 use orion_storage::store::Store;
 use parking_lot::Mutex;
+use rng::SimRng;
 use std::sync::Arc;
 use std::sync::atomic::AtomicI64;
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
-use truth::Truth;
 
 /// How long faults go on.
-const TROUBLE: Duration = Duration::from_secs(4);
+const FAULT_DURATION: Duration = Duration::from_secs(4);
 
 /// How long the group has to be well again.
 const RECOVERY: Duration = Duration::from_secs(30);
 
 /// How often all nodes are looked at.
-const LOOKS: Duration = Duration::from_millis(4);
+const POLL_INTERVAL: Duration = Duration::from_millis(4);
 
 const CLIENTS: usize = 4;
 
@@ -62,7 +62,7 @@ enum Broken {
     /// A vote is forgotten by a crash.
     VoteIsNotKept,
     /// A rule of the product.
-    Rule(Lapse),
+    Rule(InjectedBug),
 }
 
 /// What came of a run.
@@ -79,7 +79,7 @@ struct Outcome {
 /// Everything there is.
 struct World {
     name: GroupName,
-    chance: Arc<Chance>,
+    rng: Arc<SimRng>,
     net: Arc<Net>,
     broken: Broken,
     /// The object store, in which the group's beginning is claimed.
@@ -89,32 +89,32 @@ struct World {
     elements: AtomicI64,
     /// Of members, as operators asked for them; also those that nobody waits for any more.
     changes: TaskTracker,
-    truth: Truth,
+    checker: Checker,
     dir: tempfile::TempDir,
 }
 
 impl World {
     fn new(seed: u64, broken: Broken) -> Arc<World> {
-        let chance = Arc::new(Chance::new(seed));
-        let late = chance.number(0..100);
-        World::with(chance, late, broken)
+        let rng = Arc::new(SimRng::new(seed));
+        let late = rng.number(0..100);
+        World::with(rng, late, broken)
     }
 
     /// So many pieces in a thousand take long on the network.
-    fn with(chance: Arc<Chance>, late: u64, broken: Broken) -> Arc<World> {
+    fn with(rng: Arc<SimRng>, late: u64, broken: Broken) -> Arc<World> {
         // In memory where that is to be had: local snapshots are synced.
         let dir = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir());
         Arc::new(World {
             name: "default".parse().expect("a name"),
-            net: Net::new(Arc::clone(&chance), late),
-            chance,
+            net: Net::new(Arc::clone(&rng), late),
+            rng,
             broken,
             chains: Chains::new(Store::memory()),
             members: Mutex::default(),
             next_id: Mutex::new(1),
             elements: AtomicI64::new(0),
             changes: TaskTracker::new(),
-            truth: Truth::default(),
+            checker: Checker::default(),
             dir: dir.expect("a folder"),
         })
     }
@@ -133,14 +133,13 @@ impl World {
     }
 
     async fn grow(self: &Arc<World>, votes: bool) {
-        self.chance.note(format_args!("one more, votes: {votes}"));
+        self.rng.note(format_args!("one more, votes: {votes}"));
         self.add(None, votes).await;
     }
 
     /// Its disk is lost: another one takes its place.
     async fn replace(self: &Arc<World>, member: &Arc<Member>) {
-        self.chance
-            .note(format_args!("node {} loses its disk", member.id));
+        self.rng.note(format_args!("node {} loses its disk", member.id));
         member.crash(self);
         self.members.lock().retain(|known| known.id != member.id);
         self.add(Some(member.address.clone()), true).await;
@@ -150,7 +149,7 @@ impl World {
     fn forget(self: &Arc<World>, id: u64) {
         let Some(member) = self.member(id) else { return };
         self.members.lock().retain(|known| known.id != id);
-        let (world, pause) = (Arc::clone(self), self.chance.millis(0..2000));
+        let (world, pause) = (Arc::clone(self), self.rng.millis(0..2000));
         tokio::spawn(async move {
             tokio::time::sleep(pause).await;
             member.crash(&world);
@@ -163,7 +162,7 @@ impl World {
             return;
         }
         if let Err(error) = member.start(self).await {
-            self.truth
+            self.checker
                 .broken(format!("node {} does not start: {error}", member.id));
         }
     }
@@ -181,37 +180,40 @@ impl World {
     }
 
     /// Processes that run.
-    fn lives(&self) -> Vec<Life> {
+    fn running_nodes(&self) -> Vec<RunningNode> {
         self.members
             .lock()
             .iter()
-            .filter_map(|member| member.life())
+            .filter_map(|member| member.running())
             .collect()
     }
 
-    fn leader(&self) -> Option<Life> {
-        let serving = self.lives().into_iter().filter(|life| life.group.serves());
+    fn leader(&self) -> Option<RunningNode> {
+        let serving = self
+            .running_nodes()
+            .into_iter()
+            .filter(|running| running.group.serves());
         // Of two who believe so the newer one is right.
-        serving.max_by_key(|life| life.group.metrics().current_term)
+        serving.max_by_key(|running| running.group.metrics().current_term)
     }
 
     /// Members whose machines are there, as the leader knows them.
-    fn known(&self, leader: &Life) -> Vec<Arc<Member>> {
+    fn known(&self, leader: &RunningNode) -> Vec<Arc<Member>> {
         let metrics = leader.group.metrics();
         let nodes = metrics.membership_config.membership().nodes();
         nodes.filter_map(|(id, _)| self.member(*id)).collect()
     }
 
     async fn live(self: &Arc<World>) {
-        let many = if self.chance.happens(0.3) { 5 } else { 3 };
+        let many = if self.rng.happens(0.3) { 5 } else { 3 };
         for _ in 0..many {
             self.add(None, true).await;
         }
-        let looks = Arc::clone(self);
+        let checks = Arc::clone(self);
         let looking = tokio::spawn(async move {
             loop {
-                looks.truth.look(&looks.lives());
-                tokio::time::sleep(LOOKS).await;
+                checks.checker.check(&checks.running_nodes());
+                tokio::time::sleep(POLL_INTERVAL).await;
             }
         });
         let stop = CancellationToken::new();
@@ -223,14 +225,14 @@ impl World {
             tokio::spawn(nemesis::healing(Arc::clone(self))),
             tokio::spawn(nemesis::operators(Arc::clone(self))),
         ];
-        tokio::time::sleep(TROUBLE).await;
+        tokio::time::sleep(FAULT_DURATION).await;
         trouble.iter().for_each(tokio::task::JoinHandle::abort);
         self.recover().await;
         stop.cancel();
         for client in clients {
             client.await.expect("a client ends");
         }
-        if self.truth.violation().is_none() {
+        if self.checker.violation().is_none() {
             self.settle().await;
         }
         looking.abort();
@@ -238,7 +240,7 @@ impl World {
 
     /// Nothing is wrong any more.
     async fn recover(self: &Arc<World>) {
-        self.chance.note(format_args!("all is well again"));
+        self.rng.note(format_args!("all is well again"));
         self.net.heal();
         let members = self.members.lock().clone();
         for member in members {
@@ -258,22 +260,22 @@ impl World {
                 {
                     return leader;
                 }
-                tokio::time::sleep(LOOKS).await;
+                tokio::time::sleep(POLL_INTERVAL).await;
             }
         };
         match tokio::time::timeout(RECOVERY, settled).await {
             Err(_) => self
-                .truth
+                .checker
                 .broken(format!("the group is not well again\n{}", self.state())),
             Ok(leader) => {
-                self.truth.look(&self.lives());
-                self.truth.judge(&leader);
+                self.checker.check(&self.running_nodes());
+                self.checker.judge(&leader);
             }
         }
     }
 
     /// Not asked for is a lease: a leader that could not leave the group asks a quorum until its term ends.
-    fn settled(&self) -> Option<Life> {
+    fn settled(&self) -> Option<RunningNode> {
         let leader = self.leader()?;
         let applied = leader.group.applied_index();
         let metrics = leader.group.metrics();
@@ -283,22 +285,24 @@ impl World {
         let mut members = self.known(&leader).into_iter();
         let all_have = members.all(|member| {
             member
-                .life()
-                .is_some_and(|life| life.group.applied_index() == applied)
+                .running()
+                .is_some_and(|running| running.group.applied_index() == applied)
         });
         (votes && is_idle && all_have).then_some(leader)
     }
 
     fn state(&self) -> String {
-        let lives = self.lives();
-        let states = lives.iter().map(|life| format!("{}\n", life.group.metrics()));
+        let running_nodes = self.running_nodes();
+        let states = running_nodes
+            .iter()
+            .map(|running| format!("{}\n", running.group.metrics()));
         states.collect()
     }
 }
 
 /// One run, on this thread.
 fn run(seed: u64, broken: Broken) -> Outcome {
-    lapse::make(match broken {
+    injected_bug::inject(match broken {
         Broken::Rule(rule) => Some(rule),
         _ => None,
     });
@@ -306,13 +310,13 @@ fn run(seed: u64, broken: Broken) -> Outcome {
         let world = World::new(seed, broken);
         world.live().await;
         Outcome {
-            trace: world.chance.trace(),
-            answered: world.truth.answered(),
-            violation: world.truth.violation(),
-            newest: world.chance.newest(),
+            trace: world.rng.trace(),
+            answered: world.checker.answered(),
+            violation: world.checker.violation(),
+            newest: world.rng.newest(),
         }
     });
-    lapse::make(None);
+    injected_bug::inject(None);
     outcome
 }
 

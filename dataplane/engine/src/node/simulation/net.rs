@@ -4,7 +4,7 @@
 //! does. A cut holds up what is under way, as TCP would, and breaks it when it lasts. A stream that is reset fails
 //! for the one who reads it, while what it sent still arrives. A single call may arrive twice.
 
-use super::chance::Chance;
+use super::rng::SimRng;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::{FutureExt, Stream, stream};
@@ -12,7 +12,7 @@ use http::{Request, Response};
 use http_body_util::{BodyExt, Full, StreamBody};
 use hyper::body::Frame;
 use orion_raft::peer::Error;
-use orion_raft::peer::simulated::{Answers, CallError, Dial, Simulated, Traffic, Way};
+use orion_raft::peer::simulated::{Answers, CallError, Dial, Simulated, Traffic, Transport};
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -24,7 +24,7 @@ use tonic::body::Body;
 use tower::Service;
 
 /// A connection over which nothing comes for so long is lost.
-const PATIENCE: Duration = Duration::from_secs(1);
+const TIMEOUT: Duration = Duration::from_secs(1);
 
 /// From one node to another.
 type Link = (u64, u64);
@@ -36,7 +36,7 @@ struct Lost;
 
 /// See the head.
 pub(super) struct Net {
-    chance: Arc<Chance>,
+    rng: Arc<SimRng>,
     state: Mutex<State>,
     changed: Notify,
     /// How many pieces in a thousand take long.
@@ -55,14 +55,14 @@ struct State {
 #[derive(Clone)]
 struct Host {
     node: u64,
-    life: CancellationToken,
+    running: CancellationToken,
     answers: Answers,
 }
 
 impl Net {
-    pub(super) fn new(chance: Arc<Chance>, late: u64) -> Arc<Net> {
+    pub(super) fn new(rng: Arc<SimRng>, late: u64) -> Arc<Net> {
         Arc::new(Net {
-            chance,
+            rng,
             state: Mutex::default(),
             changed: Notify::new(),
             late,
@@ -70,17 +70,21 @@ impl Net {
     }
 
     /// Calls to `address` are answered by `answers` until `life` ends.
-    pub(super) fn host(&self, address: &str, node: u64, life: CancellationToken, answers: Answers) {
-        let host = Host { node, life, answers };
+    pub(super) fn host(&self, address: &str, node: u64, running: CancellationToken, answers: Answers) {
+        let host = Host {
+            node,
+            running,
+            answers,
+        };
         self.state.lock().hosts.insert(address.to_owned(), host);
     }
 
     /// Makes the ways of a node, in one of its lives.
-    pub(super) fn dialer(self: &Arc<Net>, node: u64, life: CancellationToken) -> Box<dyn Dial> {
+    pub(super) fn dialer(self: &Arc<Net>, node: u64, running: CancellationToken) -> Box<dyn Dial> {
         Box::new(Dialer {
             net: Arc::clone(self),
             node,
-            life,
+            running,
         })
     }
 
@@ -116,9 +120,9 @@ impl Net {
 
     fn delay(&self, link: Link) -> Duration {
         let more = self.state.lock().slow.get(&link).copied().unwrap_or(0);
-        let base = match self.chance.number(0..1000) < self.late {
-            true => self.chance.number(10..250),
-            false => self.chance.number(1..5),
+        let base = match self.rng.number(0..1000) < self.late {
+            true => self.rng.number(10..250),
+            false => self.rng.number(1..5),
         };
         Duration::from_millis(base + more)
     }
@@ -126,7 +130,7 @@ impl Net {
     /// Waits until what is due at `at` is there.
     async fn arrive(&self, link: Link, at: Instant, resets: Option<u64>) -> Result<(), Lost> {
         tokio::time::sleep_until(at).await;
-        let until = Instant::now() + PATIENCE;
+        let until = Instant::now() + TIMEOUT;
         loop {
             let changed = self.changed.notified();
             {
@@ -154,7 +158,7 @@ impl Net {
         request: Request<Body>,
     ) -> Result<Response<Body>, CallError> {
         let host = self.state.lock().hosts.get(&route.address).cloned();
-        let refused = |host: &Host| host.life.is_cancelled() || route.life.is_cancelled();
+        let refused = |host: &Host| host.running.is_cancelled() || route.running.is_cancelled();
         let Some(host) = host.filter(|host| !refused(host)) else {
             tokio::time::sleep(Duration::from_millis(1)).await;
             return Err(Lost.into());
@@ -173,15 +177,15 @@ impl Net {
         let (head, body) = request.into_parts();
         let body = match name.as_str() {
             "Append" | "Snapshot" => {
-                let ends = (route.life.clone(), ends);
+                let ends = (route.running.clone(), ends);
                 let pieces = self.clone().pieces(link, name.clone(), body, ends, None);
                 Body::new(StreamBody::new(pieces))
             }
             _ => {
                 let bytes = body.collect().await?.to_bytes();
-                self.chance
+                self.rng
                     .note(format_args!("{link:?} sends {name} of {} bytes", bytes.len()));
-                if self.chance.happens(0.02) {
+                if self.rng.happens(0.02) {
                     let again = Request::from_parts(head.clone(), Body::new(Full::new(bytes.clone())));
                     tokio::spawn(self.clone().answer(link, name.clone(), host.clone(), again, None));
                 }
@@ -209,15 +213,15 @@ impl Net {
         request: Request<Body>,
         reply: Option<oneshot::Sender<Response<Body>>>,
     ) {
-        let life = host.life.clone();
+        let running = host.running.clone();
         let answered = async {
             self.pass((from, to)).await.ok()?;
-            self.chance.note(format_args!("{name} of {from} arrives at {to}"));
+            self.rng.note(format_args!("{name} of {from} arrives at {to}"));
             let response = host.answers.call(request).await.ok()?;
             let reply = reply?;
             let (head, body) = response.into_parts();
             let resets = self.state.lock().resets;
-            let ends = (life.clone(), CancellationToken::new());
+            let ends = (running.clone(), CancellationToken::new());
             let pieces =
                 self.clone()
                     .pieces((to, from), format!("answer to {name}"), body, ends, Some(resets));
@@ -226,7 +230,7 @@ impl Net {
                 .send(Response::from_parts(head, Body::new(StreamBody::new(pieces))))
                 .ok()
         };
-        life.run_until_cancelled(answered).await;
+        running.run_until_cancelled(answered).await;
     }
 
     /// The pieces of a body as they arrive.
@@ -235,7 +239,7 @@ impl Net {
         link: Link,
         name: String,
         mut body: Body,
-        (life, ends): (CancellationToken, CancellationToken),
+        (running, ends): (CancellationToken, CancellationToken),
         resets: Option<u64>,
     ) -> impl Stream<Item = Result<Frame<Bytes>, CallError>> + Send + 'static {
         let (sender, receiver) = mpsc::unbounded_channel();
@@ -245,7 +249,7 @@ impl Net {
             loop {
                 let frame = tokio::select! {
                     biased;
-                    () = life.cancelled() => Some(Err(Lost.into())),
+                    () = running.cancelled() => Some(Err(Lost.into())),
                     () = ends.cancelled() => None,
                     () = sender.closed() => None,
                     frame = body.frame() => frame.map(|frame| frame.map_err(CallError::from)),
@@ -270,7 +274,7 @@ impl Net {
                             .ok()
                             .and_then(|frame: &Frame<Bytes>| frame.data_ref());
                         let bytes = bytes.map_or(0, Bytes::len);
-                        net.chance
+                        net.rng
                             .note(format_args!("{link:?} a piece of {name}, {bytes} bytes"));
                         Some((frame, Some(receiver)))
                     }
@@ -284,15 +288,15 @@ impl Net {
 struct Dialer {
     net: Arc<Net>,
     node: u64,
-    life: CancellationToken,
+    running: CancellationToken,
 }
 
 impl Dial for Dialer {
-    fn dial(&self, address: &str, _traffic: Traffic) -> Result<Way, Error> {
-        Ok(Way::Simulated(Arc::new(Route {
+    fn dial(&self, address: &str, _traffic: Traffic) -> Result<Transport, Error> {
+        Ok(Transport::Simulated(Arc::new(Route {
             net: Arc::clone(&self.net),
             node: self.node,
-            life: self.life.clone(),
+            running: self.running.clone(),
             address: address.to_owned(),
         })))
     }
@@ -302,7 +306,7 @@ impl Dial for Dialer {
 struct Route {
     net: Arc<Net>,
     node: u64,
-    life: CancellationToken,
+    running: CancellationToken,
     address: String,
 }
 

@@ -1,12 +1,12 @@
 //! The runs.
 
-use super::chance::Chance;
-use super::clients::{Told, commit};
-use super::member::Life;
-use super::{Broken, LOOKS, Outcome, World, nemesis, on_one_thread, run};
+use super::clients::{Observed, commit};
+use super::member::RunningNode;
+use super::rng::SimRng;
+use super::{Broken, Outcome, POLL_INTERVAL, World, nemesis, on_one_thread, run};
 use openraft::raft::VoteRequest;
 use orion_api::NodeId;
-use orion_core::lapse::{self, Lapse};
+use orion_core::injected_bug::{self, InjectedBug};
 use orion_raft::peer::Member;
 use orion_raft::peer::wire::Ballot;
 use orion_raft::raft::{LEASE, Vote};
@@ -113,7 +113,7 @@ fn the_same_seed_is_the_same_run() {
 const BROKEN: [Broken; 3] = [
     Broken::FlushIsToldBeforeItIsDone,
     Broken::VoteIsNotKept,
-    Broken::Rule(Lapse::ChangeIsLeftHalfWay),
+    Broken::Rule(InjectedBug::ChangeIsLeftHalfWay),
 ];
 
 #[test]
@@ -139,20 +139,20 @@ fn each_rule_that_is_broken_is_found_out() {
 }
 
 /// A group on a quick network, and its leader, which has written.
-async fn three_voters(seed: u64) -> (Arc<World>, Life) {
+async fn three_voters(seed: u64) -> (Arc<World>, RunningNode) {
     with_voters(seed, 3).await
 }
 
-async fn with_voters(seed: u64, many: usize) -> (Arc<World>, Life) {
-    let world = World::with(Arc::new(Chance::new(seed)), 0, Broken::Nothing);
+async fn with_voters(seed: u64, many: usize) -> (Arc<World>, RunningNode) {
+    let world = World::with(Arc::new(SimRng::new(seed)), 0, Broken::Nothing);
     for _ in 0..many {
         world.add(None, true).await;
     }
     let leader = loop {
-        tokio::time::sleep(LOOKS).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
         if let Some(leader) = world.leader()
             && nemesis::voters(&leader).len() == many
-            && commit(&leader, 0, 1).await == Told::Done
+            && commit(&leader, 0, 1).await == Observed::Done
         {
             break leader;
         }
@@ -164,40 +164,43 @@ async fn with_voters(seed: u64, many: usize) -> (Arc<World>, Life) {
 async fn answers_come_late(seed: u64) -> Option<String> {
     const LATE_MS: u64 = 2000;
     let (world, leader) = three_voters(seed).await;
-    for life in world.lives() {
-        world.net.slow((life.node, leader.node), LATE_MS);
+    for running in world.running_nodes() {
+        world.net.slow((running.node, leader.node), LATE_MS);
     }
     let sent = tokio::time::timeout(Duration::from_millis(50), commit(&leader, 0, 2)).await;
     assert!(sent.is_err(), "seed {seed}: it was answered in time");
     nemesis::isolate(&world, leader.node, false, true);
     let end = Instant::now() + Duration::from_millis(LATE_MS) + LEASE;
     while Instant::now() < end {
-        tokio::time::sleep(LOOKS).await;
-        world.truth.look(&world.lives());
+        tokio::time::sleep(POLL_INTERVAL).await;
+        world.checker.check(&world.running_nodes());
     }
-    world.truth.violation()
+    world.checker.violation()
 }
 
 /// The scene finds out that a rule is broken, and nothing while it is kept.
-fn assert_finds_out<Scene: Future<Output = Option<String>>>(lapse: Lapse, scene: fn(u64) -> Scene) {
-    let violations = |lapse| {
-        lapse::make(lapse);
+fn assert_finds_out<Scene: Future<Output = Option<String>>>(bug: InjectedBug, scene: fn(u64) -> Scene) {
+    let violations = |bug| {
+        injected_bug::inject(bug);
         let runs = (0..5).filter_map(|seed| on_one_thread(seed, scene(seed)));
         runs.collect::<Vec<_>>()
     };
-    assert!(!violations(Some(lapse)).is_empty(), "{lapse:?} is not found out");
+    assert!(!violations(Some(bug)).is_empty(), "{bug:?} is not found out");
     assert_eq!(violations(None), Vec::<String>::new());
 }
 
 #[test]
 fn late_answers_give_a_replaced_leader_no_lease() {
-    assert_finds_out(Lapse::LeaseFromTheAnswer, answers_come_late);
+    assert_finds_out(InjectedBug::LeaseFromTheAnswer, answers_come_late);
 }
 
 /// The lease rests on the promise of one follower alone, which is started again as the leader is cut off. The other asks for its vote.
 async fn the_promising_voter_restarts(seed: u64) -> Option<String> {
     let (world, leader) = three_voters(seed).await;
-    let mut followers = world.lives().into_iter().filter(|life| life.node != leader.node);
+    let mut followers = world
+        .running_nodes()
+        .into_iter()
+        .filter(|running| running.node != leader.node);
     let (promises, asks) = (
         followers.next().expect("one").node,
         followers.next().expect("another"),
@@ -212,12 +215,12 @@ async fn the_promising_voter_restarts(seed: u64) -> Option<String> {
     world.start(&member).await;
     let end = Instant::now() + 10 * LEASE;
     while Instant::now() < end {
-        tokio::time::sleep(LOOKS).await;
-        world.truth.look(&world.lives());
+        tokio::time::sleep(POLL_INTERVAL).await;
+        world.checker.check(&world.running_nodes());
     }
     let is_replaced = world.leader().is_some_and(|new| new.node != leader.node);
     assert!(is_replaced, "seed {seed}: nobody was elected");
-    world.truth.violation()
+    world.checker.violation()
 }
 
 #[test]
@@ -235,8 +238,8 @@ fn a_late_ballot_of_a_hand_over_ends_no_newer_lease() {
         assert!(earlier.group.hand_over().await);
         tokio::time::sleep(LEASE).await;
         let leader = world.leader().expect("its successor");
-        let is_third = |life: &Life| ![earlier.node, leader.node].contains(&life.node);
-        let third = world.lives().into_iter().find(is_third).expect("a third");
+        let is_third = |running: &RunningNode| ![earlier.node, leader.node].contains(&running.node);
+        let third = world.running_nodes().into_iter().find(is_third).expect("a third");
         let now = third.group.metrics();
         for (from, is_granted) in [(earlier_vote, false), (now.vote, true)] {
             let mut request =
@@ -266,7 +269,7 @@ fn a_leader_that_hears_nobody_for_a_moment_loses_no_write() {
                 world.net.heal();
             };
             let (told, ()) = tokio::join!(commit(&leader, 0, 2), heals);
-            assert_eq!(told, Told::Done, "seed {seed}");
+            assert_eq!(told, Observed::Done, "seed {seed}");
             assert_eq!(
                 leader.group.metrics().current_term,
                 term,
@@ -283,27 +286,27 @@ fn a_voter_that_is_half_way_out_counts_for_no_later_quorum() {
         world.add(None, false).await;
         tokio::time::sleep(Duration::from_secs(5)).await;
         let voters = nemesis::voters(&leader);
-        let mut nodes = world.lives().into_iter().map(|life| life.node);
+        let mut nodes = world.running_nodes().into_iter().map(|running| running.node);
         let comes = nodes.find(|node| !voters.contains(node)).expect("a replica");
         let stays = *voters
             .iter()
             .find(|node| **node != leader.node)
             .expect("a follower");
-        lapse::make(Some(Lapse::ChangeIsLeftHalfWay));
+        injected_bug::inject(Some(InjectedBug::ChangeIsLeftHalfWay));
         leader
             .group
             .change_half_way([leader.node, stays, comes].into())
             .await;
         nemesis::isolate(&world, comes, true, true);
-        assert_eq!(commit(&leader, 0, 2).await, Told::Done);
+        assert_eq!(commit(&leader, 0, 2).await, Observed::Done);
         let removed =
             tokio::time::timeout(Duration::from_secs(60), leader.group.remove_member(NodeId(stays))).await;
-        lapse::make(None);
+        injected_bug::inject(None);
         let refused = removed
             .expect("it does not hang")
             .expect_err("one of two would be away");
         assert!(refused.to_string().contains("no majority"), "{refused}");
-        assert_eq!(commit(&leader, 0, 3).await, Told::Done);
+        assert_eq!(commit(&leader, 0, 3).await, Observed::Done);
     });
 }
 
@@ -329,7 +332,7 @@ fn a_hand_over_beside_a_change_to_one_voter_leaves_a_group_that_writes() {
             let (changed, is_handed_over) = tokio::join!(leader.group.set_roles(&roles), hand_over);
             if !is_handed_over {
                 changed.expect("nobody came between");
-                assert_eq!(commit(&leader, 0, 3).await, Told::Done, "after {after:?}");
+                assert_eq!(commit(&leader, 0, 3).await, Observed::Done, "after {after:?}");
             }
         });
     }
@@ -347,7 +350,7 @@ fn a_member_that_is_away_is_not_handed_over_to() {
         tokio::time::sleep(Duration::from_secs(5)).await;
         assert_eq!(leader.group.reachable().len(), 2);
         assert!(!leader.group.hand_over_to(move |node| node.0 == away).await);
-        assert_eq!(commit(&leader, 0, 2).await, Told::Done, "it leads on");
+        assert_eq!(commit(&leader, 0, 2).await, Observed::Done, "it leads on");
     });
 }
 
@@ -355,7 +358,10 @@ fn a_member_that_is_away_is_not_handed_over_to() {
 fn a_new_leader_hands_over_to_who_has_not_answered_it_yet() {
     on_one_thread(0, async {
         let (world, first) = three_voters(0).await;
-        let mut others = world.lives().into_iter().filter(|life| life.node != first.node);
+        let mut others = world
+            .running_nodes()
+            .into_iter()
+            .filter(|running| running.node != first.node);
         let (second, third) = others.next().zip(others.next()).expect("two followers");
         let (quick, slow) = (NodeId(second.node), NodeId(third.node));
         world.net.slow((third.node, second.node), 100);
@@ -373,14 +379,14 @@ fn members_that_are_far_apart_write_and_read() {
     for seed in 0..tier::pick(2, 5) {
         on_one_thread(seed, async {
             let (world, leader) = three_voters(seed).await;
-            for (from, to) in (world.lives().iter())
-                .flat_map(|from| world.lives().into_iter().map(|to| (from.node, to.node)))
+            for (from, to) in (world.running_nodes().iter())
+                .flat_map(|from| world.running_nodes().into_iter().map(|to| (from.node, to.node)))
             {
                 world.net.slow((from, to), ONE_WAY_MS);
             }
             for element in 2..10 {
                 tokio::time::sleep(3 * LEASE).await;
-                assert_eq!(commit(&leader, 0, element).await, Told::Done, "seed {seed}");
+                assert_eq!(commit(&leader, 0, element).await, Observed::Done, "seed {seed}");
                 leader.group.catch_up(true).await.expect("a quorum confirms it");
             }
             assert_eq!(leader.group.reachable().len(), 3, "seed {seed}");
@@ -389,11 +395,14 @@ fn members_that_are_far_apart_write_and_read() {
 }
 
 /// Each flush of the followers takes so many milliseconds more.
-fn slow_followers(world: &World, leader: &Life, flushes_ms: &[u64]) {
-    let followers = world.lives().into_iter().filter(|life| life.node != leader.node);
-    for (life, flush_ms) in followers.zip(flushes_ms) {
+fn slow_followers(world: &World, leader: &RunningNode, flushes_ms: &[u64]) {
+    let followers = world
+        .running_nodes()
+        .into_iter()
+        .filter(|running| running.node != leader.node);
+    for (running, flush_ms) in followers.zip(flushes_ms) {
         world
-            .member(life.node)
+            .member(running.node)
             .expect("a member")
             .platter
             .crawl(*flush_ms);
@@ -401,12 +410,12 @@ fn slow_followers(world: &World, leader: &Life, flushes_ms: &[u64]) {
 }
 
 /// The next leader that commits, if there is one `within` so long.
-async fn next_leader(world: &World, within: Duration) -> Option<Life> {
+async fn next_leader(world: &World, within: Duration) -> Option<RunningNode> {
     let writes = async {
         loop {
-            tokio::time::sleep(LOOKS).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
             if let Some(leader) = world.leader()
-                && commit(&leader, 0, 2).await == Told::Done
+                && commit(&leader, 0, 2).await == Observed::Done
             {
                 return leader;
             }
@@ -459,8 +468,8 @@ fn a_hand_over_on_slow_disks_takes_one_term() {
             let (world, leader) = three_voters(seed).await;
             tokio::time::sleep(LEASE).await;
             let term = leader.group.metrics().current_term;
-            for life in world.lives() {
-                world.member(life.node).expect("a member").platter.crawl(800);
+            for running in world.running_nodes() {
+                world.member(running.node).expect("a member").platter.crawl(800);
             }
             leader.group.hand_over().await;
             let next = next_leader(&world, Duration::from_secs(10)).await;
@@ -475,7 +484,10 @@ fn strong_reads_that_wait_together_share_a_question() {
     on_one_thread(0, async {
         let (world, leader) = three_voters(0).await;
         tokio::time::sleep(LEASE).await;
-        let follower = world.lives().into_iter().find(|life| life.node != leader.node);
+        let follower = world
+            .running_nodes()
+            .into_iter()
+            .find(|running| running.node != leader.node);
         let follower = follower.expect("a follower");
         world.net.slow((follower.node, leader.node), 50);
         let read = async |after_ms| {
@@ -484,7 +496,7 @@ fn strong_reads_that_wait_together_share_a_question() {
         };
         futures::future::join_all((0..40).map(read)).await;
         // Not one: the answer to the first may be older than those who came after it.
-        assert_eq!(world.chance.newest().matches("sends ReadIndex").count(), 2);
+        assert_eq!(world.rng.newest().matches("sends ReadIndex").count(), 2);
     });
 }
 
@@ -494,14 +506,17 @@ fn entries_are_sent_while_earlier_ones_have_no_answer() {
     on_one_thread(0, async {
         let (world, leader) = three_voters(0).await;
         tokio::time::sleep(LEASE).await;
-        let follower = world.lives().into_iter().find(|life| life.node != leader.node);
+        let follower = world
+            .running_nodes()
+            .into_iter()
+            .find(|running| running.node != leader.node);
         let follower = follower.expect("a follower");
         world
             .net
             .slow((follower.node, leader.node), ANSWER.as_millis() as u64);
         let began = Instant::now();
         for element in 2..6 {
-            assert_eq!(commit(&leader, 0, element).await, Told::Done);
+            assert_eq!(commit(&leader, 0, element).await, Observed::Done);
         }
         let newest = leader.group.applied_index();
         follower
@@ -527,7 +542,10 @@ fn entries_wake_nobody_who_waits_for_other_members() {
     on_one_thread(0, async {
         let (world, leader) = three_voters(0).await;
         tokio::time::sleep(4 * LEASE).await;
-        let follower = world.lives().into_iter().find(|life| life.node != leader.node);
+        let follower = world
+            .running_nodes()
+            .into_iter()
+            .find(|running| running.node != leader.node);
         let mut change = pin!(follower.expect("a follower").group.members_changed());
         let woken = Arc::new(Woken(AtomicU64::new(0)));
         let waker = Waker::from(Arc::clone(&woken));
@@ -537,7 +555,7 @@ fn entries_wake_nobody_who_waits_for_other_members() {
                 .poll(&mut Context::from_waker(&waker))
                 .is_pending()
         );
-        assert_eq!(commit(&leader, 0, 2).await, Told::Done);
+        assert_eq!(commit(&leader, 0, 2).await, Observed::Done);
         tokio::time::sleep(LEASE).await;
         assert_eq!(woken.0.load(Ordering::Relaxed), 0);
         world.add(None, false).await;

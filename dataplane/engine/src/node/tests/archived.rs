@@ -9,7 +9,7 @@ use object_store::ObjectStoreExt;
 use orion_api::Code;
 use orion_core::entry::{Archived, FORMAT_LEVEL, Kind, Limits, Policy, TokenKeys};
 use orion_group::archive::{
-    Archiver, Chain, Counters, End, Life, Object, Options, Recovery, Replayed, encode, encode_seal,
+    ArchiveId, Archiver, Chain, Counters, End, Object, Options, Recovery, Replayed, encode, encode_seal,
     snapshots_before,
 };
 use orion_group::group::Database;
@@ -92,8 +92,12 @@ impl Writer {
 
     pub(super) async fn tick(&mut self) {
         self.archive().await;
-        if self.archiver.upkeep.is_due() {
-            self.archiver.upkeep.once().await.expect("the store is there");
+        if self.archiver.maintenance.is_due() {
+            self.archiver
+                .maintenance
+                .once()
+                .await
+                .expect("the store is there");
         }
     }
 }
@@ -101,7 +105,7 @@ impl Writer {
 pub(super) fn chain(store: &Store, incarnation: u64) -> Chain {
     Chain {
         store: store.clone(),
-        life: Life {
+        archive_id: ArchiveId {
             group: "default".parse().expect("a name"),
             incarnation: Incarnation(incarnation),
         },
@@ -130,7 +134,7 @@ fn face(database: &Database) -> String {
 /// Everything that the node applied is in the archive, to the last page.
 pub(super) async fn assert_replays(node: &Node, dir: &Path) -> Replayed {
     let recovery = recovery(node.store(), dir);
-    let replayed = recovery.look(Incarnation(1)).await.expect("replayed");
+    let replayed = recovery.inspect(Incarnation(1)).await.expect("replayed");
     assert_eq!(replayed.end, End::Newest);
     let replayed_databases = replayed.state.databases();
     let mut own = node.home.group.catalog.all();
@@ -271,7 +275,7 @@ async fn an_object_that_ends_elsewhere_is_gone_on_from() {
     // Another leader saw only the first of these when it wrote.
     let entries = node.home.group.entries(next, next, 1 << 20).expect("in the log");
     let chain = chain(node.store(), 1);
-    let object = encode(&chain.life, &entries, 7);
+    let object = encode(&chain.archive_id, &entries, 7);
     assert!(chain.put(next, object).await.expect("put").is_none());
     run(&node, "app", &["INSERT INTO t VALUES (2)"]).await;
     writer.tick().await;
@@ -305,7 +309,7 @@ async fn after_a_gap_or_damage_nothing_is_missing() {
     writer.tick().await;
     let chain = chain(node.store(), 1);
     let newest = chain.parts(0).await.expect("listed").pop().expect("one");
-    let path = chain.life.object(newest.first);
+    let path = chain.archive_id.object(newest.first);
     let mut damaged = node
         .store()
         .get(&path)
@@ -324,7 +328,7 @@ async fn after_a_gap_or_damage_nothing_is_missing() {
         .await
         .expect("put");
     let found = recovery(node.store(), dir.path())
-        .look(Incarnation(1))
+        .inspect(Incarnation(1))
         .await
         .expect("replayed");
     assert!(matches!(found.end, End::Damaged(_)), "{:?}", found.end);
@@ -360,7 +364,7 @@ async fn an_object_that_comes_late_after_a_gap_hides_nothing() {
     let first = group.applied_index().0 + 1;
     write().await;
     let late = encode(
-        &chain.life,
+        &chain.archive_id,
         &group.entries(first, first, usize::MAX).expect("read"),
         0,
     );
@@ -374,15 +378,20 @@ async fn an_object_that_comes_late_after_a_gap_hides_nothing() {
         retention: Duration::ZERO,
         ..Options::default()
     };
-    let upkeep = Writer::new(&node, keeps_nothing);
-    upkeep
+    let maintenance = Writer::new(&node, keeps_nothing);
+    maintenance
         .archiver
         .snapshotter
         .once()
         .await
         .expect("the store is there");
-    upkeep.archiver.upkeep.once().await.expect("the store is there");
-    assert!(upkeep.counters.deleted.load(Relaxed) > 0);
+    maintenance
+        .archiver
+        .maintenance
+        .once()
+        .await
+        .expect("the store is there");
+    assert!(maintenance.counters.deleted.load(Relaxed) > 0);
     assert!(
         chain.get(end).await.expect("read").is_some(),
         "the older snapshot needs it"
@@ -399,7 +408,7 @@ async fn the_first_snapshot_is_due_however_often_leaders_change() {
         snapshot_age: Duration::from_millis(100),
         ..Options::default()
     };
-    let until = Instant::now() + super::PATIENCE;
+    let until = Instant::now() + super::TIMEOUT;
     loop {
         run(&node, "app", &["INSERT INTO t VALUES (1)"]).await;
         let mut writer = Writer::new(&node, options.clone());
@@ -447,7 +456,7 @@ async fn what_a_copy_of_the_store_lacks_is_archived_again() {
     let chain = chain(node.store(), 1);
     let newest = chain.parts(0).await.expect("listed").pop().expect("one");
     node.store()
-        .delete_all(vec![chain.life.object(newest.first)])
+        .delete_all(vec![chain.archive_id.object(newest.first)])
         .await
         .expect("deleted");
     run(&node, "app", &["INSERT INTO t VALUES (2)"]).await;
@@ -540,14 +549,14 @@ async fn a_new_leader_reports_what_lacked_before_it_led() {
     let mut writer = Writer::new(&node, Options::default());
     writer.tick().await;
     create_with(&node, "app", &["CREATE TABLE t (v)"]).await;
-    assert!(writer.archiver.look(false).await);
+    assert!(writer.archiver.poll_once(false).await);
     assert_eq!(writer.counters.loss_window(), Duration::ZERO, "it follows");
     let followed = Instant::now();
     run(&node, "app", &["INSERT INTO t VALUES (1)"]).await;
     let archive = dir.path().join("objects/archive");
     std::fs::remove_dir_all(&archive).expect("removed");
     std::os::unix::fs::symlink(&archive, &archive).expect("a link");
-    assert!(!writer.archiver.look(true).await, "the store fails");
+    assert!(!writer.archiver.poll_once(true).await, "the store fails");
     assert!(followed.elapsed() <= writer.counters.loss_window());
     node.stop().await;
 }
@@ -565,7 +574,7 @@ async fn what_is_committed_is_archived_while_a_snapshot_is_not_made() {
     }
     let made = writer.archiver.snapshotter.once().await;
     made.expect("the store is there");
-    assert!(!writer.archiver.snapshotter.is_ordered() && writer.archiver.upkeep.is_due());
+    assert!(!writer.archiver.snapshotter.is_ordered() && writer.archiver.maintenance.is_due());
     assert!(assert_replays(&node, dir.path()).await.snapshot.is_some());
     node.stop().await;
 }
@@ -754,7 +763,7 @@ async fn of_two_copies_of_a_data_directory_the_one_that_archives_later_serves_no
         Writer::new(&earlier, snapshots_always()).archive().await;
         assert!(!Writer::new(&later, Options::default()).archiver.tick().await);
         assert!(!later.home.group.serves() && !later.is_ready());
-        assert!(later.troubles(&later.home)[0].message.contains("forked"));
+        assert!(later.problems(&later.home)[0].message.contains("forked"));
         assert_replays(&earlier, dir.path()).await;
         earlier.stop().await;
         later.stop().await;
@@ -765,8 +774,11 @@ async fn of_two_copies_of_a_data_directory_the_one_that_archives_later_serves_no
         let newest = chain.parts(0).await.expect("listed").pop().expect("one").first;
         assert!(newest <= fork + 1);
         let objects = earlier.store().objects();
-        objects.delete(&chain.life.object(newest)).await.expect("deleted");
-        let files = |index| snapshots_before(earlier.store(), &chain.life, index);
+        objects
+            .delete(&chain.archive_id.object(newest))
+            .await
+            .expect("deleted");
+        let files = |index| snapshots_before(earlier.store(), &chain.archive_id, index);
         let kept = files(newest).await.expect("listed");
         let mut forked = files(u64::MAX).await.expect("listed");
         forked.retain(|file| !kept.contains(file));
@@ -789,7 +801,7 @@ async fn whoever_finds_the_seal_serves_no_more() {
     writer.tick().await;
     let chain = chain(node.store(), 1);
     let next = node.home.group.archived_below();
-    let seal = encode_seal(&chain.life, next, Uuid::new_v4());
+    let seal = encode_seal(&chain.archive_id, next, Uuid::new_v4());
     assert!(chain.put(next, seal).await.expect("put").is_none());
     assert!(node.home.group.serves());
     node.create(None, "app", Limits::default(), None)
@@ -1179,7 +1191,7 @@ async fn a_second_attempt_does_not_end_the_archive_where_it_was_garbled() {
     Chains::new(store.clone()).take(&taking).await.expect("taken");
     let parts = chain(&store, 1).parts(0).await.expect("listed");
     let garbled = Arc::new(orion_testkit::garbled::Garbled::new(store.objects()));
-    *garbled.next.lock() = vec![chain(&store, 1).life.object(parts[1].first); 2];
+    *garbled.next.lock() = vec![chain(&store, 1).archive_id.object(parts[1].first); 2];
     let outcome = recovery(&Store::wrap(garbled.clone()), dir.path()).run().await;
     assert_eq!(outcome.expect("recovered").databases.len(), 3);
     assert!(garbled.next.lock().is_empty());
@@ -1204,7 +1216,10 @@ async fn nothing_is_recovered_on_a_store_without_conditions() {
         ),
         "{refused:?}"
     );
-    assert_eq!(recovery.life().await.expect("read"), owner::Life::First);
+    assert_eq!(
+        recovery.history().await.expect("read"),
+        owner::GroupHistory::First
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -1412,7 +1427,7 @@ async fn a_wish_to_recover_is_carried_out_once() {
     drop(node);
     let told = async |id: Uuid| {
         let mut recovery = recovery(&store, dir.path());
-        recovery.lost = Some(recovery.wish(id).await.expect("written down"));
+        recovery.lost = Some(recovery.record_request(id).await.expect("written down"));
         recovery.run().await.expect("recovered").recovered.incarnation.0
     };
     let [first, late, second] = [1, 2, 3].map(Uuid::from_u128);
@@ -1439,7 +1454,7 @@ async fn a_wish_to_recover_is_carried_out_once() {
         group: "other".parse().expect("a name"),
         ..recovery(&store, dir.path())
     };
-    let refused = nobody.wish(first).await;
+    let refused = nobody.record_request(first).await;
     assert!(
         matches!(refused, Err(orion_group::archive::Error::NeverBegun(_))),
         "{refused:?}"
@@ -1461,10 +1476,10 @@ async fn a_look_under_load_writes_one_object() {
             run(&node, "app", &["INSERT INTO t VALUES (randomblob(500))"]).await;
         }
     };
-    for looks in 1..=3 {
+    for checks in 1..=3 {
         write().await;
         tokio::join!(writer.archive(), write());
-        assert_eq!(writer.counters.objects.load(Relaxed), looks);
+        assert_eq!(writer.counters.objects.load(Relaxed), checks);
     }
     writer.archive().await;
     assert_replays(&node, dir.path()).await;
@@ -1475,7 +1490,10 @@ async fn a_look_under_load_writes_one_object() {
 async fn a_look_into_another_store_fails() {
     let dir = tempfile::tempdir().expect("a folder");
     let store = Store::open(&options(dir.path()).store).expect("a store");
-    let looked = recovery(&store, dir.path()).look(Incarnation(1)).await.map(drop);
+    let looked = recovery(&store, dir.path())
+        .inspect(Incarnation(1))
+        .await
+        .map(drop);
     assert!(
         matches!(looked, Err(orion_group::archive::Error::NeverBegun(_))),
         "{looked:?}"

@@ -144,15 +144,15 @@ async fn a_log_of_two_groups_is_read_again_by_each() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn overlays_of_all_groups_share_the_nodes_room() {
-    const ROOM: u64 = 2 << 20;
+    const CAPACITY: u64 = 2 << 20;
     let dir = tempfile::tempdir().expect("a folder");
     let home = options(dir.path()).group;
     let mut options = of_two(dir.path());
     // Nothing is materialized but for want of room.
     (options.flush_bytes, options.flush_age) = (1 << 30, Duration::from_secs(3600));
-    options.overlay_node_bytes = ROOM;
-    options.database.overlay_node_bytes = ROOM;
-    options.database.overlay_wait = super::PATIENCE;
+    options.overlay_node_bytes = CAPACITY;
+    options.database.overlay_node_bytes = CAPACITY;
+    options.database.overlay_wait = super::TIMEOUT;
     let node: Arc<Node> = Node::start(options).await.expect("starts");
     create(&node, &home, "small").await;
     create(&node, &second(), "large").await;
@@ -160,7 +160,7 @@ async fn overlays_of_all_groups_share_the_nodes_room() {
     let written = run(&node, "small", &["INSERT INTO t VALUES (1)"]).await;
     assert!(written[0].is_ok(), "{written:?}");
     assert!(
-        node.groups.overlay_bytes() < ROOM,
+        node.groups.overlay_bytes() < CAPACITY,
         "the write waited until the other group had made room"
     );
     node.stop().await;

@@ -1,12 +1,12 @@
 //! A whole node in process: what was acknowledged is there after each kind of restart.
 
+mod archive_maintenance;
 mod archived;
 mod groups;
+mod maintenance;
 mod policies;
 pub(super) mod several;
-mod tidied;
 mod token_keys;
-mod upkeep;
 
 pub(crate) use super::testing::{
     Script, options, recovery, run, started, until_first_entries_are_written, wait, writes,
@@ -22,7 +22,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// Far longer than anything here takes.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 async fn rows(node: &Node, name: &str, sql: &str) -> Vec<Vec<Value>> {
     let mut results = run(node, name, &[sql]).await;
@@ -192,7 +192,7 @@ async fn a_dropped_database_stays_until_its_retention_is_over_and_then_nothing_i
     let node = Node::start(options).await.expect("starts again");
     let group = &node.home.group;
     let done = group.wait_applied(|| purged(&node).is_some());
-    tokio::time::timeout(PATIENCE, done).await.expect("it goes");
+    tokio::time::timeout(TIMEOUT, done).await.expect("it goes");
     assert_eq!(objects(id).await, 0);
     assert!(objects(node.get("other").expect("there").id).await > 0);
     assert_eq!(count(&node, "other").await, 1);
@@ -292,10 +292,10 @@ async fn an_empty_group_does_not_start_on_the_store_of_another_one() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_database_whose_pages_are_lost_holds_up_no_other() {
-    const ROOM: u64 = 1 << 20;
+    const CAPACITY: u64 = 1 << 20;
     let dir = tempfile::tempdir().expect("a folder");
     let mut options = options(dir.path());
-    (options.overlay_node_bytes, options.database.overlay_node_bytes) = (ROOM, ROOM);
+    (options.overlay_node_bytes, options.database.overlay_node_bytes) = (CAPACITY, CAPACITY);
     options.flush_bytes = 1;
     let node = Node::start(options).await.expect("starts");
     for name in ["lost", "other"] {
@@ -304,7 +304,7 @@ async fn a_database_whose_pages_are_lost_holds_up_no_other() {
     let group = &node.home.group;
     let entry = group.catalog.find("lost").expect("there");
     let is_stored = || entry.published.load().checkpoint.is_some();
-    let stored = tokio::time::timeout(PATIENCE, group.wait_applied(is_stored));
+    let stored = tokio::time::timeout(TIMEOUT, group.wait_applied(is_stored));
     stored.await.expect("it is in the object store");
     std::fs::remove_dir_all(dir.path().join(format!("objects/db/{}", entry.id))).expect("removed");
     let database = node.databases.find("lost").expect("served");
@@ -318,7 +318,7 @@ async fn a_database_whose_pages_are_lost_holds_up_no_other() {
             }
         }
     };
-    let refused = tokio::time::timeout(PATIENCE, refused).await;
+    let refused = tokio::time::timeout(TIMEOUT, refused).await;
     refused.expect("it is found out");
     // Each is materialized before the room is full.
     for _ in 0..5 {
@@ -389,7 +389,7 @@ async fn a_panic_of_upkeep_stops_the_node() {
     let node = Node::start(options(dir.path())).await.expect("starts");
     super::hosted::vital(&node.home.group, "the test", async { panic!("as ordered") }).await;
     let failed = tokio::time::timeout(Duration::from_secs(30), node.failed()).await;
-    let error = orion_core::causes::text(&failed.expect("it fails"));
+    let error = orion_core::error_chain::text(&failed.expect("it fails"));
     assert!(error.contains("the test has panicked"), "{error}");
     node.stop().await;
 }
@@ -418,7 +418,7 @@ async fn the_tables_of_a_busy_database_are_merged() {
         }
         unreachable!("there are always more numbers")
     };
-    let made = tokio::time::timeout(PATIENCE, merged).await;
+    let made = tokio::time::timeout(TIMEOUT, merged).await;
     let made = made.expect("its tables are merged");
     assert_eq!(count(&node, "app").await, made as i64);
     node.stop().await;
@@ -499,7 +499,7 @@ async fn only_the_newest_checkpoint_stays() {
     let stored = || database.published.load().checkpoint.as_ref().map(|at| at.version);
     for _ in 0..3 {
         insert(&node, "app", 1).await;
-        upkeep::stored(&node).await;
+        maintenance::stored(&node).await;
     }
     let bases = &group.pages.bases;
     let tidied = async {
@@ -514,7 +514,7 @@ async fn only_the_newest_checkpoint_stays() {
             tokio::task::yield_now().await;
         }
     };
-    let left = tokio::time::timeout(PATIENCE, tidied).await;
+    let left = tokio::time::timeout(TIMEOUT, tidied).await;
     assert_eq!(Some(left.expect("the others go")), stored());
     assert_eq!(count(&node, "app").await, 3);
     node.stop().await;
@@ -572,12 +572,16 @@ async fn notes_of_materialized_pages_are_bounded_over_all_databases() {
         materialize(&node, name).await;
     }
     let catalog = &node.home.group.catalog;
-    let notes = catalog
+    let version_index = catalog
         .all()
         .into_iter()
-        .map(|database| database.published.load().notes());
-    assert_eq!(notes.sum::<u64>(), catalog.notes());
-    assert!((100..=200).contains(&catalog.notes()), "{}", catalog.notes());
+        .map(|database| database.published.load().version_index_len());
+    assert_eq!(version_index.sum::<u64>(), catalog.version_index_len());
+    assert!(
+        (100..=200).contains(&catalog.version_index_len()),
+        "{}",
+        catalog.version_index_len()
+    );
     for name in &names {
         insert(&node, name, 1).await;
         assert_eq!(

@@ -2,7 +2,7 @@
 
 pub(super) use super::wait;
 use super::{Script, options, until, until_first_entries_are_written, writes};
-use crate::database::{Access, Elsewhere, RequestOptions};
+use crate::database::{Access, ForwardTo, RequestOptions};
 use crate::node::{Cluster, Node, Options};
 use futures::FutureExt;
 use object_store::ObjectStoreExt;
@@ -303,7 +303,7 @@ async fn a_release_that_is_too_old_is_refused() {
         drop(node);
         let refused = Node::start(options(5)).await.expect_err("too old");
         assert!(
-            orion_core::causes::text(&refused).contains("start a newer release"),
+            orion_core::error_chain::text(&refused).contains("start a newer release"),
             "{refused:?}"
         );
         let node = Node::start(options(6)).await.expect("the newer one starts");
@@ -349,7 +349,7 @@ async fn in_a_raise(dir: &Path) -> (Arc<Node>, Join, orion_core::failpoints::Fau
     tokio::select! {
         biased;
         raised = group.raise_format(6) => panic!("{raised:?}"),
-        () = until("it is on its way", || group.on_their_way() > 0) => {}
+        () = until("it is on its way", || group.proposals_in_flight() > 0) => {}
     }
     (node, learner, stalls)
 }
@@ -480,7 +480,7 @@ async fn a_leader_that_stops_archives_what_it_acknowledged() {
     assert!(!group.serves());
     first.stop().await;
     let archived = super::archived::recovery(first.store(), dir.path())
-        .look(group.incarnation)
+        .inspect(group.incarnation)
         .await;
     assert!(archived.expect("replayed").next > acknowledged);
     nodes.retain(|node| node.id() != first.id());
@@ -651,10 +651,10 @@ async fn a_leader_whose_disk_hangs_makes_way() {
         .expect("created");
     let hangs = orion_core::failpoints::Fault::inject("log::sync_error", "pause", &old.options().data_dir);
     super::run(&old, "app", &["CREATE TABLE t (v)"]).await;
-    until("it says so", || !old.troubles(&old.home).is_empty()).await;
+    until("it says so", || !old.problems(&old.home).is_empty()).await;
     assert_eq!(
-        old.troubles(&old.home)[0].kind,
-        orion_api::admin::TroubleKind::DiskHangs
+        old.problems(&old.home)[0].kind,
+        orion_api::admin::ProblemKind::DiskHangs
     );
     until("it makes way", || !old.home.group.serves()).await;
     let new = leader(&nodes).await;
@@ -676,7 +676,7 @@ async fn where_all_disks_hang_the_leader_stays() {
     let leads = leader(&nodes).await;
     until_first_entries_are_written(leads).await;
     let hang = orion_core::failpoints::Fault::inject("log::sync_error", "pause", dir.path());
-    assert!(!leads.home.group.hangs_alone().await);
+    assert!(!leads.home.group.only_this_disk_hangs().await);
     until("its own disk hangs", || leads.disk().hangs()).await;
     drop(hang);
     stop(nodes).await;
@@ -1036,7 +1036,7 @@ async fn a_member_whose_checkpoint_is_gone_leaves_reads_to_the_leader() {
         let error = read.map(drop).expect_err(when);
         assert_eq!(
             error.elsewhere,
-            Some(Elsewhere::Leader(leads.home.group.name.clone())),
+            Some(ForwardTo::Leader(leads.home.group.name.clone())),
             "{when}"
         );
         database.close_connections();
@@ -1350,7 +1350,7 @@ async fn a_member_of_several_does_not_start_as_a_node_alone() {
     alone.cluster = None;
     let refused = Node::start(alone).await.expect_err("it could never lead");
     assert!(
-        orion_core::causes::text(&refused).contains("`cluster`"),
+        orion_core::error_chain::text(&refused).contains("`cluster`"),
         "{refused}"
     );
 }
@@ -1393,14 +1393,14 @@ async fn a_replica_begins_no_group() {
 }
 
 async fn until_it_says(node: &Node, words: &str) {
-    let mut looks = tokio::time::interval(LEASE);
+    let mut checks = tokio::time::interval(LEASE);
     let said = async {
         while !node
-            .troubles(&node.home)
+            .problems(&node.home)
             .iter()
             .any(|trouble| trouble.message.contains(words))
         {
-            looks.tick().await;
+            checks.tick().await;
         }
     };
     tokio::time::timeout(Duration::from_secs(30), said)

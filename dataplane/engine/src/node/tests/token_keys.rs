@@ -81,7 +81,7 @@ async fn a_change_that_is_taken_back_waits_for_the_one_whose_client_left() {
     until_first_entries_are_written(&node).await;
     let stalls = orion_core::failpoints::Fault::inject("log::sync_error", "pause", dir.path());
     assert!(node.set_token_keys("app", keys()).now_or_never().is_none());
-    until("it is on its way", || node.home.group.on_their_way() > 0).await;
+    until("it is on its way", || node.home.group.proposals_in_flight() > 0).await;
     let mut taken_back = Box::pin(node.set_token_keys("app", TokenKeys::default()));
     assert!(futures::poll!(&mut taken_back).is_pending());
     drop(stalls);

@@ -308,7 +308,7 @@ fn restore(message: DatabaseMessage) -> Option<Database> {
     Some(Database {
         state: RwLock::new(state),
         published: ArcSwap::from_pointee(snapshot),
-        is_stuck: AtomicBool::new(false),
+        is_corrupt: AtomicBool::new(false),
         stored_below: 0.into(),
         parts: Mutex::new(parts),
         origins,

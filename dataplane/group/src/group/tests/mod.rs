@@ -526,8 +526,11 @@ async fn a_database_that_a_snapshot_does_not_change_keeps_its_cached_pages() {
         member.snapshot()
     };
     let first = member.snapshot();
-    assert!(first.notes() > 0);
-    assert_eq!(arrives(&member, &first).notes(), first.notes());
+    assert!(first.version_index_len() > 0);
+    assert_eq!(
+        arrives(&member, &first).version_index_len(),
+        first.version_index_len()
+    );
     member.commit(&member.body(2));
     assert_eq!(
         arrives(&member, &first).version,

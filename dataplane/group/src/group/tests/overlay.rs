@@ -76,7 +76,7 @@ impl<'a> Run<'a> {
             60..70 => self.store(),
             70..85 => self.materialized(),
             85..91 => self.pin(),
-            91..93 => self.current = Arc::new(self.current.without_notes()),
+            91..93 => self.current = Arc::new(self.current.without_version_index()),
             93..97 => {
                 let restored = crate::group::tests::round_trip(&self.current);
                 self.current = Arc::new(restored);
@@ -606,14 +606,17 @@ fn a_materialization_leaves_the_notes_of_other_pages_alone() {
     run.store();
     run.materialized();
     let before = Arc::clone(&run.current);
-    assert_eq!((before.slots().len(), before.notes()), (0, 20));
+    assert_eq!((before.slots().len(), before.version_index_len()), (0, 20));
 
     // A version that changes no page.
     commit(&mut run, 20, &[]);
     run.store();
     run.materialized();
     assert_ne!(run.current.checkpoint, before.checkpoint);
-    assert!(run.current.notes.ptr_eq(&before.notes), "they were copied");
+    assert!(
+        run.current.version_index.ptr_eq(&before.version_index),
+        "they were copied"
+    );
 }
 
 /// A run whose page cache has room for all that it reads.

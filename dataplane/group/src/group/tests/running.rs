@@ -92,5 +92,5 @@ async fn what_is_sent_to_a_raft_that_ends_is_refused_as_by_no_leader() {
         assert_eq!(refused.recv().await, None, "what is refused has no outcome");
         group.stop().await;
     }
-    assert_eq!(group.on_their_way(), 0);
+    assert_eq!(group.proposals_in_flight(), 0);
 }

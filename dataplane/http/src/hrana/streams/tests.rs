@@ -6,10 +6,10 @@ fn secret() -> Secret {
     Secret::from_bytes([1; 32])
 }
 
-struct State(Rest);
+struct State(IdleState);
 
 impl Kept for State {
-    fn rest(&self) -> Rest {
+    fn idle_state(&self) -> IdleState {
         self.0
     }
 }
@@ -30,7 +30,7 @@ fn each_baton_works_once() {
     let (streams, database, now) = (streams(9), DatabaseId::random(), Instant::now());
     let first = streams
         .open(database, &secret())
-        .give_back(State(Rest::Connected), now);
+        .give_back(State(IdleState::Connected), now);
     let (lease, state) = streams.take(&first, database, &secret(), now).expect("new");
     let second = lease.give_back(state.expect("its own"), now);
     assert_ne!(first, second);
@@ -47,7 +47,7 @@ fn a_baton_is_refused_while_its_request_runs() {
     let (streams, database, now) = (streams(9), DatabaseId::random(), Instant::now());
     let first = streams
         .open(database, &secret())
-        .give_back(State(Rest::Connected), now);
+        .give_back(State(IdleState::Connected), now);
     let running = streams.take(&first, database, &secret(), now).expect("new");
     let again = streams.take(&first, database, &secret(), now).err();
     assert_eq!(again, Some(StreamError::Replayed));
@@ -62,14 +62,14 @@ fn batons_of_another_node_or_database_are_refused() {
     let other = Streams::<State>::new(NodeId(1), StreamLimits::default());
     let baton = other
         .open(database, &Secret::from_bytes([2; 32]))
-        .give_back(State(Rest::Connected), now);
+        .give_back(State(IdleState::Connected), now);
     assert_eq!(
         streams.take(&baton, database, &secret(), now).err(),
         Some(StreamError::Forged)
     );
     let baton = streams
         .open(database, &secret())
-        .give_back(State(Rest::Connected), now);
+        .give_back(State(IdleState::Connected), now);
     let elsewhere = streams.take(&baton, DatabaseId::random(), &secret(), now).err();
     assert_eq!(elsewhere, Some(StreamError::Forged));
     assert!(streams.take(&baton, database, &secret(), now).is_ok());
@@ -80,10 +80,10 @@ fn an_idle_stream_expires() {
     let (streams, database, now) = (streams(9), DatabaseId::random(), Instant::now());
     let one = streams
         .open(database, &secret())
-        .give_back(State(Rest::Connected), now);
+        .give_back(State(IdleState::Connected), now);
     let two = streams
         .open(database, &secret())
-        .give_back(State(Rest::Unconnected), now);
+        .give_back(State(IdleState::Unconnected), now);
     let late = now + IDLE + Duration::from_millis(1);
     assert_eq!(
         streams.take(&one, database, &secret(), late).err(),
@@ -103,7 +103,7 @@ fn a_dropped_lease_ends_the_stream() {
     let (streams, database, now) = (streams(9), DatabaseId::random(), Instant::now());
     let baton = streams
         .open(database, &secret())
-        .give_back(State(Rest::Connected), now);
+        .give_back(State(IdleState::Connected), now);
     drop(streams.take(&baton, database, &secret(), now));
     assert_eq!(
         streams.take(&baton, database, &secret(), now).err(),
@@ -117,12 +117,12 @@ fn the_longest_idle_stream_without_connection_makes_room() {
     let (streams, database, now) = (streams(2), DatabaseId::random(), Instant::now());
     let connected = streams
         .open(database, &secret())
-        .give_back(State(Rest::Connected), now);
+        .give_back(State(IdleState::Connected), now);
     let batons: Vec<_> = (0..3)
         .map(|_| {
             streams
                 .open(database, &secret())
-                .give_back(State(Rest::Unconnected), now)
+                .give_back(State(IdleState::Unconnected), now)
         })
         .collect();
     assert_eq!(
@@ -137,14 +137,14 @@ fn the_longest_idle_stream_without_connection_makes_room() {
 #[test]
 fn a_database_with_many_streams_pushes_out_its_own() {
     let (streams, now) = (streams(3), Instant::now());
-    let rest = |database| {
+    let idle_state = |database| {
         streams
             .open(database, &secret())
-            .give_back(State(Rest::Unconnected), now)
+            .give_back(State(IdleState::Unconnected), now)
     };
-    let (modest, greedy) = (DatabaseId::random(), DatabaseId::random());
-    let baton = rest(modest);
-    (0..10).for_each(|_| drop(rest(greedy)));
+    let (modest, over_quota) = (DatabaseId::random(), DatabaseId::random());
+    let baton = idle_state(modest);
+    (0..10).for_each(|_| drop(idle_state(over_quota)));
     assert_eq!(streams.count(), 3);
     assert!(streams.take(&baton, modest, &secret(), now).is_ok());
 }
@@ -152,8 +152,12 @@ fn a_database_with_many_streams_pushes_out_its_own() {
 #[test]
 fn streams_that_hold_nothing_take_no_place_from_one_with_texts() {
     let (streams, database, now) = (streams(1), DatabaseId::random(), Instant::now());
-    let rest = |rest| streams.open(database, &secret()).give_back(State(rest), now);
-    let batons = [Rest::Unconnected, Rest::Empty, Rest::Empty].map(rest);
+    let idle_state = |idle_state| {
+        streams
+            .open(database, &secret())
+            .give_back(State(idle_state), now)
+    };
+    let batons = [IdleState::Unconnected, IdleState::Empty, IdleState::Empty].map(idle_state);
     assert_eq!(streams.count(), 1);
     for baton in batons {
         assert!(streams.take(&baton, database, &secret(), now).is_ok());
@@ -164,18 +168,22 @@ fn streams_that_hold_nothing_take_no_place_from_one_with_texts() {
 fn a_stream_that_held_nothing_goes_on_wherever_it_is_not() {
     let (streams, database, now) = (streams(9), DatabaseId::random(), Instant::now());
     let other = Streams::<State>::new(NodeId(2), StreamLimits::default());
-    let baton = |rest| {
+    let baton = |idle_state| {
         let lease = streams.open(database, &secret());
-        lease.give_back(State(rest), now)
+        lease.give_back(State(idle_state), now)
     };
-    let (empty, holding, old) = (baton(Rest::Empty), baton(Rest::Unconnected), baton(Rest::Empty));
+    let (empty, holding, old) = (
+        baton(IdleState::Empty),
+        baton(IdleState::Unconnected),
+        baton(IdleState::Empty),
+    );
     let (lease, state) = other.take(&empty, database, &secret(), now).expect("anew");
     assert!(state.is_none());
-    let next = lease.give_back(State(Rest::Connected), now);
+    let next = lease.give_back(State(IdleState::Connected), now);
     assert!(other.take(&next, database, &secret(), now).is_ok());
     assert_eq!(
         other.take(&holding, database, &secret(), now).err(),
-        Some(StreamError::Elsewhere(NodeId(1)))
+        Some(StreamError::OnOtherNode(NodeId(1)))
     );
     let late = now + IDLE + Duration::from_millis(1);
     assert!(
@@ -190,7 +198,7 @@ fn a_baton_whose_stream_held_nothing_works_once_too() {
     let other = Streams::<State>::new(NodeId(2), StreamLimits::default());
     let baton = || {
         let lease = streams.open(database, &secret());
-        lease.give_back(State(Rest::Empty), now)
+        lease.give_back(State(IdleState::Empty), now)
     };
     let forged = other.take(&baton(), DatabaseId::random(), &secret(), now).err();
     assert_eq!(forged, Some(StreamError::Forged));
@@ -198,7 +206,7 @@ fn a_baton_whose_stream_held_nothing_works_once_too() {
         let baton = baton();
         let (lease, _) = node.take(&baton, database, &secret(), now).expect("new");
         // Nothing was done: the same request may come again.
-        lease.spare();
+        lease.evict();
         let (lease, _) = node
             .take(&baton, database, &secret(), now)
             .expect("as good as new");
@@ -213,7 +221,7 @@ fn all_batons_of_a_stream_stay_used_when_it_is_over() {
     let (streams, database, now) = (streams(9), DatabaseId::random(), Instant::now());
     let (mut lease, mut batons) = (streams.open(database, &secret()), Vec::new());
     for _ in 0..4 {
-        let baton = lease.give_back(State(Rest::Empty), now);
+        let baton = lease.give_back(State(IdleState::Empty), now);
         (lease, _) = streams.take(&baton, database, &secret(), now).expect("new");
         batons.push(baton);
     }
@@ -231,7 +239,7 @@ fn a_transaction_expires_earlier() {
     let (streams, database, now) = (streams(9), DatabaseId::random(), Instant::now());
     streams
         .open(database, &secret())
-        .give_back(State(Rest::Transaction), now);
+        .give_back(State(IdleState::Transaction), now);
     let limits = StreamLimits::default();
     assert_eq!(streams.expire(now + limits.idle_transaction, |_| false), 0);
     let late = now + limits.idle_transaction + Duration::from_millis(1);
@@ -242,20 +250,22 @@ fn a_transaction_expires_earlier() {
 fn only_a_resting_connection_of_the_same_database_makes_room() {
     let (streams, database, now) = (streams(9), DatabaseId::random(), Instant::now());
     let other = DatabaseId::random();
-    for rest in [Rest::Unconnected, Rest::Transaction] {
-        streams.open(database, &secret()).give_back(State(rest), now);
+    for idle_state in [IdleState::Unconnected, IdleState::Transaction] {
+        streams
+            .open(database, &secret())
+            .give_back(State(idle_state), now);
     }
     streams
         .open(other, &secret())
-        .give_back(State(Rest::Connected), now);
-    assert!(!streams.make_room(database));
+        .give_back(State(IdleState::Connected), now);
+    assert!(!streams.evict_idle(database));
     let oldest = streams
         .open(database, &secret())
-        .give_back(State(Rest::Connected), now);
+        .give_back(State(IdleState::Connected), now);
     let newer = streams
         .open(database, &secret())
-        .give_back(State(Rest::Connected), now);
-    assert!(streams.make_room(database));
+        .give_back(State(IdleState::Connected), now);
+    assert!(streams.evict_idle(database));
     assert_eq!(
         streams.take(&oldest, database, &secret(), now).err(),
         Some(StreamError::Expired)
@@ -263,38 +273,40 @@ fn only_a_resting_connection_of_the_same_database_makes_room() {
     let lent = streams
         .take(&newer, database, &secret(), now)
         .expect("still there");
-    assert!(!streams.make_room(database), "a lent stream is not at rest");
+    assert!(!streams.evict_idle(database), "a lent stream is not at rest");
     drop(lent);
-    assert!(streams.make_room(other));
+    assert!(streams.evict_idle(other));
 }
 
 #[test]
 fn a_transaction_that_was_rolled_back_makes_room() {
-    struct Shared(Arc<Mutex<Rest>>);
+    struct Shared(Arc<Mutex<IdleState>>);
     impl Kept for Shared {
-        fn rest(&self) -> Rest {
+        fn idle_state(&self) -> IdleState {
             *self.0.lock()
         }
     }
     let (database, now) = (DatabaseId::random(), Instant::now());
     let streams = Streams::new(NodeId(1), StreamLimits::default());
-    let rests = [(); 3].map(|()| Arc::new(Mutex::new(Rest::Transaction)));
-    let batons = rests
-        .clone()
-        .map(|rest| streams.open(database, &secret()).give_back(Shared(rest), now));
-    assert!(!streams.make_room(database), "nobody loses an open transaction");
-    *rests[1].lock() = Rest::Connected;
-    assert!(streams.make_room(database));
-    assert!(!streams.make_room(database));
+    let idle_states = [(); 3].map(|()| Arc::new(Mutex::new(IdleState::Transaction)));
+    let batons = idle_states.clone().map(|idle_state| {
+        streams
+            .open(database, &secret())
+            .give_back(Shared(idle_state), now)
+    });
+    assert!(!streams.evict_idle(database), "nobody loses an open transaction");
+    *idle_states[1].lock() = IdleState::Connected;
+    assert!(streams.evict_idle(database));
+    assert!(!streams.evict_idle(database));
     let alive = batons.map(|baton| streams.take(&baton, database, &secret(), now).is_ok());
     assert_eq!(alive, [true, false, true]);
-    let rest = Arc::new(Mutex::new(Rest::Transaction));
+    let idle_state = Arc::new(Mutex::new(IdleState::Transaction));
     streams
         .open(database, &secret())
-        .give_back(Shared(Arc::clone(&rest)), now);
-    assert!(!streams.make_room_on_node());
-    *rest.lock() = Rest::Connected;
-    assert!(streams.make_room_on_node(), "also for another database");
+        .give_back(Shared(Arc::clone(&idle_state)), now);
+    assert!(!streams.evict_idle_on_node());
+    *idle_state.lock() = IdleState::Connected;
+    assert!(streams.evict_idle_on_node(), "also for another database");
 }
 
 #[test]
@@ -303,7 +315,7 @@ fn streams_of_a_dropped_database_end_at_once() {
     for database in [dropped, DatabaseId::random()] {
         streams
             .open(database, &secret())
-            .give_back(State(Rest::Connected), now);
+            .give_back(State(IdleState::Connected), now);
     }
     assert_eq!(streams.expire(now, |database| database == dropped), 1);
 }
@@ -312,14 +324,14 @@ fn streams_of_a_dropped_database_end_at_once() {
 fn a_full_node_takes_from_the_database_with_the_most() {
     let (streams, now) = (streams(9), Instant::now());
     let (few, many) = (DatabaseId::random(), DatabaseId::random());
-    assert!(!streams.make_room_on_node());
+    assert!(!streams.evict_idle_on_node());
     let open = |database| {
         streams
             .open(database, &secret())
-            .give_back(State(Rest::Connected), now)
+            .give_back(State(IdleState::Connected), now)
     };
     let (one, oldest, newer) = (open(few), open(many), open(many));
-    assert!(streams.make_room_on_node());
+    assert!(streams.evict_idle_on_node());
     assert!(streams.take(&oldest, many, &secret(), now).is_err());
     assert!(streams.take(&newer, many, &secret(), now).is_ok());
     assert!(streams.take(&one, few, &secret(), now).is_ok());

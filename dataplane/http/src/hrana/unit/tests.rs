@@ -12,7 +12,7 @@ fn unit_of(json: &str, access: Access) -> Unit {
     let request: PipelineRequest =
         serde_json::from_str(&format!(r#"{{"requests":[{json}]}}"#)).expect("a pipeline");
     let plan = Plan::new(request.requests, &mut Texts::default());
-    Unit::new(plan, access, Share::of(&Room::unlimited()))
+    Unit::new(plan, access, Reservation::of(&MemoryPool::unlimited()))
 }
 
 fn own(json: &str) -> Unit {

@@ -11,7 +11,7 @@ use serde::de::DeserializeOwned;
 use super::BODY_BYTES_MAX;
 use crate::http::body::Reading;
 use crate::http::{HttpError, Pace};
-use orion_core::room::Room;
+use orion_core::memory_pool::MemoryPool;
 
 /// A request that cannot be understood.
 pub(super) fn invalid(reason: impl ToString) -> HttpError {
@@ -41,12 +41,12 @@ pub(super) async fn body<T: DeserializeOwned>(headers: &HeaderMap, body: Body) -
 /// The whole body, if it has no more than `bytes_max`.
 pub(super) async fn bytes(headers: &HeaderMap, body: Body, bytes_max: u64) -> Result<Bytes, HttpError> {
     // The number of connections bounds such bodies well enough.
-    let room = Room::unlimited();
+    let pool = MemoryPool::unlimited();
     let reading = Reading {
         database: None,
         bytes_max,
         pace: Pace::default(),
-        room: &room,
+        pool: &pool,
     };
     Ok(reading.read(headers, body).await?.0)
 }

@@ -1,7 +1,7 @@
 //! Lets connections in, and looks after them until the server stops.
 
-use super::farewell::Farewells;
-use super::linger::Linger;
+use super::busy_poll::BusyPoll;
+use super::load_shedding::LoadShedder;
 use super::loops::Loops;
 use super::served::{self, Routes};
 use super::table::{Connections, count};
@@ -61,67 +61,67 @@ pub async fn serve<A: Accept, R: Routes>(
     loops: Arc<Loops>,
     stop: CancellationToken,
 ) {
-    let door = Door {
+    let acceptor = Acceptor {
         routes,
         tasks: TaskTracker::new(),
-        farewells: Farewells::new(connections.limits),
+        shedder: LoadShedder::new(connections.limits),
         connections,
         loops,
     };
-    let mut looks = interval(door.connections.pause());
-    looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut checks = interval(acceptor.connections.pause());
+    checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut closed_until: Option<Instant> = None;
     loop {
         let opens = sleep_until(closed_until.unwrap_or_else(Instant::now).into());
         tokio::select! {
             () = stop.cancelled() => break,
-            _ = looks.tick() => door.connections.look(Instant::now()),
+            _ = checks.tick() => acceptor.connections.check_timeouts(Instant::now()),
             () = opens, if closed_until.is_some() => closed_until = None,
             accepted = listener.accept(), if closed_until.is_none() => match accepted {
-                Ok(new) => door.open::<A>(new),
+                Ok(new) => acceptor.open::<A>(new),
                 Err(error) if is_of_the_connection(&error) => {}
                 Err(error) => {
-                    door.failed(&error);
+                    acceptor.failed(&error);
                     closed_until = Some(Instant::now() + PAUSE);
                 }
             },
         }
     }
-    door.connections.drain();
+    acceptor.connections.drain();
     drop(listener);
-    door.tasks.close();
+    acceptor.tasks.close();
     // Those that are left then are ended.
-    let _ = tokio::time::timeout(GRACE, door.tasks.wait()).await;
-    door.close(looks).await;
+    let _ = tokio::time::timeout(GRACE, acceptor.tasks.wait()).await;
+    acceptor.close(checks).await;
 }
 
-struct Door<R> {
+struct Acceptor<R> {
     routes: R,
     connections: Arc<Connections>,
     tasks: TaskTracker,
-    farewells: Farewells,
+    shedder: LoadShedder,
     loops: Arc<Loops>,
 }
 
-impl<R: Routes> Door<R> {
+impl<R: Routes> Acceptor<R> {
     fn open<A: Accept>(&self, new: A::New) {
         let counters = self.connections.counters();
         let Some(place) = self.connections.enter(Instant::now()) else {
             count(&counters.refused);
             return match A::settle(new) {
-                Ok(io) => self.farewells.say(io, &self.tasks),
+                Ok(io) => self.shedder.reject(io, &self.tasks),
                 Err(error) => tracing::debug!(%error, "a connection was lost before it was refused"),
             };
         };
         count(&counters.accepted);
         let (routes, limits) = (self.routes.clone(), self.connections.limits);
-        let linger = Linger::new(Arc::clone(&self.connections.answered));
+        let busy_poll = BusyPoll::new(Arc::clone(&self.connections.answered));
         self.loops.spawn(&self.tasks, async move {
             let io = match A::settle(new) {
                 Ok(io) => io,
                 Err(error) => return tracing::debug!(%error, "a connection was lost before it was served"),
             };
-            let end = served::serve(io, routes, Arc::clone(&place.slot), linger, limits).await;
+            let end = served::serve(io, routes, Arc::clone(&place.slot), busy_poll, limits).await;
             place.leave(end);
         });
     }
@@ -133,17 +133,17 @@ impl<R: Routes> Door<R> {
         if failed.load(std::sync::atomic::Ordering::Relaxed) % 600 == 1 {
             tracing::error!(%error, "no connection can be accepted; idle ones are closed to make room");
         }
-        self.connections.make_room(Instant::now());
+        self.connections.evict_idle(Instant::now());
     }
 
     /// Waits for the last connection, and goes on looking: one that is slow must not hold up the end.
-    async fn close(self, mut looks: tokio::time::Interval) {
+    async fn close(self, mut checks: tokio::time::Interval) {
         self.connections.stop();
         let mut all = std::pin::pin!(self.tasks.wait());
         loop {
             tokio::select! {
                 () = &mut all => return,
-                _ = looks.tick() => self.connections.look(Instant::now()),
+                _ = checks.tick() => self.connections.check_timeouts(Instant::now()),
             }
         }
     }

@@ -5,7 +5,7 @@
 //! wake than a short request lasts. What is not brief leaves these threads anyway (`database`), so none of them holds up the connections
 //! beside it, and there is nothing to take over.
 
-use crate::http::fair::Scheduler;
+use crate::http::fair_queue::Scheduler;
 use orion_core::cores;
 use std::future::Future;
 use std::io;
@@ -29,9 +29,9 @@ struct Loop {
 }
 
 /// A connection on a loop.
-struct Guest(Arc<AtomicUsize>);
+struct LoadGuard(Arc<AtomicUsize>);
 
-impl Drop for Guest {
+impl Drop for LoadGuard {
     fn drop(&mut self) {
         self.0.fetch_sub(1, Relaxed);
     }
@@ -60,15 +60,15 @@ impl Loops {
         let home = self.0.iter().min_by_key(|home| home.connections.load(Relaxed));
         let home = home.expect("there is one at least");
         home.connections.fetch_add(1, Relaxed);
-        let guest = Guest(Arc::clone(&home.connections));
+        let load_guard = LoadGuard(Arc::clone(&home.connections));
         let scheduler = home.scheduler.clone();
-        let stay = async move {
-            let _guest = guest;
+        let stamp = async move {
+            let _load_guard = load_guard;
             scheduler.serve(pin!(connection)).await;
         };
         match &home.runtime {
-            Some(runtime) => tasks.spawn_on(stay, runtime.handle()),
-            None => tasks.spawn(stay),
+            Some(runtime) => tasks.spawn_on(stamp, runtime.handle()),
+            None => tasks.spawn(stamp),
         };
     }
 }

@@ -28,9 +28,9 @@
 //! to last too long: a request that arrives at that moment is answered. Test: `a_request_in_the_last_moment_is_answered`.
 
 mod accept;
-mod farewell;
+mod busy_poll;
 mod limits;
-mod linger;
+mod load_shedding;
 mod loops;
 mod served;
 mod slot;

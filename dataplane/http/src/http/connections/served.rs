@@ -1,7 +1,7 @@
 //! One connection: hyper between the socket and the routes, until it ends or is to end.
 
+use super::busy_poll::BusyPoll;
 use super::limits::Limits;
-use super::linger::Linger;
 use super::slot::{Phase, Slot};
 use super::stream::Stream;
 use crate::http::cohort;
@@ -13,7 +13,7 @@ use hyper::body::{Frame, Incoming, SizeHint};
 use hyper::server::conn::http1::Builder;
 use hyper::service::{Service, service_fn};
 use hyper_util::rt::TokioIo;
-use orion_core::alone;
+use orion_core::contention;
 use std::convert::Infallible;
 use std::future::poll_fn;
 use std::pin::{Pin, pin};
@@ -51,7 +51,7 @@ pub(super) async fn serve<Io>(
     io: Io,
     routes: impl Routes,
     slot: Arc<Slot>,
-    mut linger: Linger,
+    mut busy_poll: BusyPoll,
     limits: Limits,
 ) -> End
 where
@@ -64,15 +64,15 @@ where
     let (mut is_last, mut is_idle) = (false, false);
     let serving = poll_fn(|context| {
         slot.listen(context.waker());
-        linger.wakes(slot.stay());
+        busy_poll.on_wake(slot.stamp());
         // What has come is read first: it may be a request, and then the connection is not idle.
-        let ended = alone::during(linger.is_alone(), || connection.as_mut().poll(context));
+        let ended = contention::scope(busy_poll.is_uncontended(), || connection.as_mut().poll(context));
         if ended.is_pending() {
             match slot.ended() {
                 Some(Phase::Head | Phase::Reply) => return Poll::Ready(End::Slow),
                 Some(Phase::Idle) => is_idle = true,
                 Some(Phase::Request) | None if is_last || !slot.is_last() => {
-                    linger.sleeps(slot.stay(), context);
+                    busy_poll.spin_before_sleep(slot.stamp(), context);
                     return Poll::Pending;
                 }
                 Some(Phase::Request) | None => {}
@@ -215,17 +215,17 @@ mod tests {
             let (mut client, io) = duplex(4096);
             let request = format!("GET {path} HTTP/1.1\r\nhost: x\r\n\r\n");
             client.write_all(request.as_bytes()).await.expect("sent");
-            let (slot, linger) = (Arc::new(Slot::new()), Linger::new(Arc::default()));
+            let (slot, busy_poll) = (Arc::new(Slot::new()), BusyPoll::new(Arc::default()));
             let mut serving = Box::pin(serve(
                 io,
                 routes.clone(),
                 Arc::clone(&slot),
-                linger,
+                busy_poll,
                 Limits::default(),
             ));
             for _ in 0..stages {
                 assert!(futures::poll!(&mut serving).is_pending());
-                assert_eq!(slot.stay().phase(), Phase::Request);
+                assert_eq!(slot.stamp().phase(), Phase::Request);
             }
             client.shutdown().await.expect("it is open");
             assert_eq!(tokio::spawn(serving).await.ok(), Some(End::Closed));

@@ -24,9 +24,9 @@ const PHASES: [Phase; 4] = [Phase::Idle, Phase::Head, Phase::Request, Phase::Rep
 
 /// A phase of one connection, as it never comes again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Stay(u64);
+pub(super) struct PhaseStamp(u64);
 
-impl Stay {
+impl PhaseStamp {
     pub(super) fn phase(self) -> Phase {
         PHASES[(self.0 & 3) as usize]
     }
@@ -44,7 +44,7 @@ const NONE: u64 = u64::MAX;
 #[derive(Debug)]
 pub(super) struct Slot {
     /// The phase in the two lowest bits, above them how often it changed.
-    stay: AtomicU64,
+    stamp: AtomicU64,
     /// Bytes that the socket took in this phase.
     written: AtomicU64,
     /// The socket took nothing of the last write.
@@ -65,7 +65,7 @@ pub(super) struct Slot {
 impl Slot {
     pub(super) fn new() -> Slot {
         Slot {
-            stay: AtomicU64::new(Phase::Idle as u64),
+            stamp: AtomicU64::new(Phase::Idle as u64),
             written: AtomicU64::new(0),
             is_full: AtomicBool::new(false),
             reply_is_over: AtomicBool::new(false),
@@ -77,12 +77,12 @@ impl Slot {
         }
     }
 
-    pub(super) fn stay(&self) -> Stay {
-        Stay(self.stay.load(Relaxed))
+    pub(super) fn stamp(&self) -> PhaseStamp {
+        PhaseStamp(self.stamp.load(Relaxed))
     }
 
     pub(super) fn phase(&self) -> Phase {
-        self.stay().phase()
+        self.stamp().phase()
     }
 
     pub(super) fn written(&self) -> u64 {
@@ -91,10 +91,10 @@ impl Slot {
 
     /// The task's: another phase begins.
     pub(super) fn enter(&self, phase: Phase) {
-        let changes = self.stay.load(Relaxed) >> 2;
+        let changes = self.stamp.load(Relaxed) >> 2;
         self.written.store(0, Relaxed);
         self.reply_is_over.store(false, Relaxed);
-        self.stay.store((changes + 1) << 2 | phase as u64, Relaxed);
+        self.stamp.store((changes + 1) << 2 | phase as u64, Relaxed);
     }
 
     /// The task's: bytes came.
@@ -152,8 +152,8 @@ impl Slot {
     }
 
     /// Anybody's: the connection is to end, if this is still what it does.
-    pub(super) fn end(&self, stay: Stay) {
-        self.ends.store(stay.0, Relaxed);
+    pub(super) fn end(&self, stamp: PhaseStamp) {
+        self.ends.store(stamp.0, Relaxed);
         self.waker.wake();
     }
 
@@ -179,8 +179,8 @@ impl Slot {
 
     /// The task's: the phase that is to end.
     pub(super) fn ended(&self) -> Option<Phase> {
-        let stay = self.stay();
-        (self.ends.load(Relaxed) == stay.0).then(|| stay.phase())
+        let stamp = self.stamp();
+        (self.ends.load(Relaxed) == stamp.0).then(|| stamp.phase())
     }
 
     /// The task's: whether there is to be no further request.

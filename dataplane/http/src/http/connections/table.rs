@@ -1,11 +1,11 @@
 //! All connections of the server, and since when each does what it does.
 //!
-//! Times are those at which the table looked ([`Connections::look`]): a connection is never taken for older than it
+//! Times are those at which the table looked ([`Connections::check_timeouts`]): a connection is never taken for older than it
 //! is, and for younger by at most the time between two looks.
 
 use super::limits::Limits;
 use super::served::End;
-use super::slot::{Phase, Slot, Stay};
+use super::slot::{Phase, PhaseStamp, Slot};
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -19,7 +19,7 @@ const NEW: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 pub struct Connections {
     pub(super) limits: Limits,
-    /// Requests that were answered, for [`Linger`](super::linger::Linger).
+    /// Requests that were answered, for [`BusyPoll`](super::busy_poll::BusyPoll).
     pub(super) answered: Arc<AtomicU64>,
     table: Mutex<Table>,
     counters: Counters,
@@ -51,7 +51,7 @@ struct Table {
 #[derive(Debug)]
 struct Seen {
     slot: Arc<Slot>,
-    stay: Stay,
+    stamp: PhaseStamp,
     since: Instant,
     written: u64,
     written_at: Instant,
@@ -60,7 +60,7 @@ struct Seen {
 impl Seen {
     fn new(slot: Arc<Slot>, now: Instant) -> Seen {
         Seen {
-            stay: slot.stay(),
+            stamp: slot.stamp(),
             since: now,
             written: 0,
             written_at: now,
@@ -68,10 +68,10 @@ impl Seen {
         }
     }
 
-    fn look(&mut self, now: Instant) {
-        let (stay, written) = (self.slot.stay(), self.slot.written());
-        if stay != self.stay {
-            (self.stay, self.since) = (stay, now);
+    fn check_timeouts(&mut self, now: Instant) {
+        let (stamp, written) = (self.slot.stamp(), self.slot.written());
+        if stamp != self.stamp {
+            (self.stamp, self.since) = (stamp, now);
             (self.written, self.written_at) = (written, now);
         } else if written != self.written {
             (self.written, self.written_at) = (written, now);
@@ -80,7 +80,7 @@ impl Seen {
 
     fn is_overdue(&self, limits: &Limits, now: Instant) -> bool {
         let elapsed = now.saturating_duration_since(self.since);
-        match self.stay.phase() {
+        match self.stamp.phase() {
             Phase::Idle => elapsed > limits.idle,
             Phase::Head => elapsed > limits.head,
             Phase::Request => false,
@@ -95,24 +95,24 @@ impl Seen {
     /// `room_is_made_by_those_who_have_not_asked_then_by_the_longest_idle` and `who_does_not_read_makes_room_last`.
     fn can_leave(&self, limits: &Limits, now: Instant) -> bool {
         let is_late = now.saturating_duration_since(self.since) >= NEW;
-        let has_not_asked = matches!(self.stay.phase(), Phase::Idle | Phase::Head);
+        let has_not_asked = matches!(self.stamp.phase(), Phase::Idle | Phase::Head);
         let is_stalled = self.slot.is_full() && now.saturating_duration_since(self.written_at) >= NEW;
         // Who reads steadily looks stalled too: a socket takes more only when a third of its buffer is free.
         let is_slow = limits
             .reply
             .is_behind(self.written, now.saturating_duration_since(self.since));
-        let does_not_read = self.stay.phase() == Phase::Reply && is_stalled && is_slow;
+        let does_not_read = self.stamp.phase() == Phase::Reply && is_stalled && is_slow;
         (self.is_of_a_pool() || (has_not_asked && is_late) || does_not_read) && self.slot.ended().is_none()
     }
 
     fn is_of_a_pool(&self) -> bool {
-        self.stay.phase() == Phase::Idle && self.stay.has_served()
+        self.stamp.phase() == Phase::Idle && self.stamp.has_served()
     }
 
     /// Who makes room first: the least.
     fn rank(&self) -> (bool, bool, Instant) {
         (
-            self.stay.phase() == Phase::Reply,
+            self.stamp.phase() == Phase::Reply,
             self.is_of_a_pool(),
             self.written_at,
         )
@@ -184,11 +184,11 @@ impl Connections {
         if many >= self.limits.most + self.limits.leaving() {
             // Those that were to leave have stayed if a request came first: others go then, for whoever comes next.
             if table.seen.values().all(|seen| seen.slot.ended().is_none()) {
-                table.make_room(&self.limits, now);
+                table.evict_idle(&self.limits, now);
             }
             return None;
         }
-        if many >= self.limits.most && !table.make_room(&self.limits, now) {
+        if many >= self.limits.most && !table.evict_idle(&self.limits, now) {
             return None;
         }
         let slot = Arc::new(Slot::new());
@@ -206,16 +206,16 @@ impl Connections {
     }
 
     /// Lets an idle connection go, so that its descriptor is free.
-    pub(super) fn make_room(&self, now: Instant) {
-        self.table.lock().make_room(&self.limits, now);
+    pub(super) fn evict_idle(&self, now: Instant) {
+        self.table.lock().evict_idle(&self.limits, now);
     }
 
     /// Ends what lasts too long. To be called several times within the shortest limit.
-    pub(super) fn look(&self, now: Instant) {
+    pub(super) fn check_timeouts(&self, now: Instant) {
         for seen in self.table.lock().seen.values_mut() {
-            seen.look(now);
+            seen.check_timeouts(now);
             if seen.is_overdue(&self.limits, now) {
-                seen.slot.end(seen.stay);
+                seen.slot.end(seen.stamp);
             }
         }
     }
@@ -241,14 +241,14 @@ impl Connections {
 }
 
 impl Table {
-    fn make_room(&mut self, limits: &Limits, now: Instant) -> bool {
+    fn evict_idle(&mut self, limits: &Limits, now: Instant) -> bool {
         let idle = self.seen.values_mut().filter_map(|seen| {
-            seen.look(now);
+            seen.check_timeouts(now);
             seen.can_leave(limits, now).then_some(seen)
         });
         match idle.min_by_key(|seen| seen.rank()) {
             Some(seen) => {
-                seen.slot.end(seen.stay);
+                seen.slot.end(seen.stamp);
                 true
             }
             None => false,

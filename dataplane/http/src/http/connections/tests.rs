@@ -41,11 +41,11 @@ fn a_head_that_drips_is_over_as_one_that_stops() {
     let place = connections.enter(start).expect("room");
     place.slot.read(1);
     for second in 0..=10 {
-        connections.look(start + second * SECOND);
+        connections.check_timeouts(start + second * SECOND);
         assert_eq!(ended(&place), None, "{second}");
         place.slot.read(1);
     }
-    connections.look(start + 11 * SECOND);
+    connections.check_timeouts(start + 11 * SECOND);
     assert_eq!(ended(&place), Some(Phase::Head));
 }
 
@@ -58,7 +58,7 @@ fn a_reply_must_go_on_and_be_fast_enough() {
         let place = connections.enter(start).expect("room");
         place.slot.enter(Phase::Reply);
         let over = (0..1000).find(|second| {
-            connections.look(start + *second * SECOND);
+            connections.check_timeouts(start + *second * SECOND);
             place.slot.wrote(bytes);
             ended(&place).is_some()
         });
@@ -71,8 +71,8 @@ fn a_request_has_no_limit_here() {
     let (connections, start) = (Connections::new(limits()), Instant::now());
     let place = connections.enter(start).expect("room");
     place.slot.enter(Phase::Request);
-    connections.look(start);
-    connections.look(start + 3600 * SECOND);
+    connections.check_timeouts(start);
+    connections.check_timeouts(start + 3600 * SECOND);
     assert_eq!(ended(&place), None);
 }
 
@@ -80,7 +80,7 @@ fn a_request_has_no_limit_here() {
 fn a_request_in_the_last_moment_is_answered() {
     let (connections, start) = (Connections::new(limits()), Instant::now());
     let place = connections.enter(start).expect("room");
-    connections.look(start + 61 * SECOND);
+    connections.check_timeouts(start + 61 * SECOND);
     assert_eq!(ended(&place), Some(Phase::Idle));
     place.slot.read(1);
     assert_eq!(ended(&place), None);
@@ -111,19 +111,19 @@ fn room_is_made_by_those_who_have_not_asked_then_by_the_longest_idle() {
     };
     served(&old.slot);
     busy.slot.enter(Phase::Request);
-    connections.look(start);
+    connections.check_timeouts(start);
     served(&young.slot);
     served(&dripping.slot);
     dripping.slot.read(1);
-    connections.look(start + SECOND);
+    connections.check_timeouts(start + SECOND);
     asking.slot.read(1);
     let now = start + 2 * SECOND;
     for expected in [silent, dripping, old, young] {
         assert_eq!(ended(expected), None);
-        connections.make_room(now);
+        connections.evict_idle(now);
         assert_eq!(ended(expected), Some(expected.slot.phase()));
     }
-    connections.make_room(now);
+    connections.evict_idle(now);
     assert_eq!((ended(asking), ended(busy)), (None, None));
 }
 
@@ -137,14 +137,14 @@ fn who_does_not_read_makes_room_last() {
     stalled.slot.found_full();
     reads.slot.wrote(4 << 20);
     reads.slot.found_full();
-    connections.look(start);
+    connections.check_timeouts(start);
     served(&idle.slot);
     for expected in [&idle, &stalled] {
         assert_eq!(ended(expected), None);
-        connections.make_room(start + SECOND);
+        connections.evict_idle(start + SECOND);
         assert_eq!(ended(expected), Some(expected.slot.phase()));
     }
-    connections.make_room(start + SECOND);
+    connections.evict_idle(start + SECOND);
     assert_eq!((ended(&reads), ended(&is_made)), (None, None));
 }
 

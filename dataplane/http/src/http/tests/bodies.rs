@@ -6,7 +6,7 @@ use crate::hrana::Service;
 use crate::http::{HttpSettings, Pace};
 use futures::future::join_all;
 use orion_api::NodeId;
-use orion_core::room::{GRAIN, Room, Share};
+use orion_core::memory_pool::{GRAIN, MemoryPool, Reservation};
 use orion_engine::database::RequestOptions;
 use serde_json::json;
 use std::time::Duration;
@@ -38,7 +38,7 @@ async fn large_bodies_that_come_by_halves_are_all_answered() {
     let server = server(Pace::default(), Duration::from_secs(30)).await;
     let text = large();
     let (first, second) = text.split_at(MIB * 2 / 3);
-    let line = || server.http.bodies.line() > 0;
+    let line = || server.http.bodies.waiter_count() > 0;
     let clients = (0..MANY).map(|_| async {
         let mut client = Client::connect(&server).await;
         // Where the server has no room it stops reading: the rest waits in the socket.
@@ -71,15 +71,15 @@ async fn many_small_parts_take_as_much_room_as_they_fill() {
 #[tokio::test(flavor = "multi_thread")]
 async fn many_small_parts_wait_for_their_room() {
     let server = server(Pace::default(), Duration::from_secs(30)).await;
-    let room = &server.http.bodies;
-    let mut others = Share::of(room);
+    let pool = &server.http.bodies;
+    let mut others = Reservation::of(pool);
     // They have the reserve, and leave room for its body but not for its parts.
     others.take(15 * MIB as u64 + MIB as u64 / 2).await.expect("room");
     others.cover(14 * MIB as u64 + MIB as u64 / 2);
     let pipeline = json!({"requests": vec![json!({"type": "get_autocommit"}); 10_000]});
     let mut client = Client::with(&server, &post(&pipeline)).await;
-    until("it waits", || room.line() > 0).await;
-    assert!(room.used() <= room.limit());
+    until("it waits", || pool.waiter_count() > 0).await;
+    assert!(pool.used() <= pool.limit());
     drop(others);
     assert_eq!(client.status().await, "http/1.1 200 ok");
 }
@@ -87,10 +87,10 @@ async fn many_small_parts_wait_for_their_room() {
 #[tokio::test]
 async fn the_parts_of_a_small_body_need_room_if_they_are_many() {
     let server = server(Pace::default(), Duration::from_secs(30)).await;
-    let room = &server.http.bodies;
-    let mut others = Share::of(room);
+    let pool = &server.http.bodies;
+    let mut others = Reservation::of(pool);
     others.take(15 * MIB as u64 + MIB as u64 / 2).await.expect("room");
-    others.cover(room.limit());
+    others.cover(pool.limit());
     let of = |parts: usize| post(&json!({"requests": vec![json!({"type": "get_autocommit"}); parts]}));
     assert_eq!(
         Client::with(&server, &of(100)).await.status().await,
@@ -98,7 +98,7 @@ async fn the_parts_of_a_small_body_need_room_if_they_are_many() {
     );
     assert!(of(500).len() < GRAIN as usize);
     let mut client = Client::with(&server, &of(500)).await;
-    until("it waits", || room.line() > 0).await;
+    until("it waits", || pool.waiter_count() > 0).await;
     drop(others);
     assert_eq!(client.status().await, "http/1.1 200 ok");
 }
@@ -121,7 +121,7 @@ async fn half_bodies_hold_up_no_small_request_and_all_end() {
         (status, body)
     });
     let others = async {
-        until("there is no room", || server.http.bodies.line() > 0).await;
+        until("there is no room", || server.http.bodies.waiter_count() > 0).await;
         let small = post(&closed(&["SELECT 1"]));
         let status = Client::with(&server, &small).await.status().await;
         (status, server.http.bodies.used())
@@ -201,7 +201,7 @@ async fn a_transaction_that_writes_pays_for_nothing() {
 async fn a_request_for_a_stream_of_another_node_is_not_paid_for_here() {
     let server = plain().await;
     let database = server.http.databases.app();
-    let other = Service::new(NodeId(2), limits(), Room::new(1 << 20, 0, Duration::ZERO));
+    let other = Service::new(NodeId(2), limits(), MemoryPool::new(1 << 20, 0, Duration::ZERO));
     let begin = serde_json::from_value(open(None, &["BEGIN IMMEDIATE"])).expect("a pipeline");
     let begun = other.pipeline(database, begin, &RequestOptions::default()).await;
     let baton = begun.expect("it runs").baton;

@@ -6,7 +6,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 /// So long may anything take before the test says that it hangs.
-pub(super) const PATIENCE: Duration = Duration::from_secs(30);
+pub(super) const TIMEOUT: Duration = Duration::from_secs(30);
 /// A client's side of a connection.
 pub(super) struct Client(pub(super) TcpStream);
 
@@ -37,7 +37,7 @@ impl Client {
             rest.lines().next().expect("a number").parse().expect("a number")
         });
         let mut body = vec![0; length];
-        tokio::time::timeout(PATIENCE, self.0.read_exact(&mut body))
+        tokio::time::timeout(TIMEOUT, self.0.read_exact(&mut body))
             .await
             .expect("it comes")
             .expect("all of it");
@@ -51,7 +51,7 @@ impl Client {
     }
 
     async fn byte(&mut self) -> Option<u8> {
-        tokio::time::timeout(PATIENCE, self.0.read_u8())
+        tokio::time::timeout(TIMEOUT, self.0.read_u8())
             .await
             .expect("something happens")
             .ok()
@@ -78,5 +78,5 @@ pub(super) async fn until(what: &str, holds: impl Fn() -> bool) {
             tokio::task::yield_now().await;
         }
     };
-    tokio::time::timeout(PATIENCE, wait).await.expect(what);
+    tokio::time::timeout(TIMEOUT, wait).await.expect(what);
 }

@@ -1,6 +1,6 @@
 //! What a connection may hold and for how long, over sockets.
 
-use super::client::{Client, PATIENCE, post, until};
+use super::client::{Client, TIMEOUT, post, until};
 use super::fixture::{closed, serve_within};
 use crate::http::Pace;
 use crate::http::connections::Limits;
@@ -174,7 +174,7 @@ async fn a_client_that_asks_on_and_does_not_read_is_let_go() {
             );
         }
         // Far more than the sockets' buffers take.
-        let sent = tokio::time::timeout(PATIENCE, client.0.write_all(request.repeat(3000).as_bytes())).await;
+        let sent = tokio::time::timeout(TIMEOUT, client.0.write_all(request.repeat(3000).as_bytes())).await;
         assert!(matches!(sent, Ok(Err(_))), "{sent:?}");
         until("it is gone", || server.connections.count() == 0).await;
         assert_eq!(server.connections.counters().slow.load(Relaxed), 1);

@@ -4,9 +4,9 @@ use crate::auth::{Auth, Grant, SharedAuth, StaticToken, Verifier};
 use crate::hrana::fake::Fake;
 use crate::hrana::{Databases, Service, StreamLimits};
 use crate::http::connections::{self, Connections, Loops};
-use crate::http::{Front, Http, HttpSettings, Leaders, router};
+use crate::http::{Dispatcher, Http, HttpSettings, Leaders, router};
 use axum::Router;
-use orion_core::room::{GRAIN, Room};
+use orion_core::memory_pool::{GRAIN, MemoryPool};
 use orion_engine::database;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -105,9 +105,9 @@ pub(super) async fn serve_within(limits: connections::Limits) -> Server {
 }
 
 /// Room for sixteen of the largest bodies.
-fn bodies(settings: &HttpSettings, wait: Duration) -> Arc<Room> {
+fn bodies(settings: &HttpSettings, wait: Duration) -> Arc<MemoryPool> {
     let most = settings.body_bytes_max as u64;
-    Room::new(16 * most, most + GRAIN, wait)
+    MemoryPool::new(16 * most, most + GRAIN, wait)
 }
 
 /// The default limits, with four connections for each database.
@@ -141,7 +141,7 @@ pub(super) async fn serve_among(leaders: Arc<dyn Leaders>, auth: Auth) -> Server
 
 fn http<D: Databases>(databases: D, settings: HttpSettings, auth: Auth, wait: Duration) -> Arc<Http<D>> {
     // Two of the largest results.
-    let replies = Room::new(64 << 20, 0, wait);
+    let replies = MemoryPool::new(64 << 20, 0, wait);
     Arc::new(Http {
         has_warned_of_default: Default::default(),
         databases,
@@ -150,7 +150,7 @@ fn http<D: Databases>(databases: D, settings: HttpSettings, auth: Auth, wait: Du
         liveness: Arc::new(|| Ok(())),
         readiness: Arc::new(|| Err("no leader yet".to_owned())),
         bodies: bodies(&settings, wait),
-        requests: crate::hrana::Seats::new(usize::MAX, usize::MAX),
+        requests: crate::hrana::ConnectionPermits::new(usize::MAX, usize::MAX),
         errors: Default::default(),
         settings,
     })
@@ -161,7 +161,7 @@ async fn listen<D: Databases>(
     within: connections::Limits,
     leaders: Option<Arc<dyn Leaders>>,
 ) -> Server<D> {
-    let routes = Front::new(http.clone(), router(http.clone(), Router::new()), leaders);
+    let routes = Dispatcher::new(http.clone(), router(http.clone(), Router::new()), leaders);
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
     let address = listener.local_addr().expect("bound");
     let (connections, stop) = (Connections::new(within), CancellationToken::new());

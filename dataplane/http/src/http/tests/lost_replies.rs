@@ -6,8 +6,8 @@ use crate::http::{Leader, Leaders};
 use async_trait::async_trait;
 use axum::Router;
 use orion_api::{Code, GroupName, NodeId};
-use orion_core::room::{Room, Share};
-use orion_engine::database::{Elsewhere, Error};
+use orion_core::memory_pool::{MemoryPool, Reservation};
+use orion_engine::database::{Error, ForwardTo};
 use orion_raft::peer::testing::peer;
 use orion_raft::peer::{Link, Peers};
 use serde_json::{Value, json};
@@ -53,15 +53,15 @@ async fn setup() -> Setup {
 }
 
 /// The same where that node first does something with this one's room for bodies.
-async fn setup_with(meanwhile: impl Fn(&Arc<Room>) + Clone + Send + Sync + 'static) -> Setup {
+async fn setup_with(meanwhile: impl Fn(&Arc<MemoryPool>) + Clone + Send + Sync + 'static) -> Setup {
     let dir = tempfile::tempdir().expect("a folder");
     let (own, _, stop_own) = peer(1, dir.path(), None).await;
     let (other, address, stop_other) = peer(OTHER.0, dir.path(), None).await;
     own.links.learn_from_itself(OTHER, &address);
     let server = serve_among(Arc::new(OtherLeads(own)), Auth::Disabled).await;
-    let room = Arc::clone(&server.http.bodies);
+    let pool = Arc::clone(&server.http.bodies);
     other.set_router(Router::new().fallback(async move || -> () {
-        meanwhile(&room);
+        meanwhile(&pool);
         panic!("it dies before it answers")
     }));
     let made = server.pipeline(&closed(&["CREATE TABLE t(a)"])).await;
@@ -73,7 +73,7 @@ async fn setup_with(meanwhile: impl Fn(&Arc<Room>) + Clone + Send + Sync + 'stat
     }
 }
 
-fn not_leader(elsewhere: Elsewhere) -> Error {
+fn not_leader(elsewhere: ForwardTo) -> Error {
     Error {
         elsewhere: Some(elsewhere),
         ..Error::new(Code::NotLeader, "another node leads; nothing was done")
@@ -82,13 +82,13 @@ fn not_leader(elsewhere: Elsewhere) -> Error {
 
 impl Setup {
     /// Sends what this node does not do at first, because it is another one's.
-    async fn lose(&self, elsewhere: Elsewhere, path: &str, headers: &[(&str, &str)], body: &Value) -> Reply {
+    async fn lose(&self, elsewhere: ForwardTo, path: &str, headers: &[(&str, &str)], body: &Value) -> Reply {
         self.server.http.databases.app().fail_next(not_leader(elsewhere));
         self.server.send("POST", path, headers, body.to_string()).await
     }
 
     async fn lose_pipeline(&self, body: &Value) -> Reply {
-        self.lose(Elsewhere::Leader(group()), "/app/v2/pipeline", &[], body)
+        self.lose(ForwardTo::Leader(group()), "/app/v2/pipeline", &[], body)
             .await
     }
 
@@ -113,7 +113,7 @@ async fn a_read_whose_reply_was_lost_is_run_again() {
         assert_eq!(reply.status, 200, "{body}: {}", reply.body);
         assert_eq!(value(&reply, at)["value"], "7", "{}", reply.body);
     }
-    let leader = || Elsewhere::Leader(group());
+    let leader = || ForwardTo::Leader(group());
     let batch = json!({"batch": {"steps": [{"stmt": {"sql": sql}}]}});
     let reply = setup.lose(leader(), "/app/v3/cursor", &[], &batch).await;
     assert!(
@@ -160,7 +160,7 @@ async fn a_write_under_a_key_is_run_again() {
     let setup = setup().await;
     let key = [("x-orion-idempotency-key", "one")];
     for _ in 0..2 {
-        let leader = Elsewhere::Leader(group());
+        let leader = ForwardTo::Leader(group());
         let insert = closed(&["INSERT INTO t VALUES (1)"]);
         let reply = setup.lose(leader, "/app/v2/pipeline", &key, &insert).await;
         assert_eq!(reply.status, 200, "{}", reply.body);
@@ -173,7 +173,7 @@ async fn a_write_under_a_key_is_run_again_without_a_look() {
     let setup = setup().await;
     // A look would take the second of them, and the write would be done.
     let app = setup.server.http.databases.app();
-    app.fail_next(not_leader(Elsewhere::Leader(group())));
+    app.fail_next(not_leader(ForwardTo::Leader(group())));
     app.fail_next(Error::new(Code::InvalidRequest, "the second attempt"));
     let key = [("x-orion-idempotency-key", "one")];
     let insert = closed(&["INSERT INTO t VALUES (1)"]).to_string();
@@ -193,7 +193,7 @@ async fn a_stream_with_texts_is_passed_on_to_nobody_and_says_that_it_has_ended()
         let app = setup.server.http.databases.app();
         app.fail_next(Error {
             code,
-            ..not_leader(Elsewhere::Leader(group()))
+            ..not_leader(ForwardTo::Leader(group()))
         });
         let body = json!({"baton": stored, "requests": [{"type": "execute", "stmt": {"sql_id": 1}}]});
         let reply = setup.server.pipeline(&body).await;
@@ -209,7 +209,7 @@ async fn a_refusal_after_a_lost_reply_says_that_nothing_is_known() {
         let setup = setup().await;
         let app = setup.server.http.databases.app();
         let key = [("x-orion-idempotency-key", "one")];
-        app.fail_next(not_leader(Elsewhere::Leader(group())));
+        app.fail_next(not_leader(ForwardTo::Leader(group())));
         // Tried once more here, and looked at.
         for _ in 0..2 {
             app.fail_next(Error::new(code, "nothing was done"));
@@ -236,7 +236,7 @@ async fn a_stream_whose_reply_was_lost_has_expired_unless_it_may_have_committed(
         let opened = setup.server.pipeline(&open(None, &["SELECT 1"])).await;
         let body = json!({"baton": baton(&opened), "requests": [request]});
         let reply = setup
-            .lose(Elsewhere::Node(OTHER), "/app/v2/pipeline", &[], &body)
+            .lose(ForwardTo::Node(OTHER), "/app/v2/pipeline", &[], &body)
             .await;
         assert_eq!(reply.code(), code, "{body}: {}", reply.body);
     }
@@ -265,13 +265,13 @@ async fn a_request_that_is_tried_here_again_needs_no_more_room() {
         ),
         ("/app", json!({"statements": [long]}), "[[100000]]"),
     ] {
-        let setup = setup_with(|room| {
-            let mut all = Share::of(room);
-            all.cover(2 * room.limit());
+        let setup = setup_with(|pool| {
+            let mut all = Reservation::of(pool);
+            all.cover(2 * pool.limit());
             std::mem::forget(all);
         })
         .await;
-        let reply = setup.lose(Elsewhere::Leader(group()), path, &[], &body).await;
+        let reply = setup.lose(ForwardTo::Leader(group()), path, &[], &body).await;
         assert_eq!(reply.status, 200, "{path}: {}", reply.body);
         assert!(reply.body.contains(length), "{path}");
         if path.ends_with("/pipeline") {

@@ -389,8 +389,8 @@ async fn a_look_at_a_request_whose_reply_was_lost_needs_no_leader() {
     let server = serve_lagging().await;
     let request = http::Request::post("/v2/pipeline").header("host", "app.db.example");
     let request = request.body(axum::body::Body::from(closed(&["SELECT 1"]).to_string()));
-    let looks = crate::http::looks(Arc::clone(&server.http));
-    let Ok(reply) = looks.oneshot(request.expect("a request")).await;
+    let dry_runs = crate::http::dry_runs(Arc::clone(&server.http));
+    let Ok(reply) = dry_runs.oneshot(request.expect("a request")).await;
     let has_caught_up = server.http.databases.has_caught_up.load(Relaxed);
     assert_eq!((reply.status().as_u16(), has_caught_up), (200, false));
 }

@@ -1,9 +1,9 @@
 //! Replies that nobody reads: together they have room for two of the largest, here.
 
-use super::client::{Client, PATIENCE, post, until};
+use super::client::{Client, TIMEOUT, post, until};
 use super::fixture::{Server, baton, closed, open, plain, serve_impatiently};
 use crate::http::HttpSettings;
-use orion_core::room::Share;
+use orion_core::memory_pool::Reservation;
 use std::time::Duration;
 
 /// Twenty million bytes, and a third more as base64.
@@ -26,16 +26,16 @@ async fn a_large_read_waits_for_those_before_it_and_a_small_one_does_not() {
     let mut first = unread(&server, 2).await;
     let replies = server.http.service.replies();
     let mut third = Client::with(&server, &post(&closed(&[LARGE]))).await;
-    until("it waits", || replies.line() == 1).await;
+    until("it waits", || replies.waiter_count() == 1).await;
     let mut small = Client::with(&server, &post(&closed(&["SELECT 1"]))).await;
     assert_eq!(small.status().await, "http/1.1 200 ok");
-    assert_eq!(replies.line(), 1);
+    assert_eq!(replies.waiter_count(), 1);
     let (status, _, body) = first.remove(0).reply().await;
     assert_eq!(
         (status.as_str(), body.len() > 26_000_000),
         ("http/1.1 200 ok", true)
     );
-    let (status, _, body) = tokio::time::timeout(PATIENCE, third.reply())
+    let (status, _, body) = tokio::time::timeout(TIMEOUT, third.reply())
         .await
         .expect("its turn comes");
     assert_eq!(
@@ -107,7 +107,7 @@ async fn a_reply_that_is_replayed_waits_for_no_room() {
     };
     assert_eq!(send().await.status, 200);
     let replies = server.http.service.replies();
-    let mut others = Share::of(replies);
+    let mut others = Reservation::of(replies);
     others.cover(replies.limit());
     let refused = send().await;
     assert_eq!(
@@ -127,7 +127,7 @@ async fn a_dump_needs_no_more_room_than_its_text() {
         SELECT printf('%.*c', 60000, 'x') FROM n";
     server.pipeline(&closed(&[fill])).await;
     let replies = server.http.service.replies();
-    let mut others = Share::of(replies);
+    let mut others = Reservation::of(replies);
     others.cover(replies.limit() - 7_000_000);
     let reply = server.send("GET", "/app/dump", &[], "").await;
     assert_eq!((reply.status, reply.body.len() > 6_000_000), (200, true));

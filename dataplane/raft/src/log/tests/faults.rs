@@ -92,7 +92,7 @@ async fn what_is_in_flight_beyond_the_reserve_waits_for_room_and_is_not_lost() {
         });
         let waits = || {
             disk.core()
-                .waits_for_room
+                .waits_for_space
                 .load(std::sync::atomic::Ordering::Relaxed)
         };
         until("the flusher waits for room", waits).await;
@@ -157,7 +157,7 @@ async fn a_disk_that_the_log_itself_filled_heals_by_a_purge() {
         });
         let waits = || {
             let core = disk.core();
-            core.waits_for_room.load(std::sync::atomic::Ordering::Relaxed)
+            core.waits_for_space.load(std::sync::atomic::Ordering::Relaxed)
         };
         until("the flusher waits for room", waits).await;
         let state = log.get_log_state().await.expect("its state");
@@ -292,7 +292,7 @@ async fn a_full_disk_does_not_keep_the_log_from_being_closed() {
     let fault = Fault::inject("log::write_full", "return", dir.path());
     let mut writing = log.clone();
     let written = tokio::spawn(async move { append(&mut writing, entries(1, 1..2, 10)).await });
-    until("the flusher waits for room", || disk.waits_for_room()).await;
+    until("the flusher waits for room", || disk.waits_for_space()).await;
     disk.close();
     written.await.expect("no panic").expect_err("it is told so");
     drop((fault, log, disk));

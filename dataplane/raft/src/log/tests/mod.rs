@@ -5,7 +5,7 @@ mod faults;
 mod model;
 
 use super::stored::log_id;
-use super::{Disk, GroupLog, Options, spare};
+use super::{Disk, GroupLog, Options, preallocate};
 use crate::raft::{Entry, LogId, Types, Vote};
 use bytes::Bytes;
 use openraft::entry::RaftEntry;
@@ -299,7 +299,7 @@ async fn purged_segments_are_used_again_and_the_disk_use_stays_bounded() {
         }
         let bytes = bytes_of(dir.path());
         assert!(
-            bytes <= (2 + spare::KEPT as u64 + 1) * (64 << 10),
+            bytes <= (2 + preallocate::KEPT as u64 + 1) * (64 << 10),
             "{bytes} bytes on disk in round {round}"
         );
     }

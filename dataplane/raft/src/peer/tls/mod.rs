@@ -17,8 +17,8 @@ mod accept;
 mod tests;
 
 use arc_swap::ArcSwap;
-use orion_core::causes;
 use orion_core::certificates::{self, FileError};
+use orion_core::error_chain;
 use rustls::client::danger::ServerCertVerifier;
 use rustls::client::{Resumption, WebPkiServerVerifier};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
@@ -119,17 +119,17 @@ impl Tls {
     /// Reads the files again and again, until `stop`.
     pub(super) async fn follow(self, stop: CancellationToken) {
         if let Err(error) = self.0.current.load().check() {
-            let error = causes::text(&error);
+            let error = error_chain::text(&error);
             tracing::error!(
                 error,
                 "no other node will speak with this one until its certificate is replaced"
             );
         }
-        certificates::follow("peers", move || self.look(), stop).await;
+        certificates::follow("peers", move || self.reload(), stop).await;
     }
 
     /// Takes what the files say now; true if it is something else than before.
-    fn look(&self) -> Result<bool, TlsError> {
+    fn reload(&self) -> Result<bool, TlsError> {
         let outcome = self.renew();
         if outcome.is_err() {
             self.0.failures.fetch_add(1, Ordering::Relaxed);

@@ -57,15 +57,15 @@ fn files_that_do_not_serve_change_nothing() {
     let many = bad.len() as u64;
     for (what, (authority, own)) in bad {
         write(dir.path(), "node", Some(authority), Some(&own));
-        assert!(tls.look().is_err(), "{what}");
+        assert!(tls.reload().is_err(), "{what}");
         assert!(ends_in - tls.ends_in() < Duration::from_secs(60), "{what}");
     }
     std::fs::remove_file(dir.path().join("node-key.pem")).expect("removed");
-    assert!(tls.look().is_err(), "no key");
+    assert!(tls.reload().is_err(), "no key");
     assert_eq!(tls.failures(), many + 1);
     write(dir.path(), "node", Some(ours.pem()), Some(&certify(2500)));
-    assert!(tls.look().expect("good"), "something else than before");
-    assert!(!tls.look().expect("good"), "the same");
+    assert!(tls.reload().expect("good"), "something else than before");
+    assert!(!tls.reload().expect("good"), "the same");
     assert!(tls.ends_in() < 500 * YEAR);
 }
 
@@ -82,10 +82,10 @@ fn a_certificate_that_is_over_can_be_renewed() {
     );
     let tls = read(dir.path());
     assert_eq!(tls.ends_in(), Duration::ZERO);
-    let said = tls.look().expect_err("it is said").to_string();
+    let said = tls.reload().expect_err("it is said").to_string();
     assert!(said.contains("is over"), "{said}");
     write(dir.path(), "node", None, Some(&ours.certify("orion-peer", 3000)));
-    assert!(tls.look().expect("good"));
+    assert!(tls.reload().expect("good"));
     assert!(tls.ends_in() > 900 * YEAR);
 }
 
@@ -116,7 +116,7 @@ async fn handshakes_are_left_to_their_own_threads() {
     let dir = tempfile::tempdir().expect("a folder");
     let tls = certificates(dir.path(), "node");
     let mut incoming = pin!(accepted(tls, listener.into(), aside.handle().clone()));
-    let _stranger = TcpStream::connect(address).await.expect("a connection");
+    let _unauthenticated = TcpStream::connect(address).await.expect("a connection");
     let is_given = async {
         while aside.metrics().num_alive_tasks() == 0 {
             assert!(futures::poll!(incoming.next()).is_pending());

@@ -4,12 +4,14 @@
 //! Fields are only ever added; what a release does not know it ignores. What changes the meaning of the rest needs a new
 //! [`PROTOCOL`].
 
+mod discovery;
 mod forward;
-mod meet;
 mod raft;
 
+pub use discovery::{
+    Hello, Join, Joined, Known, KnownGroup, KnownMember, ReadAt, ReadIndex, Stored, TryStore,
+};
 pub(crate) use forward::{Chunk, Header, Part, ReplyHead, RequestHead, part};
-pub use meet::{Hello, Join, Joined, Known, KnownGroup, KnownMember, ReadAt, ReadIndex, Stored, TryStore};
 pub use raft::Ballot;
 pub(crate) use raft::{
     Append, Appended, Malformed, SnapshotPart, SnapshotTaken, Transfer, Transferred, Voted,

@@ -55,7 +55,7 @@ fn is_over(watch: &Arc<Watch>) -> Arc<IsOver> {
 }
 
 /// Steps of a function between two looks at the clock: about 100 µs.
-const STEPS_BETWEEN_LOOKS: usize = 1 << 14;
+const STEPS_BETWEEN_CHECKS: usize = 1 << 14;
 
 /// Counts steps, and looks at the clock now and then.
 struct Steps<'a> {
@@ -67,7 +67,7 @@ impl<'a> Steps<'a> {
     fn of(call: &'a Call<'a>) -> Steps<'a> {
         Steps {
             call,
-            left: STEPS_BETWEEN_LOOKS,
+            left: STEPS_BETWEEN_CHECKS,
         }
     }
 
@@ -76,7 +76,7 @@ impl<'a> Steps<'a> {
             self.left = left;
             return Ok(());
         }
-        self.left = STEPS_BETWEEN_LOOKS;
+        self.left = STEPS_BETWEEN_CHECKS;
         self.call.check()
     }
 }

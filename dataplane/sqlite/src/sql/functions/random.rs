@@ -43,7 +43,7 @@ fn random_blob<'a>(call: &Call<'a>) -> Result<Answer<'a>, Failure> {
     if length > call.value_bytes {
         return Err(Failure::TooBig);
     }
-    let mut blob = Buffer::with_room(length)?;
+    let mut blob = Buffer::with_capacity(length)?;
     let (mut steps, mut generator, mut piece) = (Steps::of(call), rand::rng(), [0; PIECE_BYTES]);
     while blob.len() < length {
         steps.take(PIECE_BYTES / STEP_BYTES)?;

@@ -64,7 +64,7 @@ fn replace<'a>(call: &Call<'a>) -> Result<Answer<'a>, Failure> {
         return Err(Failure::TooBig);
     }
     let mut result = Replaced {
-        bytes: Buffer::with_room(text.len())?,
+        bytes: Buffer::with_capacity(text.len())?,
         left: call.value_bytes - text.len(),
         growth: with.len().saturating_sub(what.len()),
     };

@@ -2,7 +2,7 @@
 
 use super::fixture::{assert_sound, budget, error, rows, script, writer};
 use crate::sql::{Args, Budget, Connection, DumpError, Value, dump};
-use orion_core::room::{Room, Share};
+use orion_core::memory_pool::{MemoryPool, Reservation};
 use std::io::{self, Write};
 use std::time::Duration;
 
@@ -237,7 +237,10 @@ fn a_table_that_is_named_like_a_shadow_is_not_left_out_silently() {
         let schema = format!("CREATE TABLE {name}({columns}); CREATE VIRTUAL TABLE f USING {using}");
         script(&mut connection, &schema);
         let refused = dump(&mut connection, &budget(), &mut Vec::new()).expect_err(&schema);
-        assert!(orion_core::causes::text(&refused).contains(name), "{refused:?}");
+        assert!(
+            orion_core::error_chain::text(&refused).contains(name),
+            "{refused:?}"
+        );
     }
 }
 
@@ -343,10 +346,10 @@ fn the_rows_of_a_dump_take_room_as_they_are_in_memory() {
             &mut connection,
             &format!("DROP TABLE IF EXISTS t; CREATE TABLE t AS SELECT {value} AS a"),
         );
-        let room = Room::new(1_000_000, 0, Duration::ZERO);
+        let pool = MemoryPool::new(1_000_000, 0, Duration::ZERO);
         dump(
             &mut connection,
-            &budget().out_of(Share::of(&room)),
+            &budget().out_of(Reservation::of(&pool)),
             &mut io::sink(),
         )
     };

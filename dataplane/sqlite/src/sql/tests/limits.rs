@@ -412,25 +412,25 @@ fn what_may_take_long_in_one_call_is_not_brief() {
         "INSERT INTO n VALUES (zeroblob(20000))",
         "SELECT m FROM g",
     ] {
-        connection.set_brief(far());
+        connection.set_inline(far());
         error(&mut connection, sql);
-        assert!(connection.take_wants_patience(), "{sql}");
-        connection.set_brief(None);
+        assert!(connection.take_needs_blocking(), "{sql}");
+        connection.set_inline(None);
         connection.rollback();
         run(&mut connection, sql).expect("with patience it runs");
     }
     let long = format!("VALUES (1){}", ",(1)".repeat(5000));
-    connection.set_brief(far());
+    connection.set_inline(far());
     error(&mut connection, &long);
-    assert!(connection.take_wants_patience(), "to run");
+    assert!(connection.take_needs_blocking(), "to run");
     let budget = &mut Budget::lasting(Duration::from_secs(60), u64::MAX);
     assert!(connection.sequence(&long, budget).is_err());
-    assert!(connection.take_wants_patience(), "as a script");
-    assert!(connection.classify(&long, budget).is_err() && connection.take_wants_patience());
-    assert!(connection.describe(&long, budget).is_err() && connection.take_wants_patience());
-    connection.set_brief(None);
+    assert!(connection.take_needs_blocking(), "as a script");
+    assert!(connection.classify(&long, budget).is_err() && connection.take_needs_blocking());
+    assert!(connection.describe(&long, budget).is_err() && connection.take_needs_blocking());
+    connection.set_inline(None);
     run(&mut connection, &long).expect("with patience it runs");
-    connection.set_brief(far());
+    connection.set_inline(far());
     for sql in [
         "SELECT length(v) FROM n WHERE length(v) < 100",
         "SELECT instr(zeroblob(40), x'01'), trim('aaa', 'ab'), replace('aaa', 'ab', 'c'), unhex('61', '-')",
@@ -446,11 +446,11 @@ fn what_fails_before_it_runs_has_its_time_too() {
     let (_, mut connection) = writer();
     let padded = format!("{} SELECT ?", " ".repeat(20_000));
     for (sql, left) in [("SELECT ?", 0), ("SELEC", 0), (&padded, 60)] {
-        connection.set_brief(Some(Instant::now() + Duration::from_secs(left)));
+        connection.set_inline(Some(Instant::now() + Duration::from_secs(left)));
         error(&mut connection, sql);
-        assert!(connection.take_wants_patience(), "{sql:.20}");
+        assert!(connection.take_needs_blocking(), "{sql:.20}");
     }
-    connection.set_brief(None);
+    connection.set_inline(None);
     let over = &mut Budget::lasting(Duration::ZERO, u64::MAX);
     let late = connection.execute(&padded, &Args::NONE, true, over);
     assert_eq!(late.expect_err("its time is over").kind(), Kind::Deadline);
@@ -503,9 +503,9 @@ fn what_nests_too_deeply_is_an_error() {
     // On this thread, whose stack is that of an event loop.
     let (memory, _) = writer();
     let mut reader = open_reader(&memory);
-    reader.set_brief(Some(Instant::now() + Duration::from_secs(60)));
+    reader.set_inline(Some(Instant::now() + Duration::from_secs(60)));
     error(&mut reader, &nested(8, &sum));
-    assert!(reader.take_wants_patience());
+    assert!(reader.take_needs_blocking());
 
     let patient = move || {
         let (_, mut connection) = writer();
@@ -526,9 +526,9 @@ fn what_is_short_and_takes_long_to_prepare_is_not_brief() {
     let (memory, _) = writer();
     let mut reader = open_reader(&memory);
     let sql = nested(16, DOUBLE);
-    reader.set_brief(Some(Instant::now() + Duration::from_millis(1)));
-    assert!(reader.classify(&sql, &budget()).is_err() && reader.take_wants_patience());
-    reader.set_brief(None);
+    reader.set_inline(Some(Instant::now() + Duration::from_millis(1)));
+    assert!(reader.classify(&sql, &budget()).is_err() && reader.take_needs_blocking());
+    reader.set_inline(None);
     reader.classify(&sql, &budget()).expect("it compiles");
 }
 
@@ -639,8 +639,8 @@ fn a_transaction_that_preparing_ends_is_lost() {
         &format!("CREATE TABLE t (x); CREATE VIEW v AS {long}"),
     );
     let insert = "INSERT INTO t VALUES (2)";
-    type Way = fn(&mut Connection, &str, &mut Budget) -> Result<(), Error>;
-    let ways: [Way; 3] = [
+    type Variant = fn(&mut Connection, &str, &mut Budget) -> Result<(), Error>;
+    let ways: [Variant; 3] = [
         |connection, sql, late| connection.execute(sql, &Args::NONE, true, late).map(drop),
         |connection, sql, late| connection.sequence(sql, late),
         |connection, sql, late| connection.classify(sql, late).map(drop),
@@ -768,11 +768,11 @@ fn a_full_text_index_is_never_written_briefly() {
         run(&mut connection, many).expect("it has time");
         let direct = "INSERT INTO f(f) VALUES ('optimize')";
         for sql in [direct, "INSERT INTO t VALUES ('a')", direct] {
-            connection.set_brief(far());
+            connection.set_inline(far());
             error(&mut connection, sql);
-            assert!(connection.take_wants_patience(), "{module}: {sql}");
+            assert!(connection.take_needs_blocking(), "{module}: {sql}");
             run(&mut connection, "INSERT INTO other VALUES (1)").expect("no module writes here");
-            connection.set_brief(None);
+            connection.set_inline(None);
             run(&mut connection, sql).expect("it has time");
         }
         let found = "SELECT count(*) FROM f WHERE f MATCH 'a'";
@@ -782,20 +782,20 @@ fn a_full_text_index_is_never_written_briefly() {
             let args = Args::positional(vec![Value::Integer(1)]);
             connection.execute("INSERT INTO other VALUES (?)", &args, true, &mut budget())
         };
-        connection.set_brief(far());
+        connection.set_inline(far());
         insert(&mut connection).expect("no module writes here");
-        connection.set_brief(None);
+        connection.set_inline(None);
         script(
             &mut connection,
             "CREATE TRIGGER too AFTER INSERT ON other BEGIN INSERT INTO f VALUES (new.v); END",
         );
         for _ in 0..2 {
-            connection.set_brief(far());
+            connection.set_inline(far());
             assert!(
-                insert(&mut connection).is_err() && connection.take_wants_patience(),
+                insert(&mut connection).is_err() && connection.take_needs_blocking(),
                 "{module}"
             );
-            connection.set_brief(None);
+            connection.set_inline(None);
             insert(&mut connection).expect("it has time");
         }
     }
@@ -812,7 +812,7 @@ fn a_write_that_is_prepared_for_each_value_stays_brief() {
     let far = || Some(Instant::now() + Duration::from_secs(60));
     for key in 0..5 {
         let args = Args::positional(vec![Value::Integer(key)]);
-        connection.set_brief(far());
+        connection.set_inline(far());
         let updated = connection.execute(
             "UPDATE t SET v = 2 WHERE k = ? AND v < 9",
             &args,
@@ -820,7 +820,7 @@ fn a_write_that_is_prepared_for_each_value_stays_brief() {
             &mut budget(),
         );
         updated.expect("it is brief");
-        connection.set_brief(None);
+        connection.set_inline(None);
     }
 }
 

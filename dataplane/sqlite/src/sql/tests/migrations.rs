@@ -50,9 +50,9 @@ impl Backend for Overtaken {
     }
 }
 
-type Way = fn(&mut Connection, &str) -> Result<(), Error>;
+type Variant = fn(&mut Connection, &str) -> Result<(), Error>;
 
-const WAYS: [Way; 4] = [
+const VARIANTS: [Variant; 4] = [
     |reader, sql| run(reader, sql).map(|result| assert_eq!(result.rows.len(), 1)),
     |reader, sql| reader.sequence(sql, &mut budget()),
     |reader, sql| reader.describe(sql, &mut budget()).map(drop),
@@ -78,7 +78,7 @@ fn overtaken(module: &str, share: f64) -> (Arc<Overtaken>, Connection) {
 #[test]
 fn migrations_fail_no_query_of_a_virtual_table() {
     for module in ["fts5", "fts4", "rtree"] {
-        for (number, way) in WAYS.into_iter().enumerate() {
+        for (number, way) in VARIANTS.into_iter().enumerate() {
             let (_, mut reader) = overtaken(module, 0.1);
             for round in 0..200 {
                 // The one is new to the connection each time, the other comes out of its cache.

@@ -3,7 +3,7 @@
 use super::fixture::{
     budget, error, integer, open_reader, open_writer, rows, run, script, text, writer, writer_with,
 };
-use crate::sql::{Args, Budget, Code, Kind, TransactionStep, Value};
+use crate::sql::{Args, Budget, Code, Kind, TransactionControl, Value};
 use bytes::Bytes;
 use rusqlite::ffi;
 use std::time::Duration;
@@ -304,11 +304,11 @@ fn classify_says_what_sqlite_says() {
             None,
             false,
         ),
-        ("BEGIN", false, Some(TransactionStep::Begin), false),
-        ("BEGIN IMMEDIATE", true, Some(TransactionStep::Begin), false),
-        ("END", false, Some(TransactionStep::Commit), false),
-        ("ROLLBACK", false, Some(TransactionStep::Rollback), false),
-        ("SAVEPOINT a", false, Some(TransactionStep::Savepoint), false),
+        ("BEGIN", false, Some(TransactionControl::Begin), false),
+        ("BEGIN IMMEDIATE", true, Some(TransactionControl::Begin), false),
+        ("END", false, Some(TransactionControl::Commit), false),
+        ("ROLLBACK", false, Some(TransactionControl::Rollback), false),
+        ("SAVEPOINT a", false, Some(TransactionControl::Savepoint), false),
         ("VACUUM", true, None, false),
         ("SELECT last_insert_rowid()", false, None, true),
         ("PRAGMA foreign_keys", false, None, false),

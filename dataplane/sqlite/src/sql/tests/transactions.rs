@@ -4,7 +4,7 @@ use super::fixture::{
     assert_sound, budget, error, integer, open_reader, open_writer, rows, run, script, text, writer,
     writer_with,
 };
-use crate::sql::{Access, Code, Connection, Kind, Options, Role, TransactionStep, Value};
+use crate::sql::{Access, Code, Connection, Kind, Options, Role, TransactionControl, Value};
 use crate::vfs::memory::Memory;
 use crate::vfs::{ReadError, Refusal};
 use orion_core::page::PageNo;
@@ -67,7 +67,7 @@ fn a_refused_commit_leaves_nothing_and_the_connection_usable() {
                 "{refusal:?} {explicit}"
             );
             assert!(connection.is_autocommit(), "{refusal:?} {explicit}");
-            assert_eq!(connection.take_wants_turn(), refusal == Refusal::NoTurn);
+            assert_eq!(connection.take_needs_write_lock(), refusal == Refusal::NoTurn);
             assert!(!memory.is_reserved());
             assert_eq!(count(&mut connection), 1);
             script(&mut connection, "INSERT INTO t VALUES (3)");
@@ -103,7 +103,7 @@ fn a_stream_that_has_read_nothing_says_so_when_it_wants_its_turn() {
         error(&mut stream, "INSERT INTO t VALUES (1)").kind(),
         Kind::NeedsTurn
     );
-    assert!(stream.take_wants_turn() && !stream.take_wants_turn());
+    assert!(stream.take_needs_write_lock() && !stream.take_needs_write_lock());
     assert!(!stream.has_read() && !stream.is_autocommit());
     assert_eq!(count(&mut stream), 0);
     assert!(stream.has_read());
@@ -211,7 +211,7 @@ fn every_form_of_a_read_only_begin_is_one() {
         "BEGIN READONLY TRANSACTION",
     ] {
         let class = connection.classify(begin, &budget()).expect("a statement");
-        assert_eq!(class.transaction, Some(TransactionStep::Begin), "{begin}");
+        assert_eq!(class.transaction, Some(TransactionControl::Begin), "{begin}");
         run(&mut connection, begin).expect("begins");
         let refused = error(&mut connection, "INSERT INTO t VALUES (1)");
         assert_eq!(refused.kind(), Kind::ReadOnly, "{begin}");

@@ -115,7 +115,7 @@ async fn an_idle_base_costs_nothing_and_a_cold_read_few_requests() {
 }
 
 /// Bases that wake up to 1 MiB each, and cache no block: what is not held costs a request.
-fn waking(store: &Store) -> Bases {
+fn prefetcher(store: &Store) -> Bases {
     let options = Options {
         waking_bytes: 2 << 20,
         block_cache_bytes: 0,
@@ -127,7 +127,7 @@ fn waking(store: &Store) -> Bases {
 #[tokio::test(start_paused = true)]
 async fn a_base_that_wakes_is_read_without_requests_for_a_while() {
     let store = Store::memory();
-    let bases = waking(&store);
+    let bases = prefetcher(&store);
     let mut writer = bases.writer(DatabaseId::random(), EPOCH).await.expect("open");
     materialize(&mut writer, 1, 1..=100).await;
     let small = materialize(&mut writer, 2, 51..=150).await;
@@ -156,7 +156,7 @@ async fn a_base_that_wakes_is_read_without_requests_for_a_while() {
 async fn a_table_that_was_garbled_when_its_base_woke_is_read_again() {
     let garbled = Arc::new(orion_testkit::garbled::Garbled::new(Arc::new(InMemory::new())));
     let store = Store::wrap(garbled.clone());
-    let bases = waking(&store);
+    let bases = prefetcher(&store);
     let mut writer = bases.writer(DatabaseId::random(), EPOCH).await.expect("open");
     let at = materialize(&mut writer, 1, 1..=100).await;
     let mut tables = store.list(&"db".into()).await.expect("listed");

@@ -1,0 +1,139 @@
+//! Answers: who waits for which entry, and what an entry's outcome means to them.
+//!
+//! INVARIANT: nobody is answered before everything that they could see is applied, and only what certainly was not applied is said to be so.
+
+use super::{Holder, Queue};
+use crate::database::answer::Answer;
+use crate::database::{Error, Position};
+use orion_api::{Code, Version};
+use orion_group::group::{Group, NotProposed, Outcome};
+use orion_raft::raft::{Applied, Refused};
+use std::sync::Arc;
+
+impl Queue {
+    /// Answers when everything that the holder of the turn can see now is applied.
+    pub(in crate::database) fn answer_when_visible(&self, holder: Holder, answer: Answer) {
+        let state = &mut *self.state.lock();
+        let answer = match state.commits.take() {
+            Some(commits) if commits.first != commits.newest => of_several(answer),
+            _ => answer,
+        };
+        let head = &mut state.head;
+        if let Some(failed) = &head.failed {
+            // It may have seen what will never be. All that a request did is in `pending`, which nobody proposes
+            // any more; but earlier commits of a stream may be in the very entry that failed.
+            answer(Err(match holder {
+                Holder::Request => not_applied(&self.group),
+                Holder::Stream => failed.clone(),
+            }));
+        } else if head.pending.is_some() {
+            head.pending_answers.push(answer);
+        } else if let Some(waiting) = head.in_flight.iter_mut().rev().find(|waiting| !waiting.completed) {
+            waiting.answers.push(answer);
+        } else {
+            answer(Ok(self.position(head.version())));
+        }
+    }
+
+    /// An entry has its outcome.
+    pub(super) fn completed(self: &Arc<Self>, version: Version, result: Result<(), Error>) {
+        // While nothing else is proposed: it would drop the parts of the next transaction.
+        if result.is_err() {
+            let in_parts = self.state.lock().in_parts.clone();
+            if let Some(abandonment) = in_parts {
+                abandonment.propose(&self.group);
+            }
+        }
+        let mut answers = {
+            let state = &mut *self.state.lock();
+            state.in_parts = None;
+            let head = &mut state.head;
+            let Some(waiting) = head
+                .in_flight
+                .iter_mut()
+                .find(|waiting| waiting.proposed.version == version)
+            else {
+                return;
+            };
+            (waiting.completed, waiting.charge) = (true, None);
+            let answers = std::mem::take(&mut waiting.answers);
+            if let Err(error) = &result {
+                head.failed.get_or_insert_with(|| error.clone());
+                // Steps that are in no entry are certainly not applied, and never will be.
+                head.pending_answers.send(&Err(not_applied(&self.group)));
+            }
+            answers
+        };
+        fail::fail_point!("queue::answer");
+        answers.send(&result.map(|()| self.position(version)));
+        self.propose_next();
+    }
+
+    fn position(&self, version: Version) -> Position {
+        Position {
+            database: self.database.id,
+            epoch: self.database.epoch,
+            version,
+        }
+    }
+}
+
+/// For a stream's unit whose commits are in several entries, of which the answer waits for the last: whatever becomes of that, earlier ones
+/// may be applied.
+fn of_several(answer: Answer) -> Answer {
+    Box::new(move |at: Result<Position, Error>| {
+        answer(at.map_err(|error| {
+            let why = error.message;
+            let message = format!("{why}, but what the request committed before may be applied");
+            Error::new(Code::CommitUnknown, message)
+        }));
+    })
+}
+
+pub(super) fn not_applied(group: &Group) -> Error {
+    Error::not_leader(group, "an earlier commit was not applied; nothing of this was")
+}
+
+/// What an outcome means for those who wait.
+pub(in crate::database) fn outcome_to_result(group: &Group, outcome: Outcome) -> Result<(), Error> {
+    match outcome {
+        Outcome::Applied(Applied::Done(_) | Applied::Nothing) => Ok(()),
+        Outcome::Applied(Applied::Refused(Refused::NoDatabase)) => Err(Error::new(
+            Code::DatabaseNotFound,
+            "the database was dropped; nothing was applied",
+        )),
+        Outcome::Applied(Applied::Refused(Refused::Fenced)) => Err(Error::moving()),
+        Outcome::Applied(Applied::Refused(refused)) => Err(Error::not_leader(
+            group,
+            format!("{refused}; nothing was applied"),
+        )),
+        Outcome::NotLeader => Err(Error::not_leader(
+            group,
+            "this node does not lead the group any more, or no majority answers it; nothing was applied",
+        )),
+        Outcome::Unknown => Err(Error::new(
+            Code::CommitUnknown,
+            "this node stopped, or ceased to lead, before the outcome of the commit was known; it may or may not have been applied",
+        )),
+    }
+}
+
+pub(in crate::database) fn disk_full() -> Error {
+    Error::new(
+        Code::Overloaded,
+        "the log cannot grow: its disk is full, or no file can be made there (this node's own log says which). Writes are refused until it can; nothing was applied",
+    )
+}
+
+pub(in crate::database) fn not_proposed(group: &Group, why: NotProposed) -> Error {
+    match why {
+        NotProposed::NotLeader => {
+            Error::not_leader(group, "this node does not lead the group; nothing was applied")
+        }
+        NotProposed::DiskFull => disk_full(),
+        NotProposed::Overloaded => Error::new(
+            Code::Overloaded,
+            "the group has more to do than it can queue; nothing was applied",
+        ),
+    }
+}

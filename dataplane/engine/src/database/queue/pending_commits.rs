@@ -1,0 +1,158 @@
+//! What the holder of the turn does to the head: see it, put a commit on top of it, take that back. Called by the VFS, through `backend`.
+//!
+//! INVARIANT: nothing is proposed on top of what another leader wrote that was made without knowing of it. Tested by
+//! `a_transaction_that_another_leader_has_overtaken_cannot_commit`.
+
+use super::completion::not_applied;
+use super::{Commits, Queue};
+use crate::database::backend::Began;
+use crate::database::head::{Head, HeadView, Mark};
+use crate::database::unpublished::Charge;
+use orion_sqlite::vfs::{Batch, Refusal};
+use orion_storage::overlay::ReadMode;
+use std::sync::Arc;
+use std::time::Instant;
+
+impl Queue {
+    /// The head, for a transaction that begins with the turn. None if nothing is left of a dropped database.
+    pub(in crate::database) fn head_view(&self, read_mode: ReadMode) -> Option<(HeadView, Began)> {
+        let state = &mut *self.state.lock();
+        let head = &mut state.head;
+        self.rebase(head);
+        self.database
+            .has_been(&head.base)
+            .then(|| self.view_of(head, read_mode))
+    }
+
+    fn view_of(&self, head: &Head, read_mode: ReadMode) -> (HeadView, Began) {
+        let began = Began::Head {
+            generation: head.generation,
+            commit_count: head.commit_count,
+        };
+        (head.view(&self.group.pages, read_mode), began)
+    }
+
+    /// Takes over what is published. Not the nothing of a dropped database: what still runs is to hear of the drop at its commit, and not that
+    /// its tables are missing.
+    pub(super) fn rebase(&self, head: &mut Head) {
+        let published = self.database.published.load_full();
+        if published.version < head.base.version {
+            return;
+        }
+        let is_overtaken = head.rebase(published);
+        if is_overtaken && head.pending.is_some() {
+            head.pending_answers.send(&Err(not_applied(&self.group)));
+            head.failed.get_or_insert_with(|| not_applied(&self.group));
+        }
+    }
+
+    /// Lets go of what has landed and of a version that is replaced. Else a database that nobody writes to any more would keep its last
+    /// transaction, and an overlay that is in the object store, in memory that no limit counts. Tested by `a_resting_database_lets_go_of_its_overlay`.
+    pub(in crate::database) fn catch_up(&self) {
+        let mut state = self.state.lock();
+        let before = (Arc::clone(&state.head.base), state.head.shared_in_flight());
+        match !self.database.is_dropped() || !state.is_idle() {
+            true => self.rebase(&mut state.head),
+            false => state.head.discard(self.database.published.load_full()),
+        }
+        // Not under the lock: it may be hundreds of megabytes.
+        drop(state);
+        drop(before);
+    }
+
+    /// Whether what began at `began` may write: nothing came after it.
+    pub(in crate::database) fn check_newest(&self, began: Began) -> Result<(), Refusal> {
+        self.check(&mut self.state.lock().head, began)
+    }
+
+    fn check(&self, head: &mut Head, began: Began) -> Result<(), Refusal> {
+        self.rebase(head);
+        let is_newest = match began {
+            Began::Nowhere => false,
+            Began::Published(version, _) => head.is_clean() && head.base.version == version,
+            Began::Head {
+                generation,
+                commit_count,
+            } => generation == head.generation && commit_count == head.commit_count,
+        };
+        if is_newest && head.failed.is_none() {
+            Ok(())
+        } else {
+            Err(Refusal::Stale)
+        }
+    }
+
+    /// Takes what a transaction changed.
+    pub(in crate::database) fn add_commit(
+        &self,
+        began: Began,
+        batch: Batch,
+        read_mode: ReadMode,
+    ) -> Result<(HeadView, Began), Refusal> {
+        let state = &mut *self.state.lock();
+        let head = &mut state.head;
+        // Under the same lock as what follows: another leader's commit may be published at any moment.
+        self.check(head, began)?;
+        let page_bytes = u64::from(batch.page_size.bytes());
+        let bytes = u64::from(batch.page_count) * page_bytes;
+        if bytes > self.database_bytes_max() && bytes > head.extent().bytes() {
+            return Err(Refusal::Full);
+        }
+        // LIMIT: what a request commits is one entry, however many transactions it makes: it has the limit of one. Others'
+        // may be in it already.
+        let most = self
+            .transaction_bytes_max()
+            .saturating_add(self.options.entry_bytes);
+        let pending = head.bytes_with(&batch);
+        // A stream's may be in several, and have that limit together.
+        let own = state.commits.map_or(0, |commits| commits.bytes) + (pending - head.pending_bytes);
+        let is_in_several = state
+            .commits
+            .is_some_and(|commits| commits.first <= head.version());
+        if pending > most || (is_in_several && own > most) {
+            return Err(Refusal::TooLarge);
+        }
+        if pending > self.options.entry_bytes {
+            let new = || Charge::new(&self.counters.unpublished);
+            let limit = self.options.overlay_node_bytes.saturating_mul(2);
+            if !head
+                .pending_charge
+                .get_or_insert_with(new)
+                .try_grow_to(pending, limit)
+            {
+                return Err(Refusal::Crowded);
+            }
+        }
+        head.add_commit(batch);
+        let version = head.version().next();
+        state.commits = Some(Commits {
+            first: state.commits.map_or(version, |commits| commits.first),
+            newest: version,
+            bytes: own,
+        });
+        state.first_pending.get_or_insert_with(Instant::now);
+        Ok(self.view_of(head, read_mode))
+    }
+
+    pub(super) fn undo(&self, mark: Mark) {
+        let state = &mut *self.state.lock();
+        state.head.undo(mark);
+        if state.head.pending.is_none() {
+            state.first_pending = None;
+        }
+    }
+
+    fn database_bytes_max(&self) -> u64 {
+        match self.database.limits.load().database_bytes {
+            0 => self.options.database_bytes,
+            bytes => bytes,
+        }
+    }
+
+    fn transaction_bytes_max(&self) -> u64 {
+        match self.database.limits.load().transaction_bytes {
+            0 => self.options.sql.transaction_bytes,
+            bytes => bytes,
+        }
+    }
+}

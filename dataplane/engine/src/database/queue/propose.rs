@@ -1,0 +1,164 @@
+//! When the steps so far are proposed, and the proposal itself.
+//!
+//! INVARIANT: entries are proposed in the order of their versions: by who set `is_driven` only, and none while a commit that goes in parts is on
+//! its way ([`ChunkedCommit`]): the parts of the next one would take the place of its own. Nor does it set out while another is in the
+//! air, which would drop its parts if it came late (`group/deferred.rs`). Tested by `a_large_transaction_waits_for_what_is_in_the_air`.
+//! INVARIANT: a request's steps are never in two entries: proposing happens between requests, and before the first step of one.
+
+use super::completion::{not_applied, not_proposed, outcome_to_result};
+use super::entry::Load;
+use super::{Queue, State};
+use crate::database::chunked_commit::{Abandonment, ChunkedCommit};
+use crate::database::head::{Below, Head, InFlightProposal};
+use orion_api::Version;
+use orion_core::entry::{Commit, Kind, Proposal};
+use orion_core::page::{Image, PageNo};
+use std::sync::Arc;
+use std::time::Instant;
+
+/// Bytes of pages that Raft's thread makes an entry of: some tens of microseconds' work.
+pub(super) const LIGHT: u64 = 64 << 10;
+
+/// A flight whose entry is not made yet.
+///
+/// INVARIANT: entries are made outside of the lock: one of 256 MiB takes a good part of a second, for which everybody who
+/// writes here, and Raft, would wait.
+pub(super) struct ProposalDraft {
+    pub(super) proposed: Arc<InFlightProposal>,
+    pub(super) below: Below,
+}
+
+impl Queue {
+    /// Whether nobody gets the turn until something has landed.
+    ///
+    /// INVARIANT: also writes that add no page come to an end. Tested by `no_more_run_than_may_wait_while_nothing_lands`.
+    pub(super) fn is_full(&self, head: &Head) -> bool {
+        head.pending_bytes >= self.options.entry_bytes || head.answers() >= self.options.waiting_max
+    }
+
+    pub(super) fn prepare_proposal(&self, state: &mut State) -> Option<ProposalDraft> {
+        self.rebase(&mut state.head);
+        if state.head.failed.is_some() {
+            let in_flight_count = state.head.in_flight.iter().any(|waiting| !waiting.completed);
+            if !in_flight_count && !state.is_write_locked {
+                state.head.pending_answers.send(&Err(not_applied(&self.group)));
+                state.head.discard(self.database.published.load_full());
+                state.first_pending = None;
+            }
+            return None;
+        }
+        if state.in_parts.is_some() {
+            return None;
+        }
+        let in_flight_count = state
+            .head
+            .in_flight
+            .iter()
+            .filter(|waiting| !waiting.completed)
+            .count();
+        // A lone disk syncs one entry after the other: a second one would only wait there, and cost as much as a fuller one. Members' disks
+        // and the ways to them work at the same time.
+        let gains_by_haste = in_flight_count == 0 || self.group.has_peers();
+        let is_due = (gains_by_haste && !state.is_held() && (state.jobs.is_empty() || state.is_write_locked))
+            || state.head.pending_requests >= self.options.merge_requests
+            || self.is_full(&state.head)
+            || state
+                .first_pending
+                .is_some_and(|first| first.elapsed() >= self.options.merge_time);
+        if in_flight_count >= self.options.flights_max || !is_due {
+            return None;
+        }
+        // A stream that holds the turn may be about to add to it; each of its commits is complete in itself.
+        let mut layer = state.head.pending.take()?;
+        layer.fill_gap(state.head.extent());
+        if in_flight_count > 0 && layer.bytes_max() > self.options.entry_bytes {
+            state.head.pending = Some(layer);
+            return None;
+        }
+        state.first_pending = None;
+        let requests = state.head.pending_requests;
+        self.counters.entry_requests.observe(requests.max(1) as f64);
+        let (proposed, below) = state.head.propose_pending(layer);
+        Some(ProposalDraft { proposed, below })
+    }
+
+    /// A request goes on to run: what others finished before it is proposed as soon as it is due, unless the request has committed
+    /// something itself. Called by the driver's own thread, on which alone `runs_on` is set.
+    ///
+    /// LIMIT: nothing is proposed while SQLite waits for the object store, or for one call of a function, nor once the request has committed something.
+    pub(in crate::database) fn goes_on(self: &Arc<Self>) {
+        let proposal_draft = {
+            let state = &mut *self.state.lock();
+            let is_due = state
+                .first_pending
+                .is_some_and(|first| first.elapsed() >= self.options.merge_time);
+            if !is_due || state.runs_on != Some(state.head.commit_count) {
+                return;
+            }
+            self.prepare_proposal(state)
+        };
+        if let Some(proposal_draft) = proposal_draft {
+            self.propose_pending(proposal_draft);
+        }
+    }
+
+    /// An entry has landed: it is let go, and what was merged meanwhile takes off from this thread, Raft's, if that is quick. The way to an SQL
+    /// thread and back takes longer than making a small entry. What else is to do is left to a driver.
+    pub(super) fn propose_next(self: &Arc<Self>) {
+        let proposal_draft = {
+            let state = &mut *self.state.lock();
+            if state.is_driven {
+                return;
+            }
+            let is_light = state.head.is_light(LIGHT, &self.database.published.load());
+            let proposal_draft = is_light.then(|| self.prepare_proposal(state)).flatten();
+            state.is_driven = proposal_draft.is_some();
+            proposal_draft
+        };
+        if let Some(proposal_draft) = proposal_draft {
+            self.propose_pending(proposal_draft);
+            self.state.lock().is_driven = false;
+        }
+        self.wake();
+    }
+
+    pub(super) fn propose_pending(self: &Arc<Self>, proposal_draft: ProposalDraft) {
+        let Load {
+            parts,
+            commit,
+            images,
+        } = match proposal_draft.proposed.layer.bytes_max() > self.options.entry_bytes / 4 {
+            true => self.threads.urgently(|| self.load(&proposal_draft)),
+            false => self.load(&proposal_draft),
+        };
+        let version = proposal_draft.proposed.version;
+        drop(proposal_draft);
+        fail::fail_point!("queue::propose");
+        if parts.is_empty() {
+            return self.propose(version, commit, images);
+        }
+        self.state.lock().in_parts = Abandonment::of(&parts);
+        let queue = Arc::clone(self);
+        ChunkedCommit::start(Arc::clone(self), parts, move |way| match way {
+            Ok(()) => queue.propose(version, commit, images),
+            Err(error) => queue.completed(version, Err(error)),
+        });
+    }
+
+    fn propose(self: &Arc<Self>, version: Version, commit: Commit, images: Vec<(PageNo, Image)>) {
+        let images = Arc::new(images);
+        let proposal = Proposal::with_images(Kind::Commit(commit), Arc::downgrade(&images));
+        let (queue, proposed_at) = (Arc::clone(self), Instant::now());
+        let proposed = self.group.propose_inline(proposal, move |outcome| {
+            drop(images);
+            queue
+                .counters
+                .commit_seconds
+                .observe(proposed_at.elapsed().as_secs_f64());
+            queue.completed(version, outcome_to_result(&queue.group, outcome));
+        });
+        if let Err(why) = proposed {
+            self.completed(version, Err(not_proposed(&self.group, why)));
+        }
+    }
+}

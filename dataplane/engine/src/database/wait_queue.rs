@@ -1,0 +1,63 @@
+//! A line: who came first is first, and whoever does not wait any more leaves it with all that it holds.
+
+use std::collections::BTreeMap;
+
+/// Who waits, by the number of the place.
+#[derive(Debug)]
+pub(super) struct WaitQueue<T> {
+    next: u64,
+    waiting: BTreeMap<u64, T>,
+}
+
+impl<T> Default for WaitQueue<T> {
+    fn default() -> WaitQueue<T> {
+        WaitQueue {
+            next: 0,
+            waiting: BTreeMap::new(),
+        }
+    }
+}
+
+impl<T> WaitQueue<T> {
+    /// Takes the last place, and answers its number.
+    pub(super) fn join(&mut self, who: T) -> u64 {
+        let place = self.next;
+        self.next += 1;
+        self.waiting.insert(place, who);
+        place
+    }
+
+    /// The turn of the first.
+    pub(super) fn pop(&mut self) -> Option<T> {
+        self.waiting.pop_first().map(|(_, who)| who)
+    }
+
+    /// Gives a place up. None if its turn has come.
+    pub(super) fn leave(&mut self, place: u64) -> Option<T> {
+        self.waiting.remove(&place)
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.waiting.len()
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.waiting.is_empty()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn who_leaves_changes_nothing_for_the_others() {
+        let mut line = WaitQueue::default();
+        let places = ["a", "b", "c"].map(|who| line.join(who));
+        assert_eq!(line.leave(places[1]), Some("b"));
+        assert_eq!((line.pop(), line.len()), (Some("a"), 1));
+        assert_eq!(line.leave(places[0]), None, "its turn has come");
+        assert_eq!((line.pop(), line.pop()), (Some("c"), None));
+        assert!(line.is_empty());
+    }
+}

@@ -1,0 +1,368 @@
+//! What the object store knows of a group, held against a data directory that was used before: are they of one history?
+//!
+//! They are not after a change of the store's URL, or where a disk was restored from a backup. Going on would put pages into a base that has
+//! others than the log believes, and then let that log go.
+//!
+//! An outage must not keep nodes from starting: a store that does not answer is asked again, and gets no page and no entry until it has.
+//!
+//! LIMIT: a restored disk, or an older copy of the store, is known by the log archive only, and only where the store answers at the start.
+//! Nor is it known by a database of which the store says nothing for long while it answers of the group.
+
+use super::Error;
+use super::incarnation::{POLL_INTERVAL, Start};
+use futures::{StreamExt, stream};
+use orion_api::{DatabaseId, GroupName, NodeId};
+use orion_group::archive;
+use orion_group::group::{Database, Group};
+use orion_storage::base;
+use orion_storage::owner::{self, Chains, Founding, Incarnation};
+use orion_storage::store::Kind;
+use std::collections::HashSet;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+use tokio::sync::SetOnce;
+use tokio::time::timeout;
+use tokio_util::sync::CancellationToken;
+
+/// Databases that are looked for at a time.
+const AT_ONCE: usize = 16;
+
+/// How long a store that answers may take to list the archive: a busy week of it is some hundred pages.
+const LISTING: Duration = Duration::from_secs(60);
+
+/// Rounds in which the store answers of the group and not of some databases, after which those keep the others waiting no longer.
+const ROUNDS_IN_DOUBT: u32 = 10;
+
+#[derive(Debug, Default)]
+enum Founder {
+    /// Not asked, because the log is new, or not readable.
+    #[default]
+    Unknown,
+    Unanswered,
+    Nobody,
+    Node(NodeId),
+}
+
+impl Founder {
+    async fn of(chains: &Chains, group: &GroupName, incarnation: Incarnation) -> Founder {
+        match chains.founder(group, incarnation).await {
+            Ok(founder) => founder.map_or(Founder::Nobody, Founder::Node),
+            Err(error) if is_no_answer(error.kind()) => Founder::Unanswered,
+            Err(_) => Founder::Unknown,
+        }
+    }
+}
+
+/// What the store answered.
+#[derive(Debug, Default)]
+pub(super) struct LineageCheck {
+    founder: Founder,
+    /// The index behind the archive's end.
+    reach: Option<u64>,
+    /// Databases of which it may lack something, and has not said yet.
+    in_doubt: HashSet<DatabaseId>,
+    /// Whether the founder is this group's depends on entries that are not applied yet.
+    is_undecided: bool,
+}
+
+impl LineageCheck {
+    /// INVARIANT: a store that answers has the time to list a long archive. Tested by `a_long_archive_is_looked_at_to_its_end`.
+    pub(super) async fn query(start: &Start<'_>, incarnation: Incarnation) -> LineageCheck {
+        let (group, is_silent) = (start.group, CancellationToken::new());
+        let founder = async {
+            let founder = timeout(POLL_INTERVAL, Founder::of(start.chains, group, incarnation)).await;
+            let founder = founder.unwrap_or(Founder::Unanswered);
+            if matches!(founder, Founder::Unanswered) {
+                is_silent.cancel();
+            }
+            founder
+        };
+        let listed = timeout(LISTING, archive::reach(start.store, group, incarnation));
+        let (founder, reach) = tokio::join!(founder, is_silent.run_until_cancelled(listed));
+        let reach = reach.and_then(|reach| reach.ok()?.ok());
+        if reach.is_none() {
+            tracing::warn!(%group, "the object store does not say how far the log archive reaches; a data directory from a backup would not be noticed");
+        }
+        LineageCheck {
+            founder,
+            reach,
+            ..LineageCheck::default()
+        }
+    }
+
+    /// Entries before this index were committed: the archive has them.
+    pub(super) fn committed_below(&self) -> u64 {
+        self.reach.unwrap_or(0)
+    }
+
+    /// Whether all is known that [`LineageCheck::verify`] asks.
+    pub(super) fn has_answered(&self) -> bool {
+        !matches!(self.founder, Founder::Unanswered) && !self.is_undecided && self.in_doubt.is_empty()
+    }
+
+    /// Holds the store against a member that has begun, as far as it answers in time.
+    pub(super) async fn verify(&mut self, group: &Group, chains: &Chains) -> Result<(), Error> {
+        self.must_know(group)?;
+        self.in_doubt = self.beyond_archive(group);
+        let heard = timeout(POLL_INTERVAL, self.must_do(group, chains)).await;
+        heard.unwrap_or(Ok(()))
+    }
+
+    /// Asks until the store answers, and the log says whose it is. Then `trusted` is set, or the group stops.
+    pub(super) async fn verify_until_answered(
+        mut self,
+        group: Arc<Group>,
+        chains: Chains,
+        trusted: Arc<SetOnce<()>>,
+    ) {
+        let is_right = async {
+            let mut rounds = 0;
+            while !self.has_answered() {
+                let is_decided =
+                    group.wait_applied(|| self.is_undecided && self.is_foreign(&group).is_some());
+                let _ = timeout(POLL_INTERVAL, is_decided).await;
+                self.founder = Founder::of(&chains, &group.name, group.incarnation).await;
+                self.must_know(&group)?;
+                if self.is_undecided || matches!(self.founder, Founder::Unanswered) {
+                    continue;
+                }
+                self.must_do(&group, &chains).await?;
+                rounds += 1;
+                if rounds >= ROUNDS_IN_DOUBT
+                    && let Some(one) = self.in_doubt.iter().next()
+                {
+                    let all = self.in_doubt.len();
+                    tracing::warn!(%one, all, "the object store does not answer of some databases; it is taken for the right one");
+                    break;
+                }
+            }
+            Ok::<(), Error>(())
+        };
+        match is_right.await {
+            Ok(()) => drop(trusted.set(())),
+            Err(error) => group.fail(&error.to_string()),
+        }
+    }
+
+    /// INVARIANT: a member with databases starts only on the store in which its group was begun, or on a copy, and none on that of another
+    /// group of its name, whose archive it would go on with. Tested by `an_empty_group_does_not_start_on_the_store_of_another_one`,
+    /// `a_node_does_not_start_on_another_object_store` and `a_store_that_answers_late_is_written_to_only_if_it_is_the_right_one`.
+    fn must_know(&mut self, group: &Group) -> Result<(), Error> {
+        let is_foreign = self.is_foreign(group);
+        self.is_undecided = is_foreign.is_none();
+        match is_foreign {
+            Some(true) => Err(Error::OtherStore(group.name.clone())),
+            Some(false) | None => Ok(()),
+        }
+    }
+
+    /// INVARIANT: no store is trusted for what a member does not know yet: after a start it has not applied the last entry of its log. Tested
+    /// by `a_store_is_not_trusted_before_the_members_are_known`.
+    fn is_foreign(&self, group: &Group) -> Option<bool> {
+        // A group that has ended has no databases, and has left nothing in its store, where another one may have begun since.
+        if group.catalog.has_ended() {
+            return Some(false);
+        }
+        match self.founder {
+            Founder::Unknown | Founder::Unanswered => Some(false),
+            Founder::Nobody => {
+                let has_applied_all = group.metrics().last_log_index <= Some(group.applied_index().0);
+                let has_databases = group.catalog.served() > 0;
+                (has_databases || has_applied_all).then_some(has_databases)
+            }
+            Founder::Node(node) => group.ever_had(node).map(|had| !had),
+        }
+    }
+
+    /// All databases where the archive is shorter than it was. Else those that were stored after its end: a member that was killed
+    /// does not know how far its archive got.
+    fn beyond_archive(&self, group: &Group) -> HashSet<DatabaseId> {
+        let Some(reach) = self.reach else {
+            return HashSet::new();
+        };
+        let is_older = reach < group.archived_below();
+        let all = group.catalog.all().into_iter();
+        all.filter(|database| is_older || reach < database.stored_below.load(Ordering::Relaxed))
+            .map(|database| database.id)
+            .collect()
+    }
+
+    async fn must_do(&mut self, group: &Group, chains: &Chains) -> Result<(), Error> {
+        self.must_have_all(group, chains).await?;
+        self.must_have_conditions(group, chains).await
+    }
+
+    /// INVARIANT: no voter goes on with a copy of its store in one that has no put-if-absent: nothing would stop a second leader there. Tested by
+    /// `a_copy_in_a_store_without_conditions_is_refused`.
+    ///
+    /// LIMIT: a store that takes no write just then is not asked again before the next start.
+    /// LIMIT: where the group's end deletes its beginning during this start, that is written anew, and the store is wrongly refused.
+    async fn must_have_conditions(&self, group: &Group, chains: &Chains) -> Result<(), Error> {
+        let may_write = self.has_answered() && !group.catalog.has_ended() && group.is_voter(group.node);
+        let (Founder::Node(founder), true) = (&self.founder, may_write) else {
+            return Ok(());
+        };
+        let founding = Founding {
+            group: group.name.clone(),
+            incarnation: group.incarnation,
+            founder: *founder,
+        };
+        match chains.try_conditions(&founding).await {
+            Err(error @ owner::Error::Unconditional) => Err(error.into()),
+            Ok(()) | Err(_) => Ok(()),
+        }
+    }
+
+    /// A copy whose archive is behind may only lack the last entries, which are archived again.
+    ///
+    /// INVARIANT: not one that lacks pages or a database: what is written from then on would be in one store, and that in the other. Tested by
+    /// `a_node_does_not_start_on_a_copy_of_its_store_that_lacks_pages` and `an_older_store_that_answers_late_is_not_written_to`.
+    async fn must_have_all(&mut self, group: &Group, chains: &Chains) -> Result<(), Error> {
+        let check = |id| async move {
+            let served = group.catalog.get(id).filter(|database| database.is_owned());
+            let Some(database) = served else {
+                return (id, Ok(None));
+            };
+            let store_lags_catalog = store_lags_catalog(group, chains, &database).await;
+            (
+                id,
+                store_lags_catalog
+                    .map(|store_lags_catalog| store_lags_catalog.then(|| database.name.clone())),
+            )
+        };
+        let mut checks = stream::iter(self.in_doubt.clone())
+            .map(check)
+            .buffer_unordered(AT_ONCE);
+        while let Some((id, lacking)) = checks.next().await {
+            match lacking {
+                Ok(Some(name)) => return Err(Error::OlderStore(name)),
+                Err(kind) if is_no_answer(kind) => {}
+                Ok(None) | Err(_) => _ = self.in_doubt.remove(&id),
+            }
+        }
+        Ok(())
+    }
+}
+
+fn is_no_answer(kind: Kind) -> bool {
+    matches!(kind, Kind::Unavailable | Kind::Denied)
+}
+
+/// Whether the store certainly has less of a database than the catalog says. It may have more, or have purged it: the member may lag.
+async fn store_lags_catalog(group: &Group, chains: &Chains, database: &Database) -> Result<bool, Kind> {
+    let Some(owner) = chains.current(database.id).await.map_err(|error| error.kind())? else {
+        let was_released = chains.was_released(&database.name, database.id).await;
+        return Ok(!was_released.map_err(|error| error.kind())?);
+    };
+    let named = database.published.load().checkpoint.as_deref().copied();
+    let Some(named) = named.filter(|_| !owner.is_dropped()) else {
+        return Ok(false);
+    };
+    let there = group
+        .pages
+        .bases
+        .checkpoints(database.id, database.base_epoch)
+        .await;
+    match there.map_err(|error| error.kind()) {
+        Ok(there) => Ok(there.iter().all(|checkpoint| checkpoint.version < named.version)),
+        Err(base::Kind::Unavailable | base::Kind::Denied) => Err(Kind::Unavailable),
+        Err(_) => Ok(false),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::node::Node;
+    use crate::node::tests::several;
+    use object_store::ObjectStoreExt;
+    use object_store::memory::InMemory;
+    use object_store::throttle::{ThrottleConfig, ThrottledStore};
+    use orion_core::port::free_address;
+    use orion_storage::store::Store;
+    use orion_testkit::garbled::Garbled;
+    use tokio::time::Instant;
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_store_is_not_trusted_before_the_members_are_known() {
+        let dir = tempfile::tempdir().expect("a folder");
+        let addresses = [free_address(), free_address()];
+        let replica = several::options_of_replica(dir.path(), &addresses, 1);
+        let replica = Node::start(replica).await.expect("starts");
+        let (group, chains) = (&replica.home.group, Chains::new(Store::memory()));
+        let stranger = Founding::first(group.name.clone(), NodeId(7));
+        chains.begin(&stranger).await.expect("another group");
+        let mut lineage = LineageCheck {
+            founder: Founder::Node(stranger.founder),
+            ..LineageCheck::default()
+        };
+        lineage
+            .verify(group, &chains)
+            .await
+            .expect("nothing speaks against it");
+        assert!(!lineage.has_answered());
+        let first = Node::start(several::options_of(dir.path(), &addresses, 0)).await;
+        let trusted = Arc::new(SetOnce::new());
+        let insists = lineage.verify_until_answered(Arc::clone(group), chains, Arc::clone(&trusted));
+        timeout(LISTING, insists).await.expect("it finds out");
+        assert!(!trusted.initialized());
+        replica.stop().await;
+        first.expect("starts").stop().await;
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_copy_in_a_store_without_conditions_is_refused() {
+        let dir = tempfile::tempdir().expect("a folder");
+        let node = Node::start(crate::node::tests::options(dir.path()))
+            .await
+            .expect("starts");
+        node.wait_for_secrets().await;
+        for overwrites in [false, true] {
+            let chains = Chains::new(Store::wrap(Arc::new(Garbled {
+                overwrites,
+                ..Garbled::new(node.store().objects())
+            })));
+            let mut lineage = LineageCheck {
+                founder: Founder::Node(node.id()),
+                ..LineageCheck::default()
+            };
+            let heard = lineage.verify(&node.home.group, &chains).await;
+            let is_refused = matches!(heard, Err(Error::Owner(owner::Error::Unconditional)));
+            assert_eq!(is_refused, overwrites, "{heard:?}");
+        }
+        node.stop().await;
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_long_archive_is_looked_at_to_its_end() {
+        let objects = Arc::new(ThrottledStore::new(InMemory::new(), ThrottleConfig::default()));
+        let store = Store::wrap(objects.clone());
+        let (group, incarnation): (GroupName, _) = ("default".parse().expect("a name"), Incarnation(1));
+        let archive_id = archive::ArchiveId { group, incarnation };
+        let head = format!("{}/snapshots/{:020}-{:020}-a/head", archive_id.path(), 99, 1);
+        objects.put(&head.into(), "".into()).await.expect("put");
+        let start = Start {
+            options: &crate::node::tests::options("/nowhere".as_ref()),
+            group: &archive_id.group,
+            node: NodeId(1),
+            chains: &Chains::new(store.clone()),
+            store: &store,
+            is_new: false,
+            is_begun: true,
+        };
+        objects.config_mut(|slow| slow.wait_list_per_call = 2 * POLL_INTERVAL);
+        assert_eq!(
+            LineageCheck::query(&start, incarnation).await.committed_below(),
+            100
+        );
+        objects.config_mut(|slow| slow.wait_get_per_call = 2 * POLL_INTERVAL);
+        let began = Instant::now();
+        assert!(!LineageCheck::query(&start, incarnation).await.has_answered());
+        assert_eq!(
+            began.elapsed(),
+            POLL_INTERVAL,
+            "one that is silent holds up no start"
+        );
+    }
+}

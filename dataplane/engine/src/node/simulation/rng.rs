@@ -1,0 +1,89 @@
+//! All that is random in a run, from one seed, and the trace of what happened.
+
+use parking_lot::Mutex;
+use rand::rngs::SmallRng;
+use rand::{RngExt, SeedableRng};
+use std::collections::VecDeque;
+use std::fmt;
+use std::ops::Range;
+use std::time::Duration;
+use tokio::time::Instant;
+use xxhash_rust::xxh3::Xxh3;
+
+/// Lines that are kept for whoever looks into a violation.
+const KEPT: usize = 3000;
+
+/// Dice and diary.
+pub(super) struct SimRng {
+    begun: Instant,
+    rng: Mutex<SmallRng>,
+    trace: Mutex<Trace>,
+}
+
+#[derive(Default)]
+struct Trace {
+    hash: Xxh3,
+    events: u64,
+    newest: VecDeque<String>,
+}
+
+impl SimRng {
+    pub(super) fn new(seed: u64) -> SimRng {
+        SimRng {
+            begun: Instant::now(),
+            rng: Mutex::new(SmallRng::seed_from_u64(seed)),
+            trace: Mutex::default(),
+        }
+    }
+
+    /// Simulated time since the beginning.
+    pub(super) fn time(&self) -> Duration {
+        self.begun.elapsed()
+    }
+
+    pub(super) fn number(&self, range: Range<u64>) -> u64 {
+        self.rng.lock().random_range(range)
+    }
+
+    pub(super) fn millis(&self, range: Range<u64>) -> Duration {
+        Duration::from_millis(self.number(range))
+    }
+
+    pub(super) fn happens(&self, probability: f64) -> bool {
+        self.rng.lock().random_bool(probability)
+    }
+
+    pub(super) fn pick<T: Clone>(&self, among: &[T]) -> Option<T> {
+        match among.len() {
+            0 => None,
+            many => Some(among[self.number(0..many as u64) as usize].clone()),
+        }
+    }
+
+    /// Something happened.
+    pub(super) fn note(&self, what: fmt::Arguments<'_>) {
+        let line = format!("{:>6} ms  {what}", self.time().as_millis());
+        let trace = &mut *self.trace.lock();
+        trace.hash.update(line.as_bytes());
+        trace.events += 1;
+        if trace.newest.len() == KEPT {
+            trace.newest.pop_front();
+        }
+        trace.newest.push_back(line);
+    }
+
+    /// A hash over everything that happened, and how much that was.
+    pub(super) fn trace(&self) -> (u64, u64) {
+        let trace = self.trace.lock();
+        (trace.hash.digest(), trace.events)
+    }
+
+    /// What happened last.
+    pub(super) fn newest(&self) -> String {
+        let trace = self.trace.lock();
+        trace
+            .newest
+            .iter()
+            .fold(String::new(), |all, line| all + line + "\n")
+    }
+}

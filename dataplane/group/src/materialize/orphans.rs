@@ -1,0 +1,68 @@
+//! What a leader wrote into a base after it was replaced. Its successor does not wait for that with a purge, and nobody looks at a purged database again.
+//!
+//! INVARIANT: who may have written after a purge purges once more, when it has heard of it. Tested by `upkeep_that_comes_after_a_purge_leaves_no_object`
+//! and `what_a_deposed_leader_wrote_goes_when_it_hears_of_the_purge`.
+//! LIMIT: not if it stops before, or hears of it only after the tombstone has gone.
+
+use crate::group::{Database, Group, State};
+use orion_api::DatabaseId;
+use orion_core::error_chain;
+use orion_storage::owner::Chains;
+use std::error::Error;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::{Instant, MissedTickBehavior, interval};
+
+const POLL_INTERVAL: Duration = Duration::from_secs(20);
+
+/// For so long a writer that was given up may still repeat an upload.
+const UPLOADS: Duration = Duration::from_secs(180);
+
+/// This node has ended some work on the base of `database`.
+pub(super) fn note(group: &Group, database: &Database, has_failed: bool) {
+    // Then a purge is still to come, and finds all.
+    let is_in_time = !has_failed && group.is_certain() && !database.is_dropped();
+    if !is_in_time {
+        group.written_late.lock().insert(database.id, Instant::now());
+    }
+}
+
+/// Runs for ever, whoever leads.
+pub async fn keep_sweeping(group: Arc<Group>, chains: Chains) {
+    let mut checks = interval(POLL_INTERVAL);
+    checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    loop {
+        checks.tick().await;
+        sweep(&group, &chains).await;
+    }
+}
+
+/// Purges those that are due.
+pub async fn sweep(group: &Group, chains: &Chains) {
+    let mut purged = Vec::new();
+    group.written_late.lock().retain(|id, ended| {
+        // The last owner purges a database that has moved away.
+        let is_here = |database: &Arc<Database>| !matches!(database.state(), State::Moved { .. });
+        let Some(database) = group.catalog.get(*id).filter(is_here) else {
+            return false;
+        };
+        let is_purged = matches!(*database.state.read(), State::Purged { .. });
+        purged.extend(is_purged.then_some((*id, *ended)));
+        !is_purged || ended.elapsed() < UPLOADS
+    });
+    for (id, ended) in purged {
+        if let Err(error) = purge(group, chains, id).await {
+            let error = error_chain::text(&*error);
+            tracing::warn!(database = %id, error, "objects of a purged database may be left; it will be tried again");
+            group.written_late.lock().insert(id, ended);
+        }
+    }
+}
+
+/// INVARIANT: not where its id is in use again, by another group. Tested by `what_a_deposed_leader_wrote_goes_when_it_hears_of_the_purge`.
+async fn purge(group: &Group, chains: &Chains, id: DatabaseId) -> Result<(), Box<dyn Error + Send + Sync>> {
+    if chains.current(id).await?.is_none_or(|owner| owner.is_dropped()) {
+        group.pages.bases.purge(id).await?;
+    }
+    Ok(())
+}

@@ -1,0 +1,78 @@
+//! A stream that is lent to a connection, and goes on without its help.
+//!
+//! hyper polls a request's body only while the peer gives room for it, and keeps it meanwhile, also when nobody waits for the answer any more.
+//! openraft's stream of appends holds a lock while it reads the log. Left half-way with hyper it would keep the next purge waiting, and with
+//! it all that Raft has to do: one member that takes nothing would stop the group.
+//!
+//! INVARIANT: what the stream has begun comes to its end, and the stream is dropped with its loan, whether anybody polls or not. Tested by
+//! `what_is_begun_ends_though_nobody_polls` and `a_stream_that_nobody_polls_is_taken_back`.
+
+use crate::raft::Types;
+use futures::{Stream, StreamExt, stream};
+use openraft::type_config::TypeConfigExt;
+use tokio::sync::mpsc;
+use tokio_util::sync::{CancellationToken, DropGuard};
+
+/// What `stream` yields, for as long as the loan is kept. It is one item ahead.
+pub(super) fn lend<S>(mut stream: S) -> (impl Stream<Item = S::Item> + Unpin, DropGuard)
+where
+    S: Stream<Item: Send> + Send + Unpin + 'static,
+{
+    let (sender, mut receiver) = mpsc::channel(1);
+    let loan = CancellationToken::new();
+    // Among Raft's own tasks, so that who proposes can run it.
+    drop(Types::spawn(loan.clone().run_until_cancelled_owned(async move {
+        while let Ok(room) = sender.reserve().await
+            && let Some(item) = stream.next().await
+        {
+            room.send(item);
+        }
+    })));
+    let lent = stream::poll_fn(move |context| receiver.poll_recv(context));
+    (lent, loan.drop_guard())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::time::Duration;
+    use tokio::sync::{Mutex, oneshot};
+    use tokio::time::timeout;
+
+    const TIMEOUT: Duration = Duration::from_secs(1);
+
+    #[tokio::test(start_paused = true)]
+    async fn what_is_begun_ends_though_nobody_polls() {
+        let reader = std::sync::Arc::new(Mutex::new(()));
+        let (reads, (disk, read)) = (reader.clone().lock_owned().await, oneshot::channel());
+        let (mut lent, _loan) = lend(Box::pin(stream::once(async move {
+            let _reads = reads;
+            read.await
+        })));
+        assert!(futures::poll!(lent.next()).is_pending());
+        disk.send(7).expect("it waits");
+        drop(timeout(TIMEOUT, reader.lock()).await.expect("it is free"));
+        assert_eq!(lent.next().await, Some(Ok(7)));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn who_waits_for_it_hears_of_its_end() {
+        let (mut lent, loan) = lend(stream::pending::<()>());
+        let waits = tokio::spawn(async move { lent.next().await });
+        tokio::task::yield_now().await;
+        drop(loan);
+        let ended = timeout(TIMEOUT, waits).await;
+        assert_eq!(ended.expect("it is woken").expect("no panic"), None);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_stream_that_nobody_polls_is_taken_back() {
+        let (sender, mut receiver) = mpsc::unbounded_channel();
+        let (mut lent, loan) = lend(stream::poll_fn(move |context| receiver.poll_recv(context)));
+        sender.send(1).expect("it is open");
+        assert_eq!(lent.next().await, Some(1));
+        drop(loan);
+        timeout(TIMEOUT, sender.closed()).await.expect("it is dropped");
+        assert_eq!(lent.next().await, None);
+    }
+}

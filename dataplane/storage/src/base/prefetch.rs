@@ -1,0 +1,88 @@
+//! A small database that is cold gets its tables whole, all at once.
+//!
+//! Its schema alone may lie on dozens of scattered pages, and each is looked for in several tables, one request after the other: with 18 MB and a store
+//! 60 ms away the first query took 3 s. For a few seconds the tables are held as they are stored, so the page cache gets only what is read. A range
+//! that is wanted before they are here is asked for as ever, over the same link.
+//!
+//! LIMIT: [`Options::waking_bytes`](super::Options::waking_bytes) in each [`HELD`], half for one database, and each database once in a [`PAUSE`].
+
+use super::{Bases, Checkpoint};
+use futures::{StreamExt, stream};
+use orion_api::DatabaseId;
+use parking_lot::Mutex;
+use std::collections::HashMap;
+use std::time::Duration;
+use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::time::{Instant, sleep_until, timeout, timeout_at};
+
+/// Long enough for an application's first requests.
+const HELD: Duration = Duration::from_secs(5);
+
+/// A database that is cold again sooner is one of more than the page cache holds: a steady load over those would read all of them again and again.
+const PAUSE: Duration = Duration::from_secs(600);
+
+/// More than a small base has, unless its merges fail.
+const TABLES_AT_ONCE: usize = 16;
+
+/// Who may.
+pub(super) struct Prefetcher {
+    bytes: u32,
+    /// A permit for each byte.
+    budget: Semaphore,
+    woken: Mutex<HashMap<DatabaseId, Instant>>,
+}
+
+impl Prefetcher {
+    pub(super) fn new(bytes: u32) -> Prefetcher {
+        Prefetcher {
+            bytes,
+            budget: Semaphore::new(bytes as usize),
+            woken: Mutex::default(),
+        }
+    }
+
+    fn admit(&self, database: DatabaseId, bytes: u64) -> Option<SemaphorePermit<'_>> {
+        let bytes = u32::try_from(bytes)
+            .ok()
+            .filter(|bytes| *bytes <= self.bytes / 2)?;
+        let (woken, now) = (&mut *self.woken.lock(), Instant::now());
+        if is_paused(woken, database) {
+            return None;
+        }
+        let budget = self.budget.try_acquire_many(bytes).ok()?;
+        woken.retain(|_, at| now < *at + PAUSE);
+        woken.insert(database, now);
+        Some(budget)
+    }
+}
+
+fn is_paused(woken: &HashMap<DatabaseId, Instant>, database: DatabaseId) -> bool {
+    woken.get(&database).is_some_and(|at| at.elapsed() < PAUSE)
+}
+
+impl Bases {
+    /// False where [`Bases::wake`] would do nothing, whatever the size of the database.
+    pub fn may_prefetch(&self, database: DatabaseId) -> bool {
+        let prefetcher = &self.0.prefetcher;
+        prefetcher.bytes > 0 && !is_paused(&prefetcher.woken.lock(), database)
+    }
+
+    /// Holds the tables of `at` in memory until it ends, if there is room. Who reads hears of failures.
+    ///
+    /// INVARIANT: meanwhile no page costs a request. Tested by `a_base_that_wakes_is_read_without_requests_for_a_while`.
+    pub async fn wake(&self, at: &Checkpoint) {
+        // INVARIANT: also the wait for others' attempts ends: each miss makes such a task, as long as the store hangs. Tested by
+        // `waking_ends_in_time_where_the_store_hangs`.
+        let Ok(Ok(reader)) = timeout(self.0.options.read_timeout, self.reader(at)).await else {
+            return;
+        };
+        let (tables, bytes) = reader.tables();
+        let Some(_budget) = self.0.prefetcher.admit(at.database, bytes) else {
+            return;
+        };
+        let (objects, end) = (reader.objects().wake(), Instant::now() + HELD);
+        let fetch = stream::iter(tables).for_each_concurrent(TABLES_AT_ONCE, |table| objects.hold(table));
+        let _ = timeout_at(end, fetch).await;
+        sleep_until(end).await;
+    }
+}
