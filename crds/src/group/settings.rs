@@ -281,10 +281,16 @@ pub type StandbyGroup = crate::reference::GroupRef;
 /// INVARIANT: these rules, [`OVERLAY_RULES`], [`CACHE_RULES`] and [`PEERS_RULES`] accept no value that a node
 /// would refuse to start with. Every member gets the new configuration at once, and reads it at its next
 /// restart. Tested by `the_least_that_a_group_may_ask_for_is_the_least_that_a_node_takes`.
-const LIMITS_RULES: [Rule; 1] = [rule(
-    "!has(self.databaseSize) || !isQuantity(string(self.databaseSize)) || quantity(string(self.databaseSize)).compareTo(quantity('64Ki')) >= 0",
-    "limits.databaseSize: must be at least 64Ki (500m is half a byte; write 500M or 500Mi)",
-)];
+const LIMITS_RULES: [Rule; 2] = [
+    rule(
+        "!has(self.databaseSize) || !isQuantity(string(self.databaseSize)) || quantity(string(self.databaseSize)).compareTo(quantity('64Ki')) >= 0",
+        "limits.databaseSize: must be at least 64Ki (500m is half a byte; write 500M or 500Mi)",
+    ),
+    rule(
+        "!has(self.backgroundIoBytesPerSecond) || !isQuantity(string(self.backgroundIoBytesPerSecond)) || quantity(string(self.backgroundIoBytesPerSecond)).compareTo(quantity('0')) == 0 || quantity(string(self.backgroundIoBytesPerSecond)).compareTo(quantity('1Mi')) >= 0",
+        "limits.backgroundIoBytesPerSecond: must be at least 1Mi, or 0 for no limit",
+    ),
+];
 
 const OVERLAY_RULES: [Rule; 2] = [
     rule(
@@ -329,6 +335,18 @@ pub struct GroupLimits {
     #[serde(default = "moves")]
     #[schemars(range(min = 1, max = 64))]
     pub concurrent_moves: u32,
+    /// The percentage of a node's cores that one database may use while other databases are active. Defaults
+    /// to 25; 0 turns the quota off.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 0, max = 100))]
+    pub cpu_percent: Option<u32>,
+    /// The rate at which a node writes snapshots and preallocates its log. Defaults to 128Mi; 0 means no limit.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub background_io_bytes_per_second: Option<Quantity>,
+    /// A node is restarted when stuck statements hold more threads than this. Defaults to 8; 0 means never.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 0, max = 500))]
+    pub stuck_threads: Option<u32>,
 }
 
 impl Default for GroupLimits {
@@ -337,6 +355,9 @@ impl Default for GroupLimits {
             databases: databases(),
             database_size: None,
             concurrent_moves: moves(),
+            cpu_percent: None,
+            background_io_bytes_per_second: None,
+            stuck_threads: None,
         }
     }
 }

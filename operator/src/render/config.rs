@@ -91,6 +91,19 @@ fn lasting(context: &Context<'_>, node: NodeConfig<'_>) -> Value {
     if let Some(bytes) = spec.limits.database_size.as_ref().and_then(Quantity::units) {
         config["limits"] = json!({ "size_bytes": bytes });
     }
+    let background_io = spec.limits.background_io_bytes_per_second.as_ref();
+    for (key, value) in [
+        ("cpu_percent", spec.limits.cpu_percent.map(u64::from)),
+        (
+            "background_io_bytes_per_second",
+            background_io.and_then(Quantity::units),
+        ),
+        ("stuck_threads", spec.limits.stuck_threads.map(u64::from)),
+    ] {
+        if let Some(value) = value {
+            config["limits"][key] = json!(value);
+        }
+    }
     if let Some(cache) = &spec.cache {
         if let Some(bytes) = cache.page_bytes.as_ref().and_then(Quantity::units) {
             config["page_cache_bytes"] = json!(bytes);

@@ -232,9 +232,14 @@ fn cache_and_peer_settings_reach_the_nodes_by_a_restart() {
         serde_json::from_value(json!({"pageBytes": "1Gi", "diskBytes": "16Gi", "wakingBytes": 0}))
             .expect("a valid setting");
     group.spec.peers = serde_json::from_value(json!({"timeout": "3s"})).expect("a valid setting");
+    let limits = json!({"cpuPercent": 0, "backgroundIoBytesPerSecond": "1Gi", "stuckThreads": 2});
+    group.spec.limits = serde_json::from_value(limits).expect("a valid setting");
     assert_ne!(restart_hash(&context(&group), node), before);
     let text = config_text(&context(&group), node, &[]);
     for wanted in [
+        "\n  cpu_percent: 0\n",
+        "\n  background_io_bytes_per_second: 1073741824\n",
+        "\n  stuck_threads: 2\n",
         "\npage_cache_bytes: 1073741824\n",
         "\ndisk_cache_bytes: 17179869184\n",
         "\nwaking_bytes: 0\n",
