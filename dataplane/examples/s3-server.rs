@@ -1,8 +1,11 @@
-//! An S3 server over a directory, with one bucket and one key. Prints endpoint, bucket, key and secret in one line.
+//! An S3 server backed by a directory, with one bucket and one key. It prints the endpoint, bucket, key and
+//! secret on one line.
 //!
-//! `s3-server` alone has a directory of its own on a free port of 127.0.0.1 and ends with its input: what `orion bench suite
-//! --s3-server` starts to measure reads of cold databases. `s3-server ADDRESS DIRECTORY` listens there, keeps what it stored,
-//! and ends by SIGTERM: the object store of the tests on a Kubernetes cluster.
+//! Without arguments, it serves a temporary directory on a free port of 127.0.0.1 and exits when its input
+//! closes. `orion bench suite --s3-server` uses it to measure reads of cold databases.
+//!
+//! `s3-server ADDRESS DIRECTORY` listens on that address, keeps the stored objects, and exits on SIGTERM. The
+//! tests on Kubernetes use it as their object store.
 
 #[allow(dead_code, unused_imports, reason = "the tests make trouble with it")]
 #[path = "../tests/support/s3.rs"]

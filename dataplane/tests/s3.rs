@@ -1,6 +1,6 @@
-//! Store, base and owner chains over a real S3 server, quiet and troubled.
+//! Tests the store, bases and owner chains against a real S3 server, with and without injected faults.
 //!
-//! The law under trouble: every operation ends in success or in a typed error, and never in wrong data.
+//! Under faults, every operation must succeed or return a typed error. It must never return wrong data.
 
 #[path = "support/race.rs"]
 mod race;

@@ -1,4 +1,5 @@
-//! Takes a folder away from a node that runs. In one step: between two, any write of the node would make the folder anew.
+//! Makes a directory unavailable to a running node. This must be one atomic step, because a write by the node
+//! between two steps would recreate the directory.
 
 use rustix::fs::{CWD, RenameFlags, renameat_with};
 use std::path::Path;

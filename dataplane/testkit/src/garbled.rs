@@ -1,4 +1,4 @@
-//! For tests: an object store whose answers are garbled on their way, held or refused.
+//! An object store for tests that corrupts, delays or refuses its responses.
 
 use async_trait::async_trait;
 use bytes::Bytes;

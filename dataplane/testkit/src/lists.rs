@@ -1,8 +1,9 @@
-//! The law of lists that are only appended to: whether a history of appends and reads is linearizable.
+//! Checks whether a history of appends to a list and reads of it is linearizable.
 //!
-//! The order of a list's elements in the end is the order of the appends; each read must be a prefix of it, that holds
-//! whatever was appended or read before the read began, and nothing that was begun after it ended. That is
-//! [`check`]; [`is_linearizable`] gives short histories to stateright's tester, which knows nothing of prefixes.
+//! The final list gives the order of the appends. Each read must return a prefix of it. That prefix must hold
+//! everything that was appended or read before the read began, and no append that began after the read ended.
+//! [`check`] tests this directly. [`is_linearizable`] passes short histories to stateright's general tester,
+//! which does not rely on prefixes.
 
 use stateright::semantics::{ConsistencyTester, LinearizabilityTester, SequentialSpec};
 use std::collections::BTreeMap;
@@ -39,7 +40,7 @@ pub fn appended(operation: &Operation) -> Option<i64> {
     }
 }
 
-/// The law, for one list that is `last` in the end.
+/// Checks the history of one list whose final content is `last`.
 pub fn check(operations: &[Operation], last: &[i64]) -> Result<(), String> {
     let place = |element: i64| last.iter().position(|found| *found == element);
     for operation in operations {
@@ -105,8 +106,8 @@ impl SequentialSpec for List {
     }
 }
 
-/// Each operation is a thread of its own: their order is that of the clocks, and one without an answer may stay without. What
-/// is there in the end is one more read.
+/// Checks the history with stateright. Each operation is modelled as its own thread, so only timestamps order
+/// them, and one without a response may stay incomplete. The final content counts as one more read.
 pub fn is_linearizable(operations: &[Operation], last: &[i64]) -> bool {
     enum Event {
         Began(usize),

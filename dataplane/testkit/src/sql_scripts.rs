@@ -1,5 +1,6 @@
-//! Random SQL: statements over three tables with constraints of every kind, a full-text table, triggers that
-//! raise, savepoints, and VACUUM. Many fail, which is the point: failures must be equal too.
+//! Generates random SQL for differential tests: three tables with every kind of constraint, a full-text
+//! table, triggers that raise errors, savepoints and VACUUM. Many statements fail on purpose, because the
+//! errors must match too.
 
 use orion_api::Value;
 use proptest::prelude::*;
@@ -60,8 +61,8 @@ fn conflict() -> impl Strategy<Value = &'static str> {
     select(CONFLICTS.to_vec())
 }
 
-/// A table with constraints of every kind. Only `t0` has the referenced column, so no other table counts as its
-/// copy, and a DROP does what it does in stock SQLite.
+/// A table with constraints of every kind. Only `t0` has the referenced column, so no other table counts as
+/// its copy, and a DROP does what it does in stock SQLite.
 pub fn create(table: &str) -> String {
     let key = if table == "t0" {
         ", k AS (id) STORED UNIQUE"

@@ -70,7 +70,8 @@ impl Rows {
         self.acknowledged.lock().values().map(Vec::len).sum()
     }
 
-    /// What is there is, for each writer, its first rows; everything that was acknowledged before `until_ms` is.
+    /// Checks that each writer's rows are a prefix of those it wrote, and include all that were acknowledged
+    /// before `until_ms`.
     async fn check(&self, urls: &[String], until_ms: u64) {
         let sql = "SELECT writer, count(*), max(row) FROM written GROUP BY writer";
         let found = surely(urls, sql).await;
@@ -131,7 +132,8 @@ async fn wait_until_archived(cluster: &Cluster) {
     }
 }
 
-/// All members have the same pages, and a replay of the archive gives exactly these, as soon as everything is archived.
+/// Checks that all members have the same pages, and that a replay of the complete archive gives exactly
+/// those.
 pub async fn check_replay(cluster: &Cluster, urls: &[String]) -> usize {
     let until = Instant::now() + TIMEOUT;
     loop {
@@ -193,7 +195,7 @@ async fn a_group_that_lost_all_disks_has_everything_before_the_loss_window() {
             let kill = async {
                 wait_for(&rows, change_at).await;
                 if many > 1 {
-                    // In the middle of archiving somebody else goes on.
+                    // Another leader takes over in the middle of archiving.
                     let leader = cluster.wait_for_leader().await;
                     cluster.nodes[leader].kill();
                     cluster.nodes[leader].start();

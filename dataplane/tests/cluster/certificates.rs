@@ -1,4 +1,4 @@
-//! Nodes that speak TLS with each other, and strangers, who are not heard; certificates that change while they do.
+//! TLS between nodes: unauthenticated peers are rejected, and certificates are rotated while the nodes run.
 
 use crate::authority::{self, Authority, Identity};
 use crate::checkers::{Observed, ask, at, integer, surely};
@@ -43,7 +43,7 @@ fn configure(authority: &Authority, dir: &Path, node: usize) -> String {
     )
 }
 
-/// True if whoever listens there speaks HTTP/2 with a client of this identity.
+/// Returns whether the server at `address` speaks HTTP/2 with a client that has this identity.
 async fn is_heard(address: SocketAddr, theirs: &Authority, identity: Option<Identity>) -> bool {
     let mut roots = RootCertStore::empty();
     roots.add(theirs.der()).expect("an authority");
@@ -206,7 +206,7 @@ async fn certificates_and_their_authority_change_under_load() {
     // A certificate is renewed.
     write(None, Some((&old, 3000)));
     wait_for_years(&urls, 900..1100).await;
-    // One of a stranger takes nobody's place, nor does half a file.
+    // Neither a certificate from an untrusted authority nor a truncated file replaces the current one.
     write(None, Some((&theirs, 3500)));
     wait_for_failures(&urls).await;
     write(Some("-----BEGIN CERTIFICATE-----\nMIIB".to_owned()), None);
@@ -237,7 +237,7 @@ async fn certificates_and_their_authority_change_under_load() {
     let failed = loading.await.expect("no panic");
     assert!(done.load(Ordering::Relaxed) > 100, "so few writes are no load");
     assert_eq!(failed, Vec::<String>::new());
-    // All connections of one node are made anew, with what is there now: also those that the others make to it.
+    // Restart a node, so that all connections to and from it use the current certificates.
     cluster.nodes[0].kill();
     cluster.nodes[0].start();
     cluster.wait_until_ready().await;
@@ -247,7 +247,7 @@ async fn certificates_and_their_authority_change_under_load() {
     }
 }
 
-/// Lets a node lead, to which the others pass writes on from then on.
+/// Makes a node the leader, so that the others forward writes to it.
 async fn lead(cluster: &Cluster, number: usize) {
     let client = cluster.nodes[number].client();
     let id = client.list_nodes().await.expect("itself").nodes[0].id;

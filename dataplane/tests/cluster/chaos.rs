@@ -1,4 +1,4 @@
-//! All laws at once, on one group, while faults strike.
+//! Runs all checkers at once against one cluster while faults are injected.
 
 use crate::checkers::{accounts, at, bounds, lists, retries, sessions, surely, transactions};
 use crate::environment::Environment;
@@ -40,7 +40,7 @@ async fn the_laws_hold_whatever_happens() {
     }
 }
 
-/// A folder or an S3 server; the machine's disk or small ones; all laws in one group, or some in one of their own.
+/// Chooses between a directory and an S3 server, the machine's disk and small disks, and one group or two.
 async fn environment([on_s3, on_small_disks, of_two]: [bool; 3], seed: u64) -> Environment {
     println!("on S3: {on_s3}, on small disks: {on_small_disks}, of two groups: {of_two}");
     let s3 = match on_s3 {

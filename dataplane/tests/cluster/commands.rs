@@ -1,4 +1,4 @@
-//! `orion db groups …`, as a person uses it.
+//! The `orion db groups` commands, run as a user would run them.
 
 use crate::nodes::{Cluster, vote};
 

@@ -1,6 +1,8 @@
-//! A small disk for each node, which outlives the node's process: a file system in memory that only it and the test see.
+//! A small disk for each node: an in-memory file system that outlives the node's process and is visible only
+//! to the node and the test.
 //!
-//! A keeper holds the mount in a namespace of its own, and ends when the test does, however that ends; nothing is left behind.
+//! A helper process holds the mount in its own namespace. It exits when the test ends, for whatever reason,
+//! so nothing is left behind.
 
 use std::io::{BufRead, BufReader, ErrorKind, Write};
 use std::path::{Path, PathBuf};
@@ -14,7 +16,7 @@ pub struct Disk {
 }
 
 impl Disk {
-    /// An empty one of `mib` MiB at `at`. Without the rights to mount it is made in a user namespace, where every user has them.
+    /// Mounts an empty disk of `mib` MiB at `at`. Without the privilege to mount, it uses a user namespace.
     pub fn new(at: &Path, mib: u32) -> Disk {
         std::fs::create_dir_all(at).expect("a folder");
         let mut command = Command::new("unshare");

@@ -1,4 +1,4 @@
-//! What the nodes of a group stand on: disks, object store, clocks, certificates.
+//! The environment of a test cluster: disks, object store, clocks and certificates.
 
 use crate::disks::Disk;
 use crate::s3::{BUCKET, KEY_ID, S3Server, SECRET};
@@ -13,7 +13,7 @@ pub struct Environment {
     pub s3: Option<S3Server>,
     /// MiB of a file system of its own for each node's data.
     pub disk_mib: Option<u32>,
-    /// Nothing is between the nodes: who is not there refuses connections.
+    /// Connects the nodes without proxies, so a node that is down refuses connections.
     pub without_links: bool,
     /// Lines of each node's configuration below `cluster`, by its number.
     pub cluster: Vec<String>,
@@ -58,7 +58,7 @@ impl Place {
         place
     }
 
-    /// The program as a process on this ground.
+    /// Returns a command that runs `program` in this environment.
     pub fn command(&self, program: &Path) -> Command {
         let mut command = match &self.disk {
             Some(disk) => disk.command(program),
@@ -77,7 +77,7 @@ impl Place {
         self.disk.as_ref().map(Disk::fill).is_some()
     }
 
-    /// There is room again.
+    /// Frees the space on the disk again.
     pub fn empty(&self) {
         if let Some(disk) = &self.disk {
             disk.empty();

@@ -40,7 +40,7 @@ pub async fn wait_until_all_vote(cluster: &Cluster) {
     }
 }
 
-/// Waits until what a node says of the second group is as wished.
+/// Waits until a node's status of the second group satisfies the condition.
 async fn wait_for(cluster: &Cluster, node: usize, what: &str, wished: impl Fn(&Group) -> bool) -> Group {
     let until = Instant::now() + TIMEOUT;
     loop {
@@ -72,7 +72,7 @@ pub async fn lead_apart(cluster: &Cluster) -> (usize, usize) {
     let first = cluster.wait_for_leader().await;
     let wanted = (first + 1) % 3;
     let until = Instant::now() + TIMEOUT;
-    // At any node: the request is passed on to the second group's leader, not to the first's.
+    // Any node forwards the request to the second group's leader, not to the first group's.
     while let Err(error) = cluster.nodes[first]
         .client()
         .change_leader(&second(), ids[wanted])

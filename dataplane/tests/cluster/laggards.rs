@@ -1,4 +1,5 @@
-//! A follower that is slow, or stands still, holds nobody up, shows how far it lags, and costs the leader no memory without end.
+//! A slow or stopped follower delays no other node, reports its lag, and costs the leader only bounded
+//! memory.
 
 use crate::checkers::{same_everywhere, surely};
 use crate::nodes::{Cluster, Node};

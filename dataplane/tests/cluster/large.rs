@@ -1,4 +1,4 @@
-//! A transaction as large as the limit allows: heartbeats and other databases have their own way.
+//! A transaction of the maximum size blocks neither heartbeats nor other databases.
 
 use crate::checkers::{Observed, ask, at, integer};
 use crate::environment::Environment;
@@ -13,8 +13,7 @@ use tokio_util::sync::CancellationToken;
 const STATEMENTS: usize = 13;
 const BLOBS: usize = 20;
 
-/// Only ends what hangs: 250 parts, two at a time, of which each waits for up to 200 ms while others write, and as long as a slow machine
-/// takes.
+/// A timeout that only catches hangs. It allows for 250 chunks, two at a time, on a slow machine.
 const HANGS: Duration = Duration::from_secs(180);
 
 /// Other transactions that must be done meanwhile.
@@ -55,7 +54,8 @@ fn large() -> Batch {
 #[ignore = "long"]
 async fn the_largest_transaction_costs_no_leader_and_stops_no_other_database() {
     let dir = tempfile::tempdir().expect("a folder");
-    // A build without optimization takes its time for so much: on a slow machine to apply it takes longer than a commit may.
+    // On a slow machine, an unoptimized build takes longer to apply this much than the commit deadline
+    // allows.
     let environment = Environment {
         // As it is without a configuration: each of them holds what there is of the transaction.
         snapshot_log_bytes: Some(64 << 20),

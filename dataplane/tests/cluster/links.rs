@@ -1,5 +1,6 @@
-//! The network between the nodes: a proxy before each, which knows by the address that a connection comes from who is on the
-//! other side. What a rule says holds for bytes in their direction, on whichever connection they travel.
+//! A network with injectable faults. Each node is behind a proxy, which identifies the calling node by the
+//! connection's source address. A rule applies to all bytes in one direction between two nodes, on any
+//! connection.
 
 use parking_lot::Mutex;
 use rand::rngs::SmallRng;
@@ -25,8 +26,8 @@ pub struct Rule {
     pub calls_cut: bool,
     /// They arrive so much later.
     pub delay: Duration,
-    /// So many of 1,000 packets are lost. Under TCP that is a pause until they are sent again, and a connection that breaks
-    /// where it happens too often.
+    /// Packets lost per 1,000. With TCP, a loss is a pause until the retransmission, and repeated losses
+    /// break the connection.
     pub lost: u32,
 }
 
@@ -141,7 +142,7 @@ async fn connection(
     }
 }
 
-/// Passes bytes on as the rule for their direction says.
+/// Relays bytes according to the rule for their direction.
 async fn pass(
     mut from: OwnedReadHalf,
     mut to: OwnedWriteHalf,

@@ -1,7 +1,7 @@
-//! A group of three real processes under faults, and what its clients must see whatever happens.
+//! Runs a group of three real processes under faults, and checks the guarantees that its clients rely on.
 //!
-//! Each law has a file of its own, with clients that record what they asked and were told, and a check over that record.
-//! Faults are seeded: `ORION_SEED=… ORION_ROUNDS=…` repeats a run, or makes a long one.
+//! Each checker in `checkers` has clients that record requests and responses, and a check of that history.
+//! Faults are seeded: `ORION_SEED` repeats a run, and `ORION_ROUNDS` makes it longer.
 
 #![allow(
     clippy::print_stdout,

@@ -1,4 +1,5 @@
-//! Manifests on three nodes: any of them takes one, whoever leads carries it out, and a new leader goes on.
+//! Manifests on three nodes: any node accepts one, the leader reconciles it, and a new leader resumes the
+//! work.
 
 use crate::nodes::{Cluster, TIMEOUT};
 use orion_api::client::Client;
@@ -69,7 +70,7 @@ async fn manifests_are_carried_out_by_whoever_leads() {
         ids.push(until_ready(&clients[0], name).await["status"]["databaseId"].clone());
     }
 
-    // In the middle of carrying one out, maybe: whoever leads next does it, or has it done.
+    // The leader may be in the middle of a reconcile. The next leader finishes it if necessary.
     let leader = cluster.wait_for_leader().await;
     let survivor = clients[(leader + 1) % 3].clone();
     apply(&survivor, "d").await;

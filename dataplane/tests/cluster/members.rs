@@ -1,4 +1,4 @@
-//! Members come, go, move and lose their disks, while the group serves.
+//! Members join, leave, change address and lose their disks while the group serves requests.
 
 use crate::checkers::{Observed, any, ask, at, integer, same_everywhere, surely};
 use crate::environment::Environment;
@@ -206,7 +206,7 @@ async fn three_voters_become_one_and_three_again() {
         .filter(|node| *node != leader)
         .collect();
     let down: Vec<_> = others.iter().map(|node| (*node, Role::Learner)).collect();
-    // On any node: it is passed on.
+    // Any node will do, because the request is forwarded.
     let client = cluster.nodes[1].client();
     let one = client
         .change_members(&name, &roles(&down))
@@ -401,7 +401,8 @@ async fn a_hand_over_to_a_member_that_does_not_answer_stops_nobody_for_long() {
     assert_eq!(count(&cluster, frozen, ReadPolicy::Strong).await, 2);
 }
 
-/// Stopped for so long that the log that it lacks is gone: it gets a snapshot, and pages from the object store.
+/// The member is stopped until the entries that it needs are purged. It then gets a snapshot, and reads pages
+/// from the object store.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_member_that_was_away_for_long_catches_up_by_a_snapshot() {
     let dir = tempfile::tempdir().expect("a folder");
@@ -439,7 +440,7 @@ async fn a_member_that_was_away_for_long_catches_up_by_a_snapshot() {
     same_everywhere::check(&urls(&cluster)).await;
 }
 
-/// The lease is the promise that this breaks if it is kept badly: the leader does not hear that it was replaced.
+/// The leader does not learn that it was replaced, so only the expiry of its lease prevents a stale read.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_leader_that_was_cut_off_answers_no_strong_read_of_the_past() {
     let dir = tempfile::tempdir().expect("a folder");
@@ -480,7 +481,8 @@ async fn a_leader_that_was_cut_off_answers_no_strong_read_of_the_past() {
     assert_eq!(stale, 0, "strong reads of the past");
 }
 
-/// It is connected, and answers heartbeats: the log that it lacks is not kept for it until the disks of the others are full too.
+/// The member is connected and responds to heartbeats, but accepts no entries. The others must not fill their
+/// disks by keeping the log for it.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "long"]
 async fn a_member_that_takes_nothing_costs_no_other_its_disk() {
@@ -502,7 +504,7 @@ async fn a_member_that_takes_nothing_costs_no_other_its_disk() {
     same_everywhere::check(&urls).await;
 }
 
-/// As where a set of members is replaced by another. Those that leave must not hand the group to and fro between them.
+/// One set of voters replaces another. The departing voters must not pass the leadership back and forth.
 #[tokio::test(flavor = "multi_thread")]
 async fn all_who_vote_give_way_at_once() {
     let dir = tempfile::tempdir().expect("a folder");
@@ -542,7 +544,7 @@ async fn a_leader_with_a_full_disk_makes_way_for_a_majority_with_room() {
     let full = cluster.wait_for_leader().await;
     assert!(cluster.nodes[full].place.fill());
     let other = [cluster.nodes[(full + 1) % 3].url.clone()];
-    // The log has some room in advance.
+    // The log has some preallocated space.
     for round in 0.. {
         assert!(round < 200, "the disk never is full");
         surely(&other, "UPDATE t SET v = randomblob(1000000)").await;
@@ -560,7 +562,7 @@ async fn a_leader_with_a_full_disk_makes_way_for_a_majority_with_room() {
     }
     surely(&other, "UPDATE t SET v = 1").await;
     assert_ne!(cluster.wait_for_leader().await, full);
-    // When the last of its room is used up it asks for no more requests.
+    // When that space is used up, the node reports that it is not ready.
     for round in 0.. {
         assert!(round < 200, "it stays ready");
         surely(&other, "UPDATE t SET v = randomblob(1000000)").await;

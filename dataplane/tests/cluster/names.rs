@@ -1,4 +1,4 @@
-//! Which databases there are, asked of a member that has not heard of the last ones.
+//! Database lookups on a member that has not yet applied the latest creates and drops.
 
 use crate::checkers::surely;
 use crate::environment::Environment;
@@ -95,7 +95,8 @@ async fn a_member_that_lags_takes_no_dropped_database_for_existing() {
     );
 }
 
-/// The database "app" was just dropped and made anew; the second node still has the old one, with the table `of_old`.
+/// Returns a cluster in which "app" was just dropped and recreated. The second node still has the old
+/// database, with the table `of_old`.
 async fn made_anew(dir: &Path) -> Cluster {
     let mut cluster = Cluster::prepare(dir, 3).await;
     cluster.nodes[0].start();

@@ -1,5 +1,5 @@
-//! Faults, one after the other and now and then two at once, as a seed orders them. A majority is left alone most of the time,
-//! so that the laws are tested on a group that works.
+//! Injects faults in a seeded order, usually one at a time and sometimes two. A majority stays healthy most
+//! of the time, so that the checkers exercise a working group.
 
 use crate::links::Rule;
 use crate::nodes::{Cluster, Node, TIMEOUT};
@@ -77,7 +77,8 @@ fn time_to_act(card: &Card) -> Duration {
     }
 }
 
-/// Every fault that can happen on the cluster's ground, once, and a kill of the leader. Drawn by lot each time, a short run would miss some.
+/// Injects once each fault that the cluster's environment supports, and kills the leader. Random draws would
+/// miss some faults in a short run.
 pub async fn strike_with_all(cluster: &mut Cluster, rng: &mut SmallRng) {
     let can_happen = |fault: &&Fault| match fault {
         Fault::Fill => cluster.environment.disk_mib.is_some(),
@@ -187,7 +188,8 @@ fn kill(node: &mut Node) {
     node.kill();
 }
 
-/// A little of everything, or all of one kind. Garbage is not among it: it is an error that somebody must look at.
+/// Returns low rates of all faults, or a high rate of one. It excludes garbage responses, which cause errors
+/// that need an administrator.
 fn fault_rates(rng: &mut SmallRng) -> FaultRates {
     let mut little = || rng.random_range(0..100);
     let mixed = FaultRates {

@@ -1,4 +1,4 @@
-//! Processes of a group, and what can happen to them.
+//! Starts and controls the server processes of a test cluster.
 
 use crate::environment::{Environment, Place};
 use crate::links::{Links, own_ip};
@@ -44,7 +44,7 @@ pub struct Cluster {
     _exclusive: MutexGuard<'static, ()>,
 }
 
-/// One cluster at a time: three nodes are load enough for a small machine, and elections are a matter of time.
+/// Only one cluster runs at a time. Three nodes fully load a small machine, and elections depend on timing.
 static ONE_CLUSTER: Mutex<()> = Mutex::const_new(());
 
 impl Cluster {
@@ -53,7 +53,7 @@ impl Cluster {
         Cluster::start_on(Environment::default(), dir, many).await
     }
 
-    /// The same, on this ground.
+    /// Starts a cluster in the given environment.
     pub async fn start_on(environment: Environment, dir: &Path, many: usize) -> Cluster {
         let mut cluster = Cluster::prepare_on(environment, dir, many).await;
         cluster.nodes.iter_mut().for_each(Node::start);
@@ -71,7 +71,7 @@ impl Cluster {
         Cluster::prepare_on(Environment::default(), dir, many).await
     }
 
-    /// The same, on this ground.
+    /// Prepares a cluster in the given environment.
     pub async fn prepare_on(environment: Environment, dir: &Path, many: usize) -> Cluster {
         let alone = ONE_CLUSTER.lock().await;
         let links = Links::new();
@@ -207,7 +207,7 @@ impl Cluster {
         }
     }
 
-    /// Waits until what a node says of its group is as wished.
+    /// Waits until a node's status of its group satisfies the condition.
     pub async fn wait_for_group(&self, number: usize, what: &str, wished: impl Fn(&Group) -> bool) -> Group {
         let until = Instant::now() + TIMEOUT;
         loop {
@@ -222,7 +222,7 @@ impl Cluster {
         }
     }
 
-    /// Waits until a node names a trouble with these words.
+    /// Waits until a node reports a problem that contains `words`.
     pub async fn wait_for_problem(&self, number: usize, words: &str) {
         let says = |group: &Group| {
             group
@@ -293,7 +293,7 @@ impl Node {
         self.child = Some(command.spawn().expect("the server starts"));
     }
 
-    /// Wakes its process, or starts one in place of one that the test has ended. None may have ended by itself.
+    /// Resumes the process, or restarts it if the test ended it. The process must not have exited by itself.
     pub fn revive(&mut self) {
         self.has_not_ended_by_itself();
         match self.child {
@@ -366,7 +366,7 @@ impl Node {
         }
     }
 
-    /// True while its process lives, stopped or not.
+    /// Returns whether the process exists, even if it is suspended.
     pub fn is_running(&mut self) -> bool {
         self.child
             .as_mut()

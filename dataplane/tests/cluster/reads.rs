@@ -1,4 +1,4 @@
-//! Reads that follow each other over members: none goes back behind what an earlier one showed.
+//! Successive reads on different members never return older data than an earlier read did.
 
 use crate::checkers::{Observed, ask, at, integer, surely};
 use crate::environment::Environment;
@@ -67,8 +67,9 @@ async fn what_a_follower_showed_the_leader_shows_too() {
     }
 }
 
-/// Followers accept a write of a leader that then hears nothing but their answers to it, one after the other, when it was
-/// replaced long ago. The first makes it tell the second that the write is committed; the second's answer is not to that.
+/// The followers accept a write. Their responses reach the leader one after the other, long after it was
+/// replaced, and nothing else does. The first response makes it send a commit notice to the second follower.
+/// The second response must not count as a response to that notice.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_answer_to_an_earlier_append_confirms_no_leader() {
     let dir = tempfile::tempdir().expect("a folder");
@@ -117,8 +118,8 @@ async fn an_answer_to_an_earlier_append_confirms_no_leader() {
         let hearing = async {
             let hear = |from: usize| cluster.links.change(|rules| rules[from][old].cut = false);
             hear(others[0]);
-            // Committed by the answer of one, which it tells the other. The connection may be lost by now; then all reads are
-            // refused, and that is seen too.
+            // One follower's response commits the write, and the leader notifies the other. If the connection
+            // is lost by now, all reads are refused, which the test also observes.
             while ended.load(Ordering::Relaxed) < READERS {
                 let group = cluster.nodes[old].group().await;
                 if group.is_ok_and(|group| group.applied_index > before) {
@@ -196,7 +197,8 @@ async fn a_copy_that_lags_acknowledges_no_write() {
 const OWN_CONNECTION: &str = "CREATE TEMP TABLE own (a)";
 const DELETE: &str = "WITH gone (id) AS (VALUES (1)) DELETE FROM t WHERE id IN gone";
 
-/// A leader that is cut off, and has not the row 1 of `t`; and the baton of a stream on it, which began with `first`.
+/// Returns a partitioned leader that lacks row 1 of `t`, and the baton of a stream on it that began with
+/// `first`.
 async fn replaced_leader(cluster: &Cluster, first: &str, options: &SqlOptions) -> (String, Option<String>) {
     let old = cluster.wait_for_leader().await;
     let url = cluster.nodes[old].url.clone();
@@ -298,7 +300,7 @@ async fn followers_answer_reads_themselves_and_pass_writes_on_in_one_hop() {
         (written.node, written.forwarded_from),
         (id(leader).await, Some(id(one).await))
     );
-    // The write needed two of them, and one that lags passes reads on.
+    // The write needed only two nodes, and a lagging node would forward reads.
     let applied = leader.group().await.expect("the group").applied_index;
     let has_all = cluster.wait_for_group((leads + 2) % 3, "it has all", |group| {
         group.applied_index >= applied

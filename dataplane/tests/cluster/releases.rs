@@ -1,8 +1,8 @@
-//! Releases side by side: nodes are replaced one after the other by those of a newer release, and back, while clients write and
-//! read.
+//! Rolling upgrades and rollbacks while clients write and read.
 //!
-//! An older release is this one with an order to say that it reads one format level less. What the newer level brings are keys of
-//! single databases: nobody has any before all nodes know them and the group uses that level, and then the older release is refused.
+//! The older release is simulated by this build, set to advertise one format level less. The newer level adds
+//! per-database token keys. They cannot be set until all nodes support them and the group has raised its
+//! level. After that, the older release is refused.
 
 use crate::checkers::{Observed, any, ask, integer, surely};
 use crate::environment::Environment;
@@ -23,7 +23,8 @@ fn urls(cluster: &Cluster) -> Vec<String> {
     cluster.nodes.iter().map(|node| node.url.clone()).collect()
 }
 
-/// Writes and reads by whoever is not being replaced, until `stop`; answers how many rows it wrote.
+/// Writes and reads through the nodes that are not being replaced, until `stop`. Returns the number of rows
+/// written.
 async fn use_it(urls: &[String], stop: &CancellationToken) -> i64 {
     let (mut rng, mut written) = (SmallRng::seed_from_u64(7), 0);
     while !stop.is_cancelled() {
@@ -39,7 +40,7 @@ async fn use_it(urls: &[String], stop: &CancellationToken) -> i64 {
     written
 }
 
-/// Each node in turn, the leader last, ends in order and comes back as this release; answers how many rows were written.
+/// Restarts each node cleanly at this format level, the leader last. Returns the number of rows written.
 async fn roll(cluster: &mut Cluster, level: u32) -> i64 {
     let mut written = 0;
     let leader = cluster.wait_for_leader().await;

@@ -1,4 +1,4 @@
-//! Nodes that stand still for a moment, as on a host that is paused or a disk that is throttled.
+//! Nodes that stall briefly, as they do on a paused host or a throttled disk.
 
 use crate::checkers::surely;
 use crate::nodes::Cluster;

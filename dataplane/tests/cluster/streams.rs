@@ -1,5 +1,5 @@
-//! Transactions when the node that has them is gone: of an interactive one the client hears so, nothing of it was done, and it can
-//! begin anew; one that only read is read again.
+//! Transactions whose node fails. An interactive transaction returns an error, applies nothing, and can be
+//! started again. A read-only request is retried.
 
 use crate::checkers::{integer, surely};
 use crate::environment::Environment;
@@ -21,8 +21,8 @@ fn insert() -> Statement {
     Statement::new("INSERT INTO t DEFAULT VALUES")
 }
 
-/// What a client may hear of a statement in a stream that is gone. That an outcome is not known only a COMMIT may say, or a
-/// connection that broke.
+/// Returns whether the error is valid for a statement on a lost stream. Only a COMMIT or a broken connection
+/// may have an unknown outcome.
 fn is_gone(error: &Error) -> bool {
     match error.code() {
         Some(code) => matches!(
@@ -50,7 +50,7 @@ async fn post(url: &str, path: &str, body: &Value) -> Vec<Value> {
         .collect()
 }
 
-/// As the Rust client of libSQL does it: a query leaves its stream open, and what comes next is sent with its baton.
+/// libSQL's Rust client leaves its stream open after a query, and sends the next statement with that baton.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_write_goes_on_where_a_follower_has_read() {
     let dir = tempfile::tempdir().expect("a folder");
@@ -202,7 +202,7 @@ async fn a_stream_whose_node_is_gone_says_so_and_left_nothing_behind() {
     surely(&urls, "CREATE TABLE t (id INTEGER PRIMARY KEY)").await;
     let leader = cluster.wait_for_leader().await;
     let follower = (leader + 1) % 3;
-    // One at the leader, one that a follower passes on; one writes, one only reads.
+    // One stream is on the leader, and a follower forwards the other. One writes, and one only reads.
     let mut there = cluster.nodes[leader].client().stream();
     let mut passed_on = cluster.nodes[follower].client().stream();
     there.execute(Statement::new("BEGIN")).await.expect("begun");
@@ -226,7 +226,7 @@ async fn a_stream_whose_node_is_gone_says_so_and_left_nothing_behind() {
         // And with the baton that it has, or without one, it cannot commit what is gone.
         stream.forget();
     }
-    // The same client begins anew, as soon as somebody leads.
+    // The same client starts again as soon as there is a leader.
     let until = Instant::now() + TIMEOUT;
     loop {
         let mut stream = cluster.nodes[follower].client().stream();
@@ -245,7 +245,7 @@ async fn a_stream_whose_node_is_gone_says_so_and_left_nothing_behind() {
     assert_eq!(integer(&rows.rows[0], 0), 1, "only what was committed");
 }
 
-/// Who does not lead and knows nobody who does has certainly done nothing.
+/// A follower that knows no leader has certainly applied nothing.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "long"]
 async fn a_follower_without_a_leader_never_says_that_an_outcome_is_unknown() {
@@ -291,7 +291,7 @@ async fn a_follower_without_a_leader_never_says_that_an_outcome_is_unknown() {
     assert_eq!(integer(&rows.rows[0], 0), 0, "nothing was done");
 }
 
-/// A transaction that takes the writer's turn, so that only the leader can run it, and then reads for a while.
+/// A transaction that takes the write lock, so that only the leader can run it, and then reads for a while.
 fn slow_read() -> Batch {
     let count = "WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 200000) SELECT count(*) FROM n, t";
     let statements = ["BEGIN IMMEDIATE", count, "COMMIT"];

@@ -1,4 +1,4 @@
-//! The tokens of one database are revoked while a member lags behind.
+//! Revoking the tokens of one database while a member lags.
 
 use crate::admitted::is_admitted;
 use crate::environment::Environment;

@@ -1,5 +1,5 @@
-//! A data directory on a small file system that somebody else fills: writes are refused, reads go on, it heals
-//! by itself, and no acknowledged row is lost.
+//! Another process fills the file system of the data directory. Writes are refused, reads continue, the node
+//! recovers by itself when space is freed, and no acknowledged row is lost.
 
 use crate::copy;
 use crate::oracle::{Oracle, Shape};
@@ -10,7 +10,7 @@ use std::io::{ErrorKind, Write};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-/// Larger than the log's first segment in flight at once: 16 writers with 600 KB each.
+/// 16 writers with 600 KB each put more in flight than the log's first segment holds.
 const WRITERS: usize = 16;
 const SHAPE: Shape = Shape {
     rows: 3,
@@ -26,7 +26,7 @@ async fn a_full_disk_refuses_writes_serves_reads_and_heals_without_losing_a_row(
     .await;
 }
 
-/// Then materialization, merges and the archive find no room either.
+/// Materialization, merges and the archive then run out of space too.
 #[tokio::test(flavor = "multi_thread")]
 async fn so_does_one_that_has_the_object_store_too() {
     fills_and_heals(RunOptions {
@@ -75,10 +75,10 @@ async fn fills_and_heals(run_options: RunOptions<'_>) {
         std::fs::remove_file(&filler).expect("removed");
         println!("round {round}: {}", usage(&data));
         writable(&client, round, &data).await;
-        // With room again, what was in flight is there, and what was refused is not.
+        // With free space again, the writes that were in flight are present, and the refused ones are not.
         oracle.check(&server).await;
     }
-    // The file system goes with the process, so what the next life finds is a copy, as after a kill.
+    // The file system disappears with the process, so the next run starts from a copy, as after a kill.
     server.stop().await;
     let after = dir.path().join("after");
     copy(&data, &after);
@@ -112,7 +112,7 @@ fn fill(path: &Path) {
     }
 }
 
-/// Bytes below each folder of `data`, for whoever has to find out why it does not heal.
+/// Lists the bytes in each directory of `data`, to help diagnose a node that does not recover.
 fn usage(data: &Path) -> String {
     fn bytes(path: &Path) -> u64 {
         let entries = std::fs::read_dir(path).into_iter().flatten().flatten();

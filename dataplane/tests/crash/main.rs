@@ -1,13 +1,14 @@
-//! kill -9 of a real server, at every step of a write's way and at random, and what must be true afterwards.
+//! Kills a real server with SIGKILL, at every step of a write and at random times, and checks its data.
 //!
-//! The oracle is on the client's side: it knows which inserts were acknowledged, which ended without a known
-//! outcome, and which were never sent. After each death the server is started again on the same directory:
+//! The oracle is on the client's side. It knows which inserts were acknowledged, which have an unknown
+//! outcome, and which were never sent. After each kill, the server restarts on the same directory, and the
+//! test checks that:
 //!
-//! - every acknowledged insert is there;
-//! - an insert of unknown outcome is there as a whole or not at all;
-//! - nothing else is there;
-//! - `integrity_check` says ok;
-//! - a retry under an idempotency key was applied exactly once.
+//! - every acknowledged insert is present;
+//! - an insert with an unknown outcome is present entirely or not at all;
+//! - no other row is present;
+//! - `integrity_check` returns ok;
+//! - a retry with an idempotency key was applied exactly once.
 
 #![allow(
     clippy::print_stdout,
@@ -84,7 +85,7 @@ async fn acknowledged_commits_survive_a_kill_at_every_step_of_materialization_an
 async fn a_restarted_server_answers_only_when_what_it_acknowledged_is_applied() {
     let dir = tempfile::tempdir().expect("a folder");
     let mut oracle = Oracle::default();
-    // Twice, so that the local snapshot is of the term of the second life, as the log is.
+    // Twice, so that the local snapshot has the term of the second run, as the log does.
     for slow_at in [None, Some("machine::commit:100"), Some("machine::commit:100")] {
         let run_options = RunOptions {
             slow_at,
@@ -102,8 +103,8 @@ async fn acknowledged_commits_survive_kills_at_random() {
     survives_kills_at_random(Oracle::default(), tier::pick(3, 6), 8, 50..1500).await;
 }
 
-/// Lives of so many milliseconds, each ended by a kill while `writers` write. The last one goes on until something
-/// was acknowledged, however slow the machine is: a run without it would prove nothing.
+/// Runs the server repeatedly for `life_ms` milliseconds, and kills it while `writers` write. The last run
+/// lasts until a write is acknowledged, because the test would otherwise prove nothing.
 async fn survives_kills_at_random(mut oracle: Oracle, rounds: u64, writers: usize, life_ms: Range<u64>) {
     let (mut random, rounds) = seeded(rounds);
     let dir = tempfile::tempdir().expect("a folder");
@@ -134,8 +135,7 @@ async fn survives_kills_at_random(mut oracle: Oracle, rounds: u64, writers: usiz
     assert!(oracle.acknowledged() > 0, "nothing was written at all");
 }
 
-/// Where `ORION_KEEP` names a folder: what a kill left, before the next life changes it, for whoever looks for
-/// the cause of a failure.
+/// If `ORION_KEEP` names a directory, saves there what the kill left behind, for debugging.
 fn keep(dir: &Path) {
     let Some(kept) = std::env::var_os("ORION_KEEP") else {
         return;
@@ -153,7 +153,7 @@ async fn dies_at(point: &str, n: u64) {
 /// The same, under transactions as `oracle` makes them, by so many writers.
 async fn dies_at_under(point: &str, n: u64, mut oracle: Oracle, writers: usize) {
     let dir = tempfile::tempdir().expect("a folder");
-    // The tables first, in a life without orders.
+    // Create the tables first, in a run without failpoints.
     let mut first = Server::start(dir.path(), None).await;
     oracle.check(&first).await;
     first.kill();

@@ -1,4 +1,5 @@
-//! A manifest whose server dies at each step of carrying it out: the next one carries it out, once.
+//! Kills the server at each step of reconciling a manifest. After the restart, the manifest takes effect
+//! exactly once.
 
 use crate::server::{Server, TIMEOUT};
 use orion_api::client::Client;
@@ -32,7 +33,7 @@ async fn a_manifest_is_carried_out_once_whenever_its_server_dies() {
         Server::start(dir.path(), None).await.kill();
         let mut server = Server::start(dir.path(), Some(&format!("{point}:{n}"))).await;
         let client = Client::new(&server.url, None).expect("a client");
-        // Whether it is taken before the death or not; then the next life is asked again, as a person would.
+        // The server may die before it accepts the manifest. The test then applies it again, as a user would.
         let _ = client.apply_object("databases", "app", &wish()).await;
         let is_of_end = point.ends_with("_drop");
         if is_of_end {
@@ -55,7 +56,7 @@ async fn a_manifest_is_carried_out_once_whenever_its_server_dies() {
         let mut server = Server::start(dir.path(), None).await;
         let client = Client::new(&server.url, None).expect("a client");
         if point == "manifests::after_act" {
-            // Made, and not written down: its end is the next life's first task.
+            // The database was created but not recorded. The restarted server must begin by deleting it.
             client
                 .delete_object("databases", "app")
                 .await

@@ -1,4 +1,4 @@
-//! URLs as clients build them, and the warning in the log of a server process.
+//! The server logs a warning for the first write that names no database while other databases exist.
 
 use crate::server::{RunOptions, Server};
 use orion_api::admin::CreateDatabase;

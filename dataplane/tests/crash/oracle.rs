@@ -1,7 +1,8 @@
-//! What the client knows, and what must therefore be in the database.
+//! Records the outcomes that clients saw, and checks the database against them.
 //!
-//! Each writer inserts rows in transactions of several rows with the same number, so that half a transaction
-//! shows. Every third goes under an idempotency key and is retried in the next life if its outcome is unknown.
+//! Each transaction inserts several rows with the same number, so that a partial transaction is detected.
+//! Every third transaction has an idempotency key, and is retried after the restart if its outcome is
+//! unknown.
 
 use crate::server::Server;
 use orion_api::client::{Client, Error, SqlOptions};
@@ -65,7 +66,7 @@ impl Oracle {
         }
     }
 
-    /// Of a life that nobody goes on from: what it writes must not be found later.
+    /// Returns an oracle for a run that is abandoned. Its writes must not be found later.
     pub fn late() -> Oracle {
         Oracle {
             next: AtomicU64::new(1 << 40),
@@ -77,7 +78,7 @@ impl Oracle {
         self.outcomes.lock().expect("no panic").acknowledged.len()
     }
 
-    /// Waits for the first acknowledgement of all lives.
+    /// Waits for the first acknowledgement in any run.
     pub async fn until_acknowledged(&self) {
         let first = async {
             while self.acknowledged() == 0 {
@@ -92,7 +93,7 @@ impl Oracle {
         self.outcomes.lock().expect("no panic").unknown.len()
     }
 
-    /// What was in flight when the server died has an unknown outcome.
+    /// Marks the writes that were in flight when the server died as having an unknown outcome.
     pub fn settle(&mut self) {
         let outcomes = self.outcomes.get_mut().expect("no panic");
         let in_flight = std::mem::take(&mut outcomes.in_flight);
@@ -174,7 +175,7 @@ impl Oracle {
         }
     }
 
-    /// Makes the table in the first life; retries what has a key; then compares everything.
+    /// Creates the table in the first run, retries the writes that have a key, and then compares all rows.
     pub async fn check(&mut self, server: &Server) {
         let root = Client::new(&server.url, None).expect("a client");
         let name: DatabaseName = DATABASE.parse().expect("a name");
@@ -191,7 +192,8 @@ impl Oracle {
         self.retry_keyed(&client).await;
         let outcomes = self.outcomes.get_mut().expect("no panic");
         let options = SqlOptions::default();
-        // Looks at every byte: a row has its noise twice, and a page of another time or place would make the two differ.
+        // This checks every byte. Each row holds its random data twice, so a stale or misplaced page would
+        // make the copies differ.
         let grouped = Statement::new(format!(
             "SELECT number, sum(length(content) = {} AND content = twin) FROM t GROUP BY number",
             self.shape.bytes / 2

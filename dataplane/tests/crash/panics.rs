@@ -1,4 +1,4 @@
-//! What a client can make the process print.
+//! SQL that makes rusqlite panic gets a normal response, and leaves no panic message in the server's log.
 
 use crate::server::{RunOptions, Server};
 use orion_api::client::{Client, SqlOptions};

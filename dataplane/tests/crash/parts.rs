@@ -1,7 +1,7 @@
-//! Transactions that are too large for one entry and travel in parts: kill -9 between any two of them.
+//! Kills the server between the chunks of a transaction that is too large for one log entry.
 //!
-//! A transaction here is 3 MB of noise, so four parts or so and the commit that names them. Where the process
-//! dies is drawn from a seed: `ORION_SEED`, `ORION_ROUNDS` for a long run.
+//! Each transaction holds 3 MB of random data, which makes about four chunks and the commit that refers to
+//! them. `ORION_SEED` determines where the process dies, and `ORION_ROUNDS` makes the run longer.
 
 use crate::oracle::{Oracle, Shape};
 use rand::RngExt;

@@ -1,4 +1,4 @@
-//! A server process on a directory, with settings under which everything happens often.
+//! Runs a server process on a directory, with settings that make its background work frequent.
 
 use crate::port::free_port;
 use orion_api::client::Client;
@@ -14,7 +14,7 @@ pub const TIMEOUT: Duration = Duration::from_secs(30);
 /// How one process is started.
 #[derive(Clone, Copy, Debug)]
 pub struct RunOptions<'a> {
-    /// Its data directory, below the test's; objects are shared by all lives of a test.
+    /// The data directory, relative to the test's directory. All runs of a test share the object store.
     pub data: &'a str,
     /// Its objects are its own, in its data directory, as they are by default.
     pub keeps_objects: bool,

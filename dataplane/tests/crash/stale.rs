@@ -1,11 +1,12 @@
-//! A materializer that was stopped in the middle wakes up when another life of its database went on.
+//! A materializer is suspended partway, and resumes after another process has taken over its database.
 //!
-//! The old process stops itself between two steps of a materialization, as SIGSTOP would. Another one goes on
-//! from a copy of its data directory, which is what a kill would have left, over the same object store, and
-//! materializes. Then the old one is woken and carries its attempt to the end. It is killed as it begins the
-//! next one: what keeps it from that is the barrier, and a group of one voter confirms itself (the barrier's
-//! test is `a_replaced_leader_writes_no_checkpoint`). Neither archives: by the archive the old one
-//! would find out that it is a copy, and not even try.
+//! The old process stops itself between two steps of a materialization, as SIGSTOP would. A new process
+//! starts from a copy of its data directory, uses the same object store, and materializes. The old process
+//! then resumes and finishes its attempt.
+//!
+//! The test kills the old process when it begins another attempt. Normally the barrier prevents that attempt,
+//! but a group with one voter confirms itself. `a_replaced_leader_writes_no_checkpoint` tests the barrier.
+//! The archive is off, because it would tell the old process that it is a copy before it tried anything.
 
 use crate::copy;
 use crate::oracle::Oracle;
@@ -64,7 +65,7 @@ async fn wakes_stale(point: &str) {
     oracle.write_some(&new, 5).await;
 
     old.wake();
-    // It needs something to materialize, to get to where it dies: rows of a life that nobody goes on from.
+    // The process needs rows to materialize in order to reach its failpoint. They belong to an abandoned run.
     let late = Oracle::late();
     let write = late.write(&old, 2);
     tokio::select! {

@@ -1,4 +1,5 @@
-//! An orderly stop: the object store has all that was acknowledged, or the log says that it has not.
+//! After a clean shutdown, the object store holds every acknowledged write, or the server logs that it does
+//! not.
 
 use crate::server::{RunOptions, Server};
 use orion_api::client::{Client, SqlOptions};

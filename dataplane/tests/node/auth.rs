@@ -1,4 +1,4 @@
-//! What a server with tokens shows without one, and tokens that change while it runs.
+//! What a server that requires tokens reveals to unauthenticated clients, and token changes while it runs.
 
 use super::running::{Running, TIMEOUT, config, output_of};
 use crate::admitted::is_admitted;
@@ -80,7 +80,7 @@ impl Changing {
             data.display(),
             self.port
         );
-        // As whoever changes files under a running server does.
+        // Replace the file atomically, as tools do under a running server.
         std::fs::write(path.with_extension("new"), text).expect("written");
         std::fs::rename(path.with_extension("new"), path).expect("renamed");
     }

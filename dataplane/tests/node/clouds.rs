@@ -1,6 +1,8 @@
-//! `az://` and `gs://` against servers: what Orion asks of a store, and a whole node on it.
+//! Tests `az://` and `gs://` against emulators: first the store operations that Orion needs, then a whole
+//! node.
 //!
-//! `tests/stores/run` starts the servers (Azurite, fake-gcs-server) and these tests; alone they have nothing to talk to.
+//! `tests/stores/run` starts the emulators (Azurite and fake-gcs-server) and runs these tests, which cannot
+//! run without them.
 
 use crate::race::exactly_one_wins;
 use crate::running::{Running, config};

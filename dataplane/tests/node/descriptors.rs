@@ -1,4 +1,4 @@
-//! A process with few file descriptors, and strangers who want all of them.
+//! Unauthenticated clients try to exhaust the file descriptors of a process that has few.
 
 use super::running::{Running, TIMEOUT, config};
 use futures::future::select_all;

@@ -1,4 +1,4 @@
-//! Databases from files of SQLite's, and to them, by `orion db`.
+//! Importing and exporting SQLite files with `orion db`.
 
 use crate::running::{Running, TIMEOUT, config, output_of};
 use axum::body::Body;
@@ -60,7 +60,8 @@ fn shown(file: &Connection, sql: &str) -> Vec<String> {
     rows.expect(sql)
 }
 
-/// Has `staging` below `/staging`, and `main` for all else. Like nginx it takes no body above 1 MiB. Answers its URL.
+/// Starts a proxy that routes `/staging` to `staging` and all other paths to `main`, and returns its URL.
+/// Like nginx, it refuses bodies above 1 MiB.
 async fn proxy(main: &Running, staging: &Running) -> String {
     let (main, staging) = (main.url(), staging.url());
     let http = hyper_util::client::legacy::Client::builder(TokioExecutor::new()).build_http();
@@ -171,8 +172,8 @@ async fn a_file_in_the_default_mode_is_copied_to_the_last_byte() {
     let running = Running::start(config(dir.path(), "")).await.expect("starts");
     let (source, copy) = (dir.path().join("source.db"), dir.path().join("copy.db"));
     let before = Connection::open(&source).expect("a file");
-    // Texts in another encoding than SQLite was told, a sequence without its table, a view that ends in a comment, settings of an
-    // index, and rows whose index pages are far more than their text.
+    // Edge cases: text in the wrong encoding, a sequence without its table, a view that ends in a comment,
+    // settings of an index, and rows whose index pages are far larger than their text.
     let filled = before.execute_batch(
         "PRAGMA foreign_keys=OFF;
          CREATE TABLE t (v); INSERT INTO t VALUES (CAST(x'636166e9' AS TEXT));

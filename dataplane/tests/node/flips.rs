@@ -1,9 +1,9 @@
-//! One flipped bit anywhere under a node: its log, its local snapshot, its identity, the objects.
+//! Flips one bit anywhere in a node's storage: its log, local snapshot, identity or objects.
 //!
-//! A node with data is stopped, or killed, and copied. In each copy one bit of one file is flipped, and the
-//! node is started again and read as a whole, written, and read again. The law: every answer is right, or an
-//! error that says that data is damaged; or the node does not start, and says why. Never wrong data, never an
-//! acknowledged row that is silently gone, never a panic.
+//! A node with data is stopped or killed, and its files are copied. In each copy, one bit of one file is
+//! flipped. The test then starts the node, reads everything, writes, and reads again. Every response must be
+//! correct or report corruption, unless the node refuses to start and gives the reason. Wrong data, the
+//! silent loss of an acknowledged row and a panic all fail the test.
 
 use crate::running::{Rows, Running, config};
 use orion_api::client::Error;
@@ -128,7 +128,7 @@ async fn all_rows(node: &Running) -> BTreeMap<&'static str, Rows> {
     rows
 }
 
-/// Starts, reads everything, writes, reads again; panics where the law is broken.
+/// Starts the node, reads everything, writes, and reads again. Panics on wrong or missing data.
 async fn outcome(dir: &Path, expected: &BTreeMap<&str, Rows>, what: &str, materialize: bool) -> &'static str {
     let settings = match materialize {
         true => "materialize:\n  age_seconds: 1\n  flush_bytes: 4096\n",
@@ -196,8 +196,8 @@ struct Flip {
 }
 
 impl Flip {
-    /// Any kind of file, any file of it that is not empty; mostly among the bytes that are not zero, because most
-    /// of the log is.
+    /// Picks a kind of file, a non-empty file of that kind, and a bit. It prefers non-zero bytes, because
+    /// most of the log is zeros.
     fn somewhere(root: &Path, random: &mut SmallRng) -> Flip {
         let mut files = Vec::new();
         find_files(root, &mut files);

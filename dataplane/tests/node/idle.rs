@@ -1,7 +1,7 @@
-//! Databases that nobody uses cost the object store nothing.
+//! Idle databases cause no requests to the object store.
 //!
-//! The S3 server writes down every request that it gets. There are a thousand idle databases, a hundred of them
-//! with pages in the store, and ten that are written and materialized several times meanwhile.
+//! The S3 server records every request. There are a thousand idle databases, of which a hundred have pages in
+//! the store. Meanwhile, ten databases are written and materialized several times.
 
 use crate::outage::on_s3;
 use crate::running::Running;
@@ -31,8 +31,8 @@ async fn idle_databases_send_no_request_to_the_object_store() {
     write(&node, "idle", USED).await;
     write(&node, "active", ACTIVE).await;
     node.materialized().await;
-    // Two rounds more: bases past the most that are open are closed after a round, each with a request, and the next
-    // round begins when that is done.
+    // Wait two more rounds. Open bases beyond the limit are closed after a round, with one request each, and
+    // the next round begins only then.
     for _ in 0..2 {
         write(&node, "active", ACTIVE).await;
         node.materialized().await;
@@ -54,7 +54,7 @@ async fn idle_databases_send_no_request_to_the_object_store() {
         assert!(many <= ROUNDS * REQUESTS_MAX, "{many} requests: {requests:#?}");
     }
     let of_active = |request: &&String| active.iter().any(|id| request.contains(id));
-    // The archive is the group's, whoever is written.
+    // The archive belongs to the group, whichever database is written.
     let of_archive = |request: &&String| request.contains("/archive/default/");
     let others = requests
         .iter()

@@ -1,4 +1,5 @@
-//! Dumps, scripts and CSV files get into a database by the shell, by `orion db import` and as a source.
+//! Loading dumps, scripts and CSV files through the shell, through `orion db import`, and as a database's
+//! source.
 
 use crate::files::{assert_done, assert_refused, orion_db};
 use crate::manifests::{files, with_script};

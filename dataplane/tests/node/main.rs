@@ -1,7 +1,7 @@
-//! Bad days of a whole node, in this process and over HTTP: damaged files, an object store that is away,
-//! databases that nobody uses.
+//! Tests a whole node over HTTP, mostly within the test process: damaged files, object store outages, idle
+//! databases, authentication, manifests and moves.
 //!
-//! What is random comes from a seed that is printed; `ORION_SEED` and `ORION_ROUNDS` order a long run.
+//! Randomized tests print their seed. `ORION_SEED` repeats a run, and `ORION_ROUNDS` makes it longer.
 
 #![allow(
     clippy::print_stdout,

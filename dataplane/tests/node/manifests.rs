@@ -59,7 +59,7 @@ impl Running {
         error.to_string()
     }
 
-    /// Waits until an object is as wished.
+    /// Waits until an object satisfies the condition.
     pub async fn until(&self, kind: &str, name: &str, what: &str, wished: impl Fn(&Value) -> bool) -> Value {
         let end = Instant::now() + TIMEOUT;
         loop {

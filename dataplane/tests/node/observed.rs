@@ -1,4 +1,4 @@
-//! What a node says of itself: `/metrics` and `/readyz`.
+//! What a node reports through `/metrics` and `/readyz`.
 
 use crate::running::{Running, config};
 

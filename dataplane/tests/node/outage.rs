@@ -1,10 +1,11 @@
-//! An object store that is away, hangs, throttles or answers garbage, while clients write and read.
+//! The object store is unreachable, hangs, throttles or returns garbage while clients write and read.
 //!
-//! The law: what is in memory is read and written on, until the committed pages that the store does not take
-//! reach their limit; then writes are refused with `ORION_OVERLOADED`, and with nothing else. Nothing grows past
-//! the limit. When the store is back all goes on by itself, and exactly what was acknowledged is there.
+//! Reads and writes of data in memory must continue until the overlays reach their limit. Writes are then
+//! refused, only with `ORION_OVERLOADED`, and nothing grows past the limit. When the store returns, the node
+//! recovers by itself and holds exactly the acknowledged writes.
 //!
-//! The store is away until so many writes were refused; by hand, for `ORION_OUTAGE_SECONDS` at least.
+//! The outage lasts until a set number of writes has been refused. `ORION_OUTAGE_SECONDS` sets a minimum
+//! duration.
 
 use crate::away;
 use crate::port::free_address;
@@ -406,7 +407,7 @@ async fn with_a_cold_database(dir: &Path) -> Vec<(Running, S3Server)> {
     leader.create("app").await;
     let larger_than_the_cache = "CREATE TABLE t AS SELECT randomblob(3000000) AS v";
     leader.run("app", larger_than_the_cache).await.expect("written");
-    // A read would not show it: one that lags passes it on.
+    // A read would not show that the follower has caught up, because a lagging follower forwards it.
     let name = "default".parse().expect("a name");
     let written = leader.client.get_group(&name).await.expect("the group");
     let has_all = |group: &Group| group.applied_index >= written.applied_index;

@@ -1,4 +1,5 @@
-//! A node says what keeps it from doing its part: by its admin API while it runs, by the number it ends with where it cannot.
+//! A node reports its problems through the admin API while it runs, and through its exit code when it cannot
+//! run.
 
 use crate::flips::copy_folder;
 use crate::port::free_port;
@@ -316,7 +317,7 @@ async fn an_object_store_that_is_away_is_said_as_long_as_it_is() {
     node.stop().await;
 }
 
-/// One of several that looks for its group where another group has the name.
+/// A node with peers looks for its group in a store where another group has the same name.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_name_that_another_group_has_in_the_object_store_is_said() {
     let (dir, other) = (

@@ -1,4 +1,4 @@
-//! A server in this process, and a client of it.
+//! A server that runs in the test process, with a client for it.
 
 use orion::config::Config;
 use orion::server::{Error, Server};
@@ -59,7 +59,8 @@ impl Running {
         format!("http://{}", self.server.address())
     }
 
-    /// The data directory of a node without peers is free afterwards: the last tasks that hold it end a moment after the server.
+    /// Stops the server. For a node without peers, it also waits until the last tasks have released the data
+    /// directory.
     pub async fn stop(self) {
         let (node, end) = (Arc::clone(self.server.node()), Instant::now() + TIMEOUT);
         self.server.stop().await;

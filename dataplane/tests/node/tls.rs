@@ -1,4 +1,4 @@
-//! HTTPS: the server's own, and a proxy that ends TLS before it, as people run one.
+//! HTTPS, served directly and through a proxy that terminates TLS.
 
 use super::authority::{Authority, write};
 use super::running::{Running, config, output_of};

@@ -1,9 +1,8 @@
-//! sqllogictest: scripts of our own, over HTTP on a real server, and each of them on plain SQLite too.
+//! Runs Orion's sqllogictest scripts over HTTP against a real server, and against plain SQLite.
 //!
-//! A script's expectations are SQLite's documented behaviour. So that they are not only what Orion printed,
-//! every script runs a second time on a file of plain SQLite (`plain`), except those in `orion/`, which are
-//! about what Orion refuses or adds.
-//! A named connection of a script is a stream here, and a connection there.
+//! The scripts expect SQLite's documented behaviour. The second run, on a plain SQLite file (`plain`), shows
+//! that the expectations do not merely record Orion's output. It skips the scripts in `orion/`, which cover
+//! what Orion refuses or adds. A script's named connection is a stream in Orion and a connection in SQLite.
 
 #![allow(clippy::print_stdout, reason = "of the crash tests' server")]
 

@@ -1,4 +1,4 @@
-//! A connection of a script to plain SQLite, with the per-connection settings that Orion has.
+//! Runs a script's connection on plain SQLite, with Orion's per-connection settings.
 
 use super::text;
 use async_trait::async_trait;

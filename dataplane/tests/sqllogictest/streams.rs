@@ -1,4 +1,4 @@
-//! A connection of a script as a stream over HTTP.
+//! Runs a script's connection as a Hrana stream over HTTP.
 
 use super::text;
 use async_trait::async_trait;

@@ -1,4 +1,4 @@
-//! Values as scripts write them, the same for both sides.
+//! Formats values as the scripts write them, identically for Orion and plain SQLite.
 
 use orion_api::Value;
 

@@ -1,4 +1,4 @@
-//! Whose token is good, and whose is refused.
+//! Checks whether the server accepts a client's token.
 
 use orion_api::Kind;
 use orion_api::client::{Client, SqlOptions};

@@ -1,4 +1,4 @@
-//! Many who claim one name at once.
+//! Races many concurrent claims for one name.
 
 use bytes::Bytes;
 use futures::future::join_all;

@@ -1,10 +1,10 @@
-//! A real S3 server in this process, with a layer in front that makes trouble on purpose.
+//! An S3 server in the test process, behind a layer that injects faults.
 //!
-//! The server is `s3s` over a directory (`s3s-fs`), reached over HTTP on a port of 127.0.0.1 with signatures checked, so that
-//! the whole client is under test: signing, conditions, retries, XML. `s3s-fs` looks for the object and writes it without a
-//! lock in between; conditional puts are therefore serialized here, as S3 guarantees them to be.
+//! The server is `s3s` over a directory (`s3s-fs`). It listens on 127.0.0.1 and checks signatures, so the
+//! whole client is tested: signing, conditions, retries and XML. `s3s-fs` takes no lock between checking for
+//! an object and writing it, so this module serializes conditional puts, as S3 guarantees.
 //!
-//! Trouble comes from a seeded generator: the same seed and order of requests give the same trouble.
+//! Faults come from a seeded generator. The same seed and order of requests give the same faults.
 
 use bytes::Bytes;
 use http::{HeaderValue, Method, Response, StatusCode, header};
@@ -33,7 +33,7 @@ pub const BUCKET: &str = "bucket";
 pub const KEY_ID: &str = "key-id";
 pub const SECRET: &str = "secret";
 
-/// How many of 1,000 requests meet which trouble.
+/// How many of 1,000 requests get each kind of fault.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct FaultRates {
     /// Refused with 503 SlowDown.
@@ -99,7 +99,8 @@ impl S3Server {
         S3Server::in_front_of(builder.build(), Arc::default(), seed, listener)
     }
 
-    /// To the same objects, with trouble of its own. Two servers over one directory would take each other's temporary files.
+    /// Opens another endpoint for the same objects, with its own faults. Two separate servers on one
+    /// directory would take each other's temporary files.
     pub fn another_endpoint(&self, seed: u64, listener: TcpListener) -> io::Result<S3Server> {
         let Front {
             service, conditional, ..
@@ -315,7 +316,8 @@ impl Front {
     }
 }
 
-/// Whether a list is to begin outside of its prefix. Amazon takes that; MinIO of 2023 does not, and SeaweedFS answers wrongly.
+/// Returns whether a listing starts outside its prefix. Amazon S3 accepts that, some MinIO releases refuse
+/// it, and SeaweedFS returns wrong results.
 fn lists_from_outside(uri: &http::Uri) -> bool {
     let pairs = || uri.query().unwrap_or_default().split('&');
     let value = |key| pairs().find_map(|pair| pair.strip_prefix(key));

@@ -1,4 +1,5 @@
-//! Transactions are atomic and isolated: money moves between accounts, none is made or lost, and none is spent twice.
+//! Checks that transactions are atomic and isolated. Clients transfer money between accounts, and no money
+//! may be created, lost or spent twice.
 
 use super::{Observed, any, ask, integer, refused, surely};
 use orion_api::Value;

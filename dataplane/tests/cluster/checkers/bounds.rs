@@ -1,4 +1,4 @@
-//! A read of bounded staleness is never older than its bound: what was acknowledged longer ago than that is seen.
+//! Checks bounded staleness: a read sees every write that was acknowledged longer ago than its bound.
 
 use super::{Observed, any, ask, at, integer, surely};
 use orion_api::client::SqlOptions;

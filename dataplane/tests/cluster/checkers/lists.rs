@@ -1,7 +1,7 @@
-//! Strong reads and writes are linearizable: there is one order of all operations, which every client's clock agrees with, in
-//! which each read sees exactly what was appended before it.
+//! Checks that strong reads and writes are linearizable. All operations must have one order that agrees with
+//! real time, in which each read sees exactly the appends before it.
 //!
-//! Lists that are only appended to show it exactly: `tests/support/lists.rs` has the law.
+//! The clients use append-only lists, which reveal that order. `orion_testkit::lists` checks the history.
 
 use super::{Observed, any, ask, integer, surely};
 use crate::lists::{History, OPERATIONS, Operation, What, appended, check, is_linearizable};

@@ -1,4 +1,5 @@
-//! What is always true, one law a file: clients that record, and a check over what they recorded.
+//! Checkers of consistency, one property per file. Each has clients that record a history, and a check of
+//! that history.
 
 pub mod accounts;
 pub mod bounds;

@@ -1,4 +1,5 @@
-//! A request under an idempotency key is applied exactly once, however often and wherever it is sent again.
+//! Checks that a request with an idempotency key is applied exactly once, however often and on whichever node
+//! it is retried.
 
 use super::{Observed, any, ask, integer, surely};
 use orion_api::Value;

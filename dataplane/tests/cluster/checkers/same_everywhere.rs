@@ -1,4 +1,4 @@
-//! All members have the same database, to the last row and the last page.
+//! Checks that all members have identical databases, by rows and by pages.
 
 use super::{at, surely};
 use crate::nodes::TIMEOUT;
@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 /// Compares what each node reads from its own copy, once none of them lacks anything.
 pub async fn check(urls: &[String]) {
-    // Whoever reads this after a strong read has everything before it.
+    // This is a strong read, so the node has applied all earlier writes.
     let tables = surely(
         urls,
         "SELECT name FROM sqlite_schema WHERE type = 'table' ORDER BY name",
@@ -52,8 +52,8 @@ pub async fn check(urls: &[String]) {
     }
 }
 
-/// Compares the checksums of all pages of all databases on all nodes, until all are at one version: then they are equal.
-/// Answers them by name, for whoever compares with what is elsewhere.
+/// Waits until all nodes have the same version of each database, and asserts that the page checksums are
+/// equal. Returns the checksums by database name.
 pub async fn check_pages(urls: &[String]) -> BTreeMap<DatabaseName, DatabaseChecksum> {
     let mut sums = BTreeMap::new();
     for database in at(&urls[0]).all_databases(false).await.expect("the list") {

@@ -1,5 +1,5 @@
-//! A session never goes back: with the token of its last reply a client reads its own writes, and never older
-//! data than it has seen, on whichever node.
+//! Checks session consistency. A client that sends the token of its last reply reads its own writes on any
+//! node, and never reads older data than it has already seen.
 
 use super::{Observed, any, ask, integer, surely};
 use orion_api::Value;
@@ -45,8 +45,8 @@ impl Checker {
         futures::future::join_all(clients).await;
     }
 
-    /// Only this client changes its row, and the value only grows: an update of which nothing was heard may lie in the network for longer than
-    /// the next one takes, and late as it is it changes nothing.
+    /// Only this client changes its row, and the value only grows. An unanswered update may arrive after the
+    /// next one, and then changes nothing.
     async fn client(&self, client: i64, mut rng: SmallRng, stop: &CancellationToken) {
         // At least this was seen, or acknowledged.
         let mut least = 0;

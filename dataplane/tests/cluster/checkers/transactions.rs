@@ -1,7 +1,7 @@
-//! Interactive transactions are atomic and lose no update, whichever node each of their requests reaches.
+//! Checks that interactive transactions are atomic and lose no update, whichever node each request reaches.
 //!
-//! Each reads a counter, writes the next number, and enters its own id under that number. They have a database of their own: one that is
-//! given up keeps other writers out until its time is over.
+//! Each transaction reads a counter, increments it, and records its own id under the new value. The checker
+//! uses a separate database, because an abandoned transaction blocks other writers until it times out.
 
 use super::{ANSWER, Observed, any, integer, refused, surely};
 use orion_api::Code;
@@ -119,7 +119,7 @@ impl Stream<'_> {
             let (node, options) = (any(self.urls, &mut self.rng), SqlOptions::default());
             match tokio::time::timeout(ANSWER, node.pipeline(&pipeline, &options)).await {
                 Err(_) => return Observed::Unknown("no answer in time".into()),
-                // Mostly another node is tried: else hardly a transaction would get to its end while one is down.
+                // Usually try another node. Otherwise few transactions would finish while a node is down.
                 Ok(Err(Error::Connect { .. })) if self.rng.random_bool(0.95) => {}
                 Ok(Err(error))
                     if matches!(error.code(), Some(Code::StreamExpired | Code::TransactionTimeout)) =>

@@ -1,4 +1,4 @@
-//! Requests that nobody should send: almost right, wrong in a place, or not HTTP at all.
+//! Generates invalid requests: nearly valid ones, ones with a single defect, and bytes that are not HTTP.
 
 use rand::rngs::SmallRng;
 use rand::{Rng, RngExt};

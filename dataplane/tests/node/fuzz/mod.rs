@@ -1,8 +1,8 @@
-//! A fuzzer of HTTP, JSON and batons against a whole server. Laws: no reply of a server's fault without a code, no
-//! panic, nothing hangs, and who asks rightly is answered rightly, during and after. What bodies and replies held is
-//! given back.
+//! Fuzzes a whole server with HTTP, JSON and batons. Every server error must have an error code, and nothing
+//! may panic or hang. Valid requests must get correct responses during and after the run. The memory reserved
+//! for bodies and replies must be released.
 //!
-//! `ORION_SEED` and `ORION_ROUNDS` order another run, or a long one.
+//! `ORION_SEED` selects another run, and `ORION_ROUNDS` makes it longer.
 
 mod generate;
 
@@ -187,7 +187,7 @@ impl Fuzzer {
         bytes
     }
 
-    /// The laws of a reply.
+    /// Checks the properties that every reply must have.
     fn judge(&mut self, path: &str, reply: &Reply) {
         let text = String::from_utf8_lossy(&reply.body);
         let json: serde_json::Value = serde_json::from_slice(&reply.body).unwrap_or_default();
@@ -213,7 +213,7 @@ impl Fuzzer {
     }
 }
 
-/// Somebody who asks rightly, beside all that.
+/// A well-behaved client that runs beside the fuzzer.
 async fn honest(running: &Running, number: i64) {
     let insert = format!("INSERT INTO law VALUES ({number}) RETURNING a + 1");
     let rows = running.run("honest", &insert).await.expect("it is done");
