@@ -1,9 +1,9 @@
-# What the scripts of a cluster share: its name and where its parts are. Read by `up`, `down`, `enter`, `load`, `run` and `kind/run`.
+# The cluster's name and paths. Sourced by `up`, `down`, `enter`, `load`, `run` and `kind/run`.
 # shellcheck shell=bash disable=SC2034
 
-# Several clusters may run at once, under different names: no address, process or file of one is another's.
+# Clusters with different names can run at once. They share no address, process or file.
 NAME=${ORION_CLUSTER:-orion-e2e}
-# With a dash and a number at its end it would be that of a node of another.
+# A name that ends in a dash and a number could collide with a node of another cluster.
 [[ $NAME =~ ^[a-z][-a-z0-9]{0,20}$ && ! $NAME =~ -[0-9]+$ ]] || { echo "ORION_CLUSTER: $NAME is no name for a cluster" >&2; exit 1; }
 # Paths of sockets must stay short.
 RUN=/var/tmp/$NAME
@@ -18,7 +18,7 @@ node_ip() { echo "10.100.0.$((10 + $1))"; }
 in_control() { nsenter --net="/run/netns/$NAME" "$@"; }
 in_node() { local node=$1; shift; nsenter --net="/run/netns/$NAME-$node" "$@"; }
 
-# Process groups: `daemons`, and below `nodeN` the pods. One hierarchy (cgroup v2) or one for each controller (v1).
+# Cgroups: `daemons`, and the pods below `nodeN`. v2 has one hierarchy, and v1 has one for each controller.
 CGROUPS=/sys/fs/cgroup
 if [[ -e $CGROUPS/cgroup.controllers ]]; then
   cgroup_trees() { echo "$CGROUPS"; }
@@ -27,10 +27,10 @@ else
   cgroup_trees() { for tree in "$CGROUPS"/*/; do [[ ! -e $tree/cgroup.procs ]] || echo "${tree%/}"; done; }
   PIDS=$CGROUPS/pids/$NAME
 fi
-# The processes of the cluster that runs; none if there is none.
+# Prints the process ids of the cluster, if it is running.
 pids() { [[ ! -d $PIDS ]] || find "$PIDS" -name cgroup.procs -exec cat {} + 2>/dev/null; }
 
-# In microseconds: the decimal mark is the locale's.
+# In microseconds. The decimal separator depends on the locale, so all non-digits are removed.
 BEGAN=${EPOCHREALTIME//[!0-9]/}
 say() {
   local tenths=$(((${EPOCHREALTIME//[!0-9]/} - BEGAN) / 100000))

@@ -1,6 +1,6 @@
-# For scripts that start servers on this machine. They have a function `fail`.
+# Helpers for scripts that start local servers. The script must define a function `fail`.
 
-# wait_for <name> <pid> <URL> [<options of curl>]: until the server answers there.
+# wait_for <name> <pid> <URL> [<options of curl>]: waits until the server responds at the URL.
 wait_for() {
     local deadline=$((SECONDS + 60))
     until curl --silent --output /dev/null "${@:3}"; do

@@ -1,5 +1,5 @@
-# Certificates and kubeconfigs: one authority; a user is a certificate's common name, a group its organisation.
-# Read by ../up.
+# Certificates and kubeconfigs, from one CA. A certificate's common name is the user, and its organisation is
+# the group. Sourced by ../up.
 # shellcheck shell=bash
 
 KEY=(-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 3650)

@@ -1,7 +1,7 @@
-# Configurations of a node's daemons, of DNS and of the audit log. Read by ../up.
+# Configuration of a node's daemons, DNS and the audit log. Sourced by ../up.
 # shellcheck shell=bash
 
-# A line for each refused request: what the operator's role lacks is found there.
+# The audit log records refused requests, which reveals permissions that the operator's role lacks.
 cat >"$RUN/audit.yaml" <<'YAML'
 apiVersion: audit.k8s.io/v1
 kind: Policy
@@ -62,7 +62,7 @@ TOML
             "routes": [{"dst": "0.0.0.0/0"}]}},
   {"type": "portmap", "capabilities": {"portMappings": true}}]}
 JSON
-  # Images that were loaded cannot be pulled again: none is ever removed for want of room.
+  # Loaded images cannot be pulled again, so the kubelet must never remove them to free space.
   cat >"$at/kubelet.yaml" <<YAML
 apiVersion: kubelet.config.k8s.io/v1beta1
 kind: KubeletConfiguration

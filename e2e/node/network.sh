@@ -1,5 +1,5 @@
-# The network: a namespace with a bridge for the control plane, and one for each node; node N has the pods 10.244.N.0/24,
-# all routed. Read by ../up.
+# The network: one namespace with a bridge for the control plane, and one for each node. The pods of node N
+# are in 10.244.N.0/24, and all subnets are routed. Sourced by ../up.
 # shellcheck shell=bash
 
 make_network() {
@@ -24,6 +24,6 @@ make_network() {
     in_node "$i" sysctl -qw net.ipv4.ip_forward=1
     in_control ip route add "10.244.$i.0/24" via "$(node_ip "$i")"
   done
-  # Who is beside the control plane reaches Services through the first node's kube-proxy.
+  # Processes in the control plane's namespace reach Services through the first node's kube-proxy.
   in_control ip route add "$SERVICES" via "$(node_ip 1)"
 }

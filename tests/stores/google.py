@@ -27,7 +27,7 @@ def ask(method, path, headers, body):
 
 class Front(http.server.BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"
-    # Head and body of a reply are two writes: without this the second waits for the client's acknowledgement.
+    # A reply's head and body are two writes. Without this, the second waits for the client's ACK.
     disable_nagle_algorithm = True
 
     def log_message(self, *_):
