@@ -1,6 +1,8 @@
-# Node 1 of three on one machine, with a folder that all three see as object store. They may start in any order:
+# Node 1 of three on one machine, with a shared directory as the object store.
+# Start the nodes in any order:
 #   orion server -c examples/node1.yaml
-# On machines of their own: addresses of theirs, and an object_store.url (s3://, gs://, az://) that all reach.
+# On separate machines, use their own addresses, and an object_store.url that all of them can
+# reach (s3://, gs:// or az://).
 data_dir: /tmp/orion-example/node1
 listen: 127.0.0.1:8091
 object_store:

@@ -1,4 +1,4 @@
-//! The binary `orion`: a server, and the tools that talk to one.
+//! The `orion` binary: the server and its command-line clients.
 
 use std::process::ExitCode;
 

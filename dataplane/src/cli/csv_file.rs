@@ -27,13 +27,13 @@ const END: &[u8] = b"\n\0";
 /// How to read a CSV file.
 #[derive(Clone, Debug, Default, PartialEq, Eq, clap::Args)]
 pub(super) struct CsvOptions {
-    /// CSV: the character between fields, or "tab". Without it, one of , ; tab and | is detected.
+    /// CSV only: the character between fields, or "tab". By default a comma, semicolon, tab or | is detected.
     #[arg(long, value_parser = parse_separator)]
     separator: Option<u8>,
-    /// CSV: lines to skip at the beginning, such as a title.
+    /// CSV only: the number of lines to skip at the start of the file, such as a title.
     #[arg(long, default_value_t = 0, value_name = "LINES")]
     skip: u64,
-    /// CSV: the encoding, such as windows-1252, if it is neither UTF-8 nor UTF-16.
+    /// CSV only: the file's encoding, such as windows-1252. UTF-8 and UTF-16 need no option.
     #[arg(long, value_parser = parse_encoding)]
     encoding: Option<&'static Encoding>,
 }
@@ -57,7 +57,7 @@ type Input = Chain<Chain<Cursor<Vec<u8>>, Decoded<'static>>, &'static [u8]>;
 pub(super) struct CsvFile {
     reader: Reader<Input>,
     skipped: u64,
-    /// The fields of the first row.
+    /// The number of fields in the first row.
     width: Option<usize>,
     line: u64,
 }

@@ -1,11 +1,11 @@
-//! What a person can do about an error, printed below it.
+//! The `help:` line that is printed below an error of the HTTP client, and says what the user can do.
 
 use orion_api::client::Error;
 use orion_api::{Code, Kind};
 use rustls::CertificateError::{BadSignature, Other, UnknownIssuer};
 use rustls::Error::{InvalidCertificate, InvalidMessage};
 
-/// Whether the call that ended so is simply to be made again.
+/// Whether the failed request had no effect, so that it can simply be sent again.
 pub(super) fn did_nothing(error: &anyhow::Error) -> bool {
     error.downcast_ref().map(Error::kind).is_some_and(is_nothing_done)
 }
@@ -17,7 +17,7 @@ fn is_nothing_done(kind: Kind) -> bool {
     )
 }
 
-/// The hint for an error that a client call ended with, on a line of its own; empty if there is none.
+/// The `help:` line for a client error, with a leading line break. Empty if the error has no hint.
 pub(super) fn of(error: &anyhow::Error) -> String {
     error
         .downcast_ref::<Error>()
@@ -42,7 +42,7 @@ pub(super) fn for_client(error: &Error) -> Option<&'static str> {
         Kind::Unauthenticated => {
             Some("Set ORION_AUTH_TOKEN to a token; `orion token create --admin` makes one for everything.")
         }
-        // Not of an object, a group or a path.
+        // Only for a missing database. `Code::NotFound` is a missing object, group or path.
         Kind::NotFound if error.code() != Some(Code::NotFound) => {
             Some("`orion db list` shows what is there, `orion db create <name>` makes a database.")
         }

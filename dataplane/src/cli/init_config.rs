@@ -1,4 +1,4 @@
-//! `orion init-config`.
+//! `orion init-config`: prints the configuration template, or writes it to a file.
 
 use std::fs::OpenOptions;
 use std::io::Write;
@@ -11,12 +11,12 @@ use crate::config::template;
 /// Options of `orion init-config`.
 #[derive(Debug, clap::Args)]
 pub(super) struct Options {
-    /// File to write; without one it is printed.
+    /// The file to write. By default the configuration is printed to standard output.
     path: Option<PathBuf>,
-    /// The same.
+    /// The file to write, as an option instead of an argument.
     #[arg(long, short, conflicts_with = "path")]
     output: Option<PathBuf>,
-    /// Replace the file if it is there.
+    /// Overwrite the file if it exists.
     #[arg(long, short)]
     force: bool,
 }

@@ -9,10 +9,11 @@ use std::io::{self, BufRead, BufReader, Read};
 /// Bytes that are read at once.
 const READ_BYTES: usize = 256 << 10;
 
-/// A stream of UTF-8 that is not checked yet.
+/// A stream that should be UTF-8, but has not been validated yet.
 pub(super) type Decoded<'a> = BufReader<Box<dyn Read + 'a>>;
 
-/// Transcodes `input` from the encoding that it shows, or else from `named`, and drops its byte order mark.
+/// Transcodes `input` to UTF-8 and drops its byte order mark. An encoding that is detected from the first
+/// bytes takes precedence over `named`.
 pub(super) fn decoded<'a>(
     input: impl Read + 'a,
     named: Option<&'static Encoding>,
@@ -40,7 +41,7 @@ pub(super) fn decoded<'a>(
 pub(super) struct Script<'a> {
     input: Decoded<'a>,
     line_end: u8,
-    /// A dump of `sqlite3` has the bytes of its texts as they are.
+    /// A dump of `sqlite3` contains text values as raw bytes, which need not be UTF-8.
     has_raw_bytes: bool,
 }
 

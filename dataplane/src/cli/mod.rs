@@ -1,6 +1,12 @@
-//! The command line of `orion`: the server's entry, and tools that speak to a server over HTTP as any client
-//! does. Results go to standard output, everything else to standard error; the exit code is 0 only if all
-//! worked, 1 after an error, 2 for a line that cannot be understood.
+//! The `orion` command line: the entry point of the server, and tools that talk to a server over HTTP like
+//! any other client.
+//!
+//! Results go to standard output and everything else to standard error. The exit code is 0 on success, 1
+//! after an error and 2 for invalid arguments. `orion server` has further codes ([`orion_api::exit`]).
+//!
+//! An error is one line that says what failed, followed by `help:` lines that say what to do. Errors of
+//! `orion server` and `orion recover` put both on one line, because the operator reports only the last line
+//! of a failed container.
 
 mod csv_file;
 mod db;
@@ -24,7 +30,7 @@ use clap::{CommandFactory, Parser};
 
 use terminal::Harmless;
 
-/// Many SQLite databases as one replicated service.
+/// Orion serves many SQLite databases as one replicated service.
 #[derive(Debug, Parser)]
 #[command(name = "orion", version)]
 struct Line {
@@ -35,31 +41,51 @@ struct Line {
 #[derive(Debug, clap::Subcommand)]
 enum Command {
     /// Run a server.
+    ///
+    /// The server runs until it receives SIGTERM or SIGINT. It then hands over leadership, finishes the
+    /// requests in flight and exits. Without a configuration file it runs as a single node on 127.0.0.1:8091
+    /// and keeps its data in ./orion-data.
     Server(server::Options),
-    /// Open a SQL shell.
+    /// Open a SQL shell, or run a SQL script.
+    ///
+    /// On a terminal the shell is interactive, and `.help` lists its dot commands. History is kept in the
+    /// file that ORION_HISTORY names, or in ~/.orion_history. A script from standard input or --execute stops
+    /// at its first error with exit code 1.
     #[command(visible_alias = "shell")]
     Cli(shell::Options),
-    /// Manage databases, and look at groups and nodes.
+    /// Manage databases and replication groups, and inspect nodes.
     Db(db::Options),
-    /// Make objects what manifests say: groups and databases, as on Kubernetes.
+    /// Create or update resources from manifests.
+    ///
+    /// Takes the same ReplicationGroup, Database and PlacementMove manifests as the Kubernetes operator, and
+    /// applies them to a server that runs without Kubernetes. Groups are applied first and moves last. A
+    /// manifest that fails does not stop the others.
     Apply(objects::Apply),
-    /// List objects of manifests, or show one.
+    /// List the resources of a kind, or show one resource.
     Get(objects::Get),
-    /// Show an object of a manifest with its conditions.
+    /// Show a resource with its spec, status and conditions.
     Describe(objects::Describe),
-    /// Delete objects of manifests.
+    /// Delete resources by name or from manifests.
+    ///
+    /// The command waits up to 60 seconds for each resource to disappear. The data of a Database is dropped
+    /// only if its deletionPolicy is Delete.
     Delete(objects::Delete),
-    /// Print a commented configuration that says what the defaults are.
+    /// Print a configuration file with every key, its default and an explanation.
     InitConfig(init_config::Options),
-    /// Bring a group back that lost all its disks, from the object store.
+    /// Recover a group that has lost all of its disks from the object store.
+    ///
+    /// Without --group-is-lost the command changes nothing, and reports what the object store holds and which
+    /// writes may be lost. With it, the command creates a new incarnation of the group. Start the servers
+    /// with empty data directories afterwards. Writes that the old group acknowledged but did not archive are
+    /// lost.
     Recover(recover::Options),
-    /// Make keys, and tokens that they sign.
+    /// Create signing keys and access tokens.
     Token(token::Options),
-    /// Measure a server.
+    /// Benchmark a server.
     Bench(orion_bench::Options),
-    /// Print a script that lets a shell complete these commands.
+    /// Print a completion script for a shell.
     Completions {
-        /// The shell.
+        /// The shell to generate the script for.
         shell: clap_complete::Shell,
     },
 }
@@ -91,7 +117,7 @@ pub fn main() -> ExitCode {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) if is_closed_pipe(&error) => ExitCode::SUCCESS,
         Err(error) => {
-            // Nobody is left to tell if this fails too.
+            // If standard error cannot be written, there is no other place to report that.
             let _ = writeln!(
                 Harmless::new(std::io::stderr()),
                 "orion: {}{}",
@@ -104,7 +130,7 @@ pub fn main() -> ExitCode {
     }
 }
 
-/// `orion … | head` ends early on purpose.
+/// Whether the reader of the output has gone. That is not a failure: `orion … | head` does it on purpose.
 fn is_closed_pipe(error: &anyhow::Error) -> bool {
     let kind = error.downcast_ref::<std::io::Error>().map(std::io::Error::kind);
     kind == Some(std::io::ErrorKind::BrokenPipe)

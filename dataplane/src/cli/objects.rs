@@ -1,4 +1,4 @@
-//! `orion apply`, `get`, `describe` and `delete`: manifests, as `kubectl` takes them, on a server without a cluster.
+//! `orion apply`, `get`, `describe` and `delete`: the `kubectl` workflow for a server without Kubernetes.
 
 use super::output::{Format, Rows};
 use super::remote::Remote;
@@ -17,16 +17,16 @@ use tokio::runtime::Runtime;
 /// How long `delete` waits until an object is gone.
 const GONE_WITHIN: Duration = Duration::from_secs(60);
 
-/// How often it looks.
+/// How often `delete` checks whether the object is gone.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Endings of files that are read in folders.
+/// The extensions of the files that are read from a directory.
 const ENDINGS: [&str; 3] = ["yaml", "yml", "json"];
 
-/// The server, and how it is spoken to.
+/// Options that select the server and authenticate to it.
 #[derive(Debug, clap::Args)]
 struct Server {
-    /// The server [env: ORION_URL, LIBSQL_URL] [default: http://127.0.0.1:8091].
+    /// The URL of the server [env: ORION_URL, LIBSQL_URL] [default: http://127.0.0.1:8091].
     #[arg(long)]
     url: Option<String>,
     #[command(flatten)]
@@ -36,7 +36,8 @@ struct Server {
 /// Options of `orion apply`.
 #[derive(Debug, clap::Args)]
 pub(super) struct Apply {
-    /// Files of manifests, YAML or JSON; folders of them; `-` for standard input.
+    /// A YAML or JSON file of manifests, a directory of such files, or `-` for standard input. May be
+    /// repeated.
     #[arg(long = "filename", short, required = true, value_name = "FILE")]
     files: Vec<PathBuf>,
     #[command(flatten)]
@@ -46,13 +47,13 @@ pub(super) struct Apply {
 /// Options of `orion get`.
 #[derive(Debug, clap::Args)]
 pub(super) struct Get {
-    /// `databases` (`db`), `replicationgroups` (`rg`) or `placementmoves` (`pm`).
+    /// The kind of resource: `databases` (`db`), `replicationgroups` (`rg`) or `placementmoves` (`pm`).
     kind: String,
-    /// One of them.
+    /// The name of one resource. By default all resources of the kind are listed.
     name: Option<String>,
     #[command(flatten)]
     server: Server,
-    /// Format of the result.
+    /// The output format.
     #[arg(long, short, value_enum, default_value_t)]
     output: Format,
 }
@@ -60,9 +61,9 @@ pub(super) struct Get {
 /// Options of `orion describe`.
 #[derive(Debug, clap::Args)]
 pub(super) struct Describe {
-    /// `database` (`db`), `replicationgroup` (`rg`) or `placementmove` (`pm`).
+    /// The kind of resource: `database` (`db`), `replicationgroup` (`rg`) or `placementmove` (`pm`).
     kind: String,
-    /// Which one.
+    /// The name of the resource.
     name: String,
     #[command(flatten)]
     server: Server,
@@ -71,15 +72,16 @@ pub(super) struct Describe {
 /// Options of `orion delete`.
 #[derive(Debug, clap::Args)]
 pub(super) struct Delete {
-    /// `database` (`db`), `replicationgroup` (`rg`) or `placementmove` (`pm`).
+    /// The kind of resource: `database` (`db`), `replicationgroup` (`rg`) or `placementmove` (`pm`).
     #[arg(required_unless_present = "files", requires = "names")]
     kind: Option<String>,
-    /// Which ones.
+    /// The names of the resources to delete.
     names: Vec<String>,
-    /// The objects of these manifests.
+    /// Delete the resources that a file or directory of manifests describes, or `-` for standard input. May
+    /// be repeated.
     #[arg(long = "filename", short, value_name = "FILE", conflicts_with = "kind")]
     files: Vec<PathBuf>,
-    /// Do not wait until they are gone.
+    /// Return at once, without waiting until the resources are gone.
     #[arg(long)]
     no_wait: bool,
     #[command(flatten)]
@@ -142,7 +144,7 @@ pub(super) fn get(options: &Get, out: &mut impl Write) -> anyhow::Result<()> {
             }
             None => {
                 let items = client.list_objects(&kind.plural).await?.items;
-                // As `kubectl` prints it, and as `apply` takes it.
+                // The same shape as `kubectl` prints, which `apply` accepts.
                 let list = serde_json::json!({"apiVersion": "v1", "kind": "List", "items": items});
                 options.output.print(&list, |_| table(&items), out)
             }
@@ -203,14 +205,14 @@ pub(super) fn delete(options: &Delete, out: &mut impl Write) -> anyhow::Result<(
             };
             options.names.iter().map(manifest).collect()
         }
-        // What refers to others goes before them.
+        // Reverse order, so that an object is deleted before the objects that it refers to.
         None => manifests(&options.files)?.into_iter().rev().collect(),
     };
     let (runtime, client) = options.server.connect()?;
     runtime.block_on(each(wished, async |manifest| {
         let (kind, name) = named(&kinds, &manifest)?;
         if options.kind.is_none() {
-            // What could not be applied here means another object of that name.
+            // A manifest for another API or namespace describes a different object of the same name.
             crate::server::check_is_for_here(&manifest.object, kind).map_err(anyhow::Error::msg)?;
         }
         client.delete_object(&kind.plural, name).await?;
@@ -241,7 +243,7 @@ async fn wait_until_gone(client: &Client, kind: &Kind, name: &str) -> anyhow::Re
     }
 }
 
-/// Does it with each manifest; what fails does not keep the others from their turn.
+/// Calls `act` for each manifest. A failure does not stop the others, and all failures are reported.
 async fn each(
     manifests: Vec<Manifest>,
     mut act: impl AsyncFnMut(Manifest) -> anyhow::Result<()>,
@@ -292,7 +294,7 @@ fn manifests(files: &[PathBuf]) -> anyhow::Result<Vec<Manifest>> {
     Ok(all)
 }
 
-/// A file, or those of a folder, in the order of their names.
+/// The path itself if it is a file, or else the manifest files of the directory, sorted by name.
 fn below(path: &Path) -> anyhow::Result<Vec<PathBuf>> {
     let context = || path.display().to_string();
     if !path.is_dir() {
@@ -310,7 +312,7 @@ fn below(path: &Path) -> anyhow::Result<Vec<PathBuf>> {
     Ok(files)
 }
 
-/// The documents of a text, and the items of those that are lists.
+/// Parses the YAML documents of a text. A document that is a list yields its items.
 fn documents(text: &str, origin: &str) -> anyhow::Result<Vec<Manifest>> {
     let documents: Vec<Option<Value>> =
         serde_saphyr::from_multiple(text).with_context(|| format!("{origin} is no YAML or JSON"))?;
@@ -353,7 +355,7 @@ fn title(kind: &Kind, name: &str) -> String {
     format!("{}/{name}", kind.name.to_lowercase())
 }
 
-/// A value as people read it; nothing for what is not there.
+/// Formats a value for display. Null becomes the empty string.
 fn text(value: &Value) -> String {
     match value {
         Value::Null => String::new(),
@@ -362,10 +364,10 @@ fn text(value: &Value) -> String {
     }
 }
 
-/// What is at a path such as `.status.group.name`. Of a time, how long ago it was.
+/// Formats the value at a path such as `.status.group.name`. A timestamp is shown as an age.
 fn cell(item: &Value, path: &str) -> String {
     let pointer = path.replace('.', "/");
-    // Without a cluster a member has no pod.
+    // Without Kubernetes a member has no pod, so its node id is shown.
     let of_node = || item.pointer(&format!("{}/nodeId", pointer.strip_suffix("/pod")?));
     let value = item.pointer(&pointer).or_else(of_node).unwrap_or(&Value::Null);
     match path.ends_with("Timestamp") {

@@ -1,5 +1,6 @@
-//! Results as a table for people, as JSON or YAML for programs. Tables show what fits a line; JSON and YAML are
-//! the API's objects, whole.
+//! Prints results as a table for people, or as JSON or YAML for programs.
+//!
+//! A table shows only the fields that fit on a line. JSON and YAML contain the complete objects of the API.
 
 use std::io::Write;
 
@@ -9,12 +10,12 @@ use serde::Serialize;
 /// Format of a result.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
 pub(super) enum Format {
-    /// For people.
+    /// A table with the most important fields.
     #[default]
     Table,
-    /// For programs.
+    /// The complete objects as JSON.
     Json,
-    /// For files.
+    /// The complete objects as YAML.
     Yaml,
 }
 
@@ -25,7 +26,7 @@ pub(super) struct Rows {
 }
 
 impl Rows {
-    /// With these columns.
+    /// An empty table with these column headers.
     pub(super) fn new(columns: &[&str]) -> Rows {
         let mut table = Table::new();
         table.load_style(presets::NOTHING).set_header(columns.to_vec());
@@ -38,7 +39,7 @@ impl Rows {
         }
     }
 
-    /// Goes on with another table, whose columns have widths of their own.
+    /// Appends another table, which has its own column widths.
     pub(super) fn then(self, next: Rows) -> Rows {
         Rows {
             above: format!("{}{}\n\n{}", self.above, self.table.trim_fmt(), next.above),
@@ -46,12 +47,12 @@ impl Rows {
         }
     }
 
-    /// One row.
+    /// Adds a row.
     pub(super) fn add(&mut self, cells: Vec<String>) {
         self.table.add_row(cells);
     }
 
-    /// Without white space at the ends of lines, so that it can be compared and copied.
+    /// Prints the table without trailing white space, so that the output can be compared and copied.
     pub(super) fn print(&self, out: &mut impl Write) -> std::io::Result<()> {
         writeln!(out, "{}{}", self.above, self.table.trim_fmt())
     }

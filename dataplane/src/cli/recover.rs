@@ -1,9 +1,16 @@
-//! `orion recover`: looks at what the object store has of a group, and, told that the group is lost, makes a new
-//! incarnation of it that servers with empty data directories begin.
+//! `orion recover`: restores a group that has lost all of its disks from the object store.
 //!
-//! Nothing here can know for certain that nobody of the old group is left: a machine that was cut off looks like one that is
-//! gone. It asks the addresses that are known, and then a person must say it. What is left of the old group finds out by
-//! itself ([`orion_group::archive`]); what it acknowledged since, only its disks have.
+//! By default the command only inspects the log archive and prints a [`Report`]. With `--group-is-lost` it
+//! runs a [`Recovery`], which creates a new incarnation of the group. Servers with empty data directories
+//! then start that incarnation.
+//!
+//! The command cannot prove that every old member is gone, because a partitioned machine looks like a dead
+//! one. It probes the known addresses, and relies on the user's confirmation for the rest. A surviving member
+//! finds out by itself that it was replaced ([`orion_group::archive`]). Writes that it acknowledged in the
+//! meantime exist only on the old disks.
+//!
+//! Every error here is a single line, with the advice after the cause. The operator copies only the last line
+//! of a failed recovery pod into the group's status.
 
 use std::io::Write;
 use std::path::PathBuf;
@@ -35,82 +42,86 @@ use orion_storage::owner::{Chains, GroupHistory, Incarnation};
 use orion_storage::store::Store;
 use orion_storage::{base, overlay};
 
-/// How long an address may take to answer.
+/// The timeout for probing the local server, and the pause between two DNS lookups.
 const CONNECT: Duration = Duration::from_secs(1);
 
-/// How long DNS may remember the name of a pod that is gone.
+/// How long DNS may keep resolving the name of a deleted pod.
 const FORGOTTEN: Duration = Duration::from_secs(40);
 
-/// The preface of a client, with empty settings (RFC 9113, 3.4 and 6.5).
+/// An HTTP/2 client preface with an empty SETTINGS frame (RFC 9113, 3.4 and 6.5).
 const HELLO: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0";
 
-/// Pages in memory while bases are written.
+/// The size of the page cache that is used while the bases are written.
 const CACHE_BYTES: u64 = 64 << 20;
 
-/// How long a page may take.
+/// The timeout for reading one page.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Options of `orion recover`.
 #[derive(Debug, clap::Args)]
 pub(super) struct Options {
-    /// Configuration of the servers: group and object store are taken from it.
+    /// The configuration file of the group's servers. It names the group and the object store.
     #[arg(long, short, env = "ORION_CONFIG")]
     config: Option<PathBuf>,
-    /// Data directory; instead of the file's.
+    /// The data directory. Overrides `data_dir` in the configuration.
     #[arg(long)]
     data_dir: Option<PathBuf>,
-    /// The group to recover, if it is not the `group` of the configuration.
+    /// The group to recover [default: `group` in the configuration].
     #[arg(long)]
     group: Option<GroupName>,
-    /// Recover: every disk of the group is lost, or is never used again. Without this nothing is changed.
+    /// Perform the recovery. This confirms that every disk of the group is lost or will never be used again.
+    /// Without this option nothing is changed.
     #[arg(long)]
     group_is_lost: bool,
-    /// Also where somebody answers at the address of an old member, or this data directory has a log.
+    /// Skip the safety checks: recover even if an old member may be alive or the data directory has a log.
+    /// Writes that only the old members have, or that they acknowledge later, are lost.
     #[arg(long, requires = "group_is_lost")]
     force: bool,
-    /// Drop this database (repeat it for others) if the object store does not have its pages any more. One that is not named
-    /// stops the recovery.
+    /// Give up this database if the object store no longer has its pages. May be repeated. A lost database
+    /// that is not named stops the recovery.
     #[arg(long, value_name = "DATABASE", requires = "group_is_lost")]
     drop_lost: Vec<DatabaseName>,
-    /// The names of old members must not resolve any more: as on Kubernetes, where a name goes with its pod.
+    /// Treat an old member as gone only when its name no longer resolves in DNS. Use this on Kubernetes,
+    /// where a name disappears with its pod.
     #[arg(long, requires = "group_is_lost")]
     gone_from_dns: bool,
-    /// A UUID of your own for this recovery, for programs: told again with the same one, it does nothing where the group was recovered
-    /// since, also if that lives by now.
+    /// A UUID of your choice that makes the recovery safe to repeat. A later run with the same UUID changes
+    /// nothing if the group has been recovered since the first run, even if the group is serving again.
     #[arg(long, value_name = "UUID", requires = "group_is_lost")]
     operation: Option<Uuid>,
-    /// Also read every page of every database, and show checksums as `orion db checksum` does.
+    /// Also read every page of every database and show its checksum, as `orion db checksum` does.
     #[arg(long)]
     checksums: bool,
-    /// Format of the result.
+    /// The output format.
     #[arg(long, short, value_enum, default_value_t)]
     output: Format,
 }
 
-/// What was found, or done.
+/// What the inspection found, or what the recovery restored.
 #[derive(Debug, Serialize)]
 struct Report {
     group: String,
-    /// The incarnation whose archive this is; none where an earlier attempt had done everything.
+    /// The incarnation whose archive was read. `None` if an earlier attempt had already finished the
+    /// recovery.
     from_incarnation: Option<u64>,
-    /// The incarnation that servers can begin; none where nothing was changed.
+    /// The new incarnation, which servers can now start. `None` if nothing was changed.
     incarnation: Option<u64>,
-    /// Everything that was acknowledged before is there: ms since 1970.
+    /// Every write that was acknowledged before this time is included, in ms since the Unix epoch.
     complete_until_ms: Option<u64>,
-    /// From then until now: what was acknowledged in between may be lost.
+    /// The time from `complete_until_ms` until now. Writes that were acknowledged in it may be lost.
     loss_window_ms: Option<u64>,
-    /// The log index of the snapshot that it begins with; none: the archive goes back to the group's beginning.
+    /// The log index of the snapshot that the replay started from. `None` if it started from the first entry.
     snapshot_index: Option<u64>,
-    /// The last log index that is there.
+    /// The index of the last log entry that was replayed.
     last_index: Option<u64>,
-    /// Why there is nothing behind it.
+    /// Why the replay ended at that index.
     ends: Option<String>,
     databases: Vec<Recovered>,
-    /// Names of databases whose pages are lost: they are not among the others.
+    /// The names of the databases whose pages are lost. They are not listed in `databases`.
     lost: Vec<String>,
 }
 
-/// A database, as it is recovered.
+/// The recovered state of one database.
 #[derive(Debug, Serialize)]
 struct Recovered {
     name: String,
@@ -118,13 +129,14 @@ struct Recovered {
     epoch: u64,
     version: u64,
     size_bytes: u64,
-    /// Its last commit that is there was acknowledged before: ms since 1970. None: it is older than the newest snapshot.
+    /// An upper bound for the time of the last recovered commit, in ms since the Unix epoch. `None` if that
+    /// commit is older than the newest snapshot.
     committed_before_ms: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     checksum: Option<String>,
 }
 
-/// Looks, and recovers if told to.
+/// Inspects the archive, recovers the group if `--group-is-lost` is given, and prints the report.
 pub(super) fn run(options: Options, out: &mut impl Write) -> anyhow::Result<()> {
     #[cfg(feature = "failpoints")]
     orion_core::failpoints::arm()?;
@@ -134,7 +146,8 @@ pub(super) fn run(options: Options, out: &mut impl Write) -> anyhow::Result<()> 
     };
     let mut config = Config::load(options.config.as_deref(), overrides)?;
     if let Some(group) = &options.group {
-        // No configuration names a group that was created at run time. The object store refuses a wrong name.
+        // A group that was created at run time is in no configuration. A wrong name fails below, because the
+        // object store has no such group.
         config.group = group.clone();
     }
     super::server::init_log(&config.log)?;
@@ -153,7 +166,7 @@ pub(super) fn run(options: Options, out: &mut impl Write) -> anyhow::Result<()> 
 
 async fn recover(config: &Config, options: &Options) -> anyhow::Result<Report> {
     let dir = tempfile::tempdir()?;
-    // To open it would make the folder.
+    // Check first, because opening a `file://` store would create its directory.
     if let Some(folder) = config.object_store.folder()
         && matches!(folder.try_exists(), Ok(false))
     {
@@ -174,14 +187,16 @@ async fn recover(config: &Config, options: &Options) -> anyhow::Result<Report> {
         may_drop: options.drop_lost.iter().cloned().collect(),
         lost: None,
     };
-    // Now, and not after the checks below: another attempt may end meanwhile, and the next incarnation begin to serve.
+    // Decide which incarnation is lost before the checks below. While they run, another attempt may finish
+    // and the next incarnation may start to serve. That one must not be treated as lost.
     recovery.lost = Some(match options.operation {
         Some(operation) => recovery.record_request(operation).await?,
         None => recovery.last_begun().await?,
     });
     let life = recovery.history().await?;
     let newest = match &life {
-        // An earlier attempt died: what there is, is still of the one that it takes.
+        // An earlier attempt was interrupted. The data still belongs to the incarnation that it was
+        // recovering.
         GroupHistory::BeingRecovered(taking) => taking.incarnation,
         life => life.incarnation(),
     };
@@ -198,7 +213,8 @@ async fn recover(config: &Config, options: &Options) -> anyhow::Result<Report> {
     if !options.force && !is_done {
         let replayed = recovery.inspect(newest).await?;
         let is_taken = matches!(life, GroupHistory::BeingRecovered(_));
-        // Once it is taken no server starts with a log of it; the log may be that of other groups.
+        // Once a recovery has begun, no server starts with a log of the old incarnation. A log in the data
+        // directory may also belong to other groups.
         if !is_taken {
             must_have_no_log(config)?;
         }
@@ -218,7 +234,7 @@ async fn recover(config: &Config, options: &Options) -> anyhow::Result<Report> {
     Ok(report)
 }
 
-/// A server that did not start leaves one without entries, which does not count.
+/// Fails if the data directory has a log. A log without entries, as a failed start leaves it, does not count.
 fn must_have_no_log(config: &Config) -> anyhow::Result<()> {
     anyhow::ensure!(
         Disk::is_unused(&config.data_dir.join("log")),
@@ -228,7 +244,8 @@ fn must_have_no_log(config: &Config) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Whoever can be asked: the old members, and a server with this configuration.
+/// Fails if the old group shows a sign of life. Probes the client URL of this configuration, the addresses of
+/// the old members, and the configured peers.
 async fn must_be_gone(
     config: &Config,
     replayed: &Replayed,
@@ -248,7 +265,7 @@ async fn must_be_gone(
     addresses.extend(cluster.map(|cluster| cluster.advertise.clone()));
     addresses.sort();
     addresses.dedup();
-    // Nobody in particular, who only asks.
+    // A throwaway node identity that is used only for these probes.
     let own = peer::own(NodeId(rand::random::<u64>() | 1), String::new(), FORMAT_LEVEL);
     let threads = peer::Threads::current();
     let caller = cluster.map_or(peer::Caller::new(None), Cluster::caller);
@@ -256,7 +273,8 @@ async fn must_be_gone(
     let peers = Peers::new(own, caller, PathBuf::new(), threads)?;
     for address in addresses {
         let Ok(known) = peers.links.greet(&address).await else {
-            // It may have certificates that this one does not believe, or be kept from those who ask.
+            // A failed handshake does not prove that the member is gone. This process may not trust its
+            // certificate, or may be blocked from reaching it.
             let is_there = match gone_from_dns {
                 true => still_resolves(&address, resolves).await?,
                 false => answers(&address, patience).await,
@@ -278,8 +296,8 @@ async fn must_be_gone(
     Ok(())
 }
 
-/// Whether anybody there says anything to an HTTP/2 client: a node does, in whatever way it refuses. What passes connections on and
-/// reaches nobody closes them without a word.
+/// Whether the address sends any byte in reply to an HTTP/2 preface. A node always does, even if it rejects
+/// the connection. A proxy without a backend closes the connection and sends nothing.
 async fn answers(address: &str, patience: Duration) -> bool {
     let asked = async {
         let mut stream = TcpStream::connect(address).await?;
@@ -289,10 +307,11 @@ async fn answers(address: &str, patience: Duration) -> bool {
     matches!(tokio::time::timeout(patience, asked).await, Ok(Ok(_)))
 }
 
-/// Whether the name still resolves after a while: DNS remembers a deleted pod for some seconds.
+/// Whether the name still resolves after [`FORGOTTEN`]. DNS caches the name of a deleted pod for some
+/// seconds.
 ///
-/// INVARIANT: only the answer "no such name" shows that a member is gone. A resolver that fails shows nothing.
-/// Tested by `a_resolver_that_fails_shows_no_member_to_be_gone`.
+/// INVARIANT: only the response "no such name" proves that a member is gone. A resolver failure proves
+/// nothing. Tested by `a_resolver_that_fails_shows_no_member_to_be_gone`.
 async fn still_resolves(address: &str, resolves: fn(&str) -> std::io::Result<bool>) -> anyhow::Result<bool> {
     let until = tokio::time::Instant::now() + FORGOTTEN;
     loop {
@@ -311,8 +330,8 @@ async fn still_resolves(address: &str, resolves: fn(&str) -> std::io::Result<boo
     }
 }
 
-/// The absolute name of a host of a Kubernetes Service. A relative name that does not exist is also sent to the
-/// upstream resolver, and so its lookup fails in a cluster that has none.
+/// The fully qualified name of a host of a Kubernetes Service. A relative name that does not exist is also
+/// sent to the upstream resolver, so its lookup would fail in a cluster that has none.
 fn name_in_cluster(host: &str, resolv_conf: &str) -> Option<String> {
     let mut search = resolv_conf
         .lines()
@@ -324,7 +343,7 @@ fn name_in_cluster(host: &str, resolv_conf: &str) -> Option<String> {
 }
 
 fn resolves(host: &str) -> std::io::Result<bool> {
-    // Without the file there is no search list.
+    // A missing file means an empty search list.
     let resolv_conf = std::fs::read_to_string("/etc/resolv.conf").unwrap_or_default();
     let absolute = name_in_cluster(host, &resolv_conf);
     match dns_lookup::getaddrinfo(Some(absolute.as_deref().unwrap_or(host)), None, None) {

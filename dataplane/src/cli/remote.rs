@@ -1,4 +1,4 @@
-//! Which server a command speaks to.
+//! The connection options that all client commands share, and the client that is built from them.
 
 use std::path::PathBuf;
 
@@ -8,19 +8,20 @@ use tokio::runtime::Runtime;
 
 const DEFAULT_URL: &str = "http://127.0.0.1:8091";
 
-/// Where and as whom.
+/// The credentials for a server, and the certificates to trust.
 #[derive(Clone, Debug, Default, clap::Args)]
 pub(super) struct Remote {
-    /// Token to show the server [env: ORION_AUTH_TOKEN, LIBSQL_AUTH_TOKEN].
+    /// The token to authenticate with [env: ORION_AUTH_TOKEN, LIBSQL_AUTH_TOKEN].
     #[arg(long, global = true)]
     pub(super) token: Option<String>,
-    /// PEM file of certificates to believe for https://, besides the system's [env: ORION_CA_CERT].
+    /// Additional CA certificates to trust (PEM) [env: ORION_CA_CERT].
     #[arg(long, global = true, value_name = "FILE")]
     pub(super) ca_cert: Option<PathBuf>,
 }
 
 impl Remote {
-    /// A client for `url`, else for what the environment says, else for a server on this machine; and what it runs on.
+    /// Returns a runtime and a client. The server's URL is `url`, else the one in the environment, else
+    /// [`DEFAULT_URL`].
     pub(super) fn connect(&self, url: Option<&str>) -> anyhow::Result<(Runtime, Client)> {
         let url = url
             .map(str::to_owned)
@@ -56,8 +57,8 @@ fn env(names: &[&str]) -> Option<String> {
         .find_map(|name| std::env::var(name).ok().filter(|value| !value.is_empty()))
 }
 
-/// A runtime for one command. Its thread sees a connection end while the command waits for input: else the next request would go into that,
-/// and its outcome would be unknown.
+/// A runtime for one command. Its worker thread notices a closed connection while the command waits for
+/// input. Otherwise the next request would be sent on that connection, and its outcome would be unknown.
 fn runtime() -> std::io::Result<Runtime> {
     tokio::runtime::Builder::new_multi_thread()
         .worker_threads(1)

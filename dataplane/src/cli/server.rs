@@ -1,4 +1,5 @@
-//! `orion server`: reads the configuration and hands over.
+//! `orion server`: loads the configuration, sets up logging and the runtime, and calls
+//! [`crate::server::run`].
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -12,18 +13,20 @@ use crate::config::{self, Config, Live, Log, LogFormat, Overrides};
 /// Options of `orion server`.
 #[derive(Debug, clap::Args)]
 pub(super) struct Options {
-    /// Configuration file, as `orion init-config` prints it; without one the defaults.
+    /// The configuration file. `orion init-config` prints a template. Without a file the defaults apply.
     #[arg(long, short, env = "ORION_CONFIG")]
     config: Option<PathBuf>,
-    /// Directory of the log and, by default, of the objects; instead of the file's.
+    /// The directory for the log and, unless an object store is configured, for the objects. Overrides
+    /// `data_dir` in the configuration.
     #[arg(long)]
     data_dir: Option<PathBuf>,
-    /// Address to listen on; instead of the file's.
+    /// The address and port to serve clients on, such as 127.0.0.1:8091. Overrides `listen` in the
+    /// configuration.
     #[arg(long)]
     listen: Option<String>,
 }
 
-/// Runs until it is told to stop.
+/// Runs the server until it receives a signal or fails.
 pub(super) fn run(options: Options) -> anyhow::Result<()> {
     let overrides = Overrides {
         data_dir: options.data_dir,
@@ -43,20 +46,20 @@ fn serve(
     small_pages();
     let runtime = orion_core::cores::runtime("orion-io", orion_core::cores::count()).build()?;
     let result = runtime.block_on(crate::server::run(config, load));
-    // Whatever still waits for an object store must not hold up the end.
+    // Tasks that still wait for the object store must not delay the exit.
     runtime.shutdown_timeout(Duration::from_secs(5));
     Ok(result?)
 }
 
-/// Memory in pages of 4 KiB. The allocator asks for 2 MiB at once, and many small databases fill such a page badly:
-/// an idle server holds 27 MiB less without.
+/// Disables transparent huge pages. The allocator requests 2 MiB at a time, and many small databases use such
+/// pages sparsely, which wastes memory.
 fn small_pages() {
     if let Err(error) = rustix::thread::disable_transparent_huge_pages(true) {
         tracing::debug!(%error, "huge pages stay on");
     }
 }
 
-/// Lines on standard error from now on.
+/// Installs the global logger, which writes to standard error.
 pub(super) fn init_log(log: &Log) -> anyhow::Result<()> {
     let filter = EnvFilter::try_new(&log.filter).with_context(|| format!("log.filter {:?}", log.filter))?;
     let lines = tracing_subscriber::fmt()

@@ -1,8 +1,13 @@
-//! Text of strangers on a terminal, which takes control characters for orders: to hide lines, or to write the clipboard.
+//! Escapes control characters in output that goes to a terminal.
+//!
+//! Query results and error messages can contain untrusted text. A terminal executes the control sequences in
+//! it, which can hide lines or write to the clipboard. All command output therefore goes through
+//! [`Harmless`].
 
 use std::io::{self, IsTerminal, Write};
 
-/// Shows control characters in caret notation (`^[`) where it writes to a terminal. To files and pipes all goes as it is.
+/// A writer that shows control characters in caret notation (`^[`) on a terminal. Output to files and pipes
+/// is unchanged.
 pub(super) struct Harmless<W> {
     out: W,
     is_terminal: bool,
@@ -30,7 +35,7 @@ impl<W: Write> Write for Harmless<W> {
                 b'\n' | b'\t' => shown.push(byte),
                 b'\r' if bytes.get(at + 1) == Some(&b'\n') => shown.push(byte),
                 0..=0x1f | 0x7f => shown.extend([b'^', byte ^ 0x40]),
-                // U+0080 to U+009F. Their first byte may be written already, and with this one it is "¿".
+                // U+0080 to U+009F. The lead byte may have been written already, so complete it to "¿".
                 0x80..=0x9f if self.last == 0xc2 => shown.push(0xbf),
                 _ => shown.push(byte),
             }

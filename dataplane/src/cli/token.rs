@@ -1,5 +1,6 @@
-//! `orion token`: Ed25519 key pairs, and tokens that they sign. Users cannot do that by hand. What is in a token,
-//! and how it is checked, stands in `auth`.
+//! `orion token`: creates Ed25519 key pairs and signs tokens with them.
+//!
+//! The claims of a token and their verification are defined in [`orion_http::auth`].
 
 use std::fs::OpenOptions;
 use std::io::Write;
@@ -21,27 +22,32 @@ pub(super) struct Options {
 
 #[derive(Debug, clap::Subcommand)]
 enum Command {
-    /// Make a key pair: <prefix>.key signs tokens and stays secret, <prefix>.pub is for the server.
+    /// Create an Ed25519 key pair for signing tokens.
+    ///
+    /// PREFIX.key is the private key, which signs tokens and must stay secret. PREFIX.pub is the public key,
+    /// for `auth.public_key_files` in the server's configuration. Existing files are never overwritten.
     Keys {
-        /// Where to write.
+        /// The path of the two files, without their extensions.
         #[arg(default_value = "orion-token")]
         prefix: PathBuf,
     },
-    /// Print a token.
+    /// Sign a token and print it.
     Create {
-        /// The private key.
+        /// The file with the private key, as `orion token keys` writes it.
         #[arg(long, short, default_value = "orion-token.key")]
         key: PathBuf,
-        /// Name or id of the database; without it the token is for all.
+        /// Restrict the token to the database with this name or id. By default it is valid for all databases.
         #[arg(long, short, value_parser = parse_database)]
         database: Option<String>,
-        /// What it allows.
+        /// The access that the token grants.
         #[arg(long, short, value_enum, default_value_t = Access::Rw)]
         access: Access,
-        /// It allows the admin API too, which is about all databases; with `-a ro` only to read.
+        /// Also grant access to the admin API, which covers all databases. With `-a ro` that access is
+        /// read-only.
         #[arg(long, conflicts_with = "database")]
         admin: bool,
-        /// How long it is good, such as 90s, 15m, 12h or 30d; "never" for ever.
+        /// How long the token is valid, such as 90s, 15m, 12h or 30d, or "never" for a token that does not
+        /// expire.
         #[arg(long, short, default_value = "30d", value_parser = parse_lifetime)]
         expires: Lifetime,
     },
@@ -50,7 +56,7 @@ enum Command {
 /// What a token allows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 enum Access {
-    /// Read.
+    /// Read only.
     Ro,
     /// Read and write.
     Rw,
@@ -65,7 +71,7 @@ impl From<Access> for Right {
     }
 }
 
-/// An id has the form of a name.
+/// Accepts a name or an id. Every id is also a valid name.
 fn parse_database(text: &str) -> Result<String, InvalidName> {
     match text == DatabaseName::of_views().as_str() {
         true => Ok(text.to_owned()),
@@ -122,7 +128,7 @@ fn make_keys(prefix: &Path, out: &mut impl Write) -> anyhow::Result<()> {
     let key = SigningKey::generate()?;
     let (private, public) = (suffixed(prefix, ".key"), suffixed(prefix, ".pub"));
     write_new(&private, &key.to_pem(), 0o600)?;
-    // Beside an older public key it would look like that one's.
+    // Remove the private key on failure. Next to an older public key it would look like part of that pair.
     write_new(&public, &key.public().to_pem(), 0o644)
         .inspect_err(|_| drop(std::fs::remove_file(&private)))?;
     writeln!(out, "{}\n{}", private.display(), public.display())?;
@@ -135,7 +141,7 @@ fn suffixed(prefix: &Path, suffix: &str) -> PathBuf {
     name.into()
 }
 
-/// Never over a key that is there: tokens out in the world depend on it.
+/// Never overwrites an existing key, because tokens that have been issued depend on it.
 fn write_new(path: &Path, text: &str, mode: u32) -> anyhow::Result<()> {
     let file = OpenOptions::new()
         .write(true)

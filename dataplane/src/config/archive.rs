@@ -1,4 +1,4 @@
-//! `archive`: how the log gets into the object store.
+//! The `archive` section: how the log is copied to the object store.
 
 use super::Error;
 use super::raw::{at_least, time};
@@ -17,7 +17,7 @@ pub(super) struct RawArchive {
 }
 
 impl RawArchive {
-    /// None where it is turned off.
+    /// Returns `None` if the archive is disabled.
     pub(super) fn check(self) -> Result<Option<Options>, Error> {
         let default = Options::default();
         let hours = match self.retention_hours {

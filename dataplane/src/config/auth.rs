@@ -1,4 +1,4 @@
-//! The `auth` section: keys that sign tokens, and tokens that are good as they stand.
+//! The `auth` section: the public keys that verify signed tokens, and static tokens.
 
 use std::collections::HashSet;
 use std::path::PathBuf;
@@ -23,7 +23,8 @@ pub(super) struct RawAuth {
     metrics_public: Option<bool>,
 }
 
-/// One with nothing below it has lost its last line: it is a list of nobody.
+/// An `auth:` key with nothing below it has probably lost its last entry. It counts as an empty list of
+/// tokens, which rejects every request.
 pub(super) fn section<'de, D: Deserializer<'de>>(value: D) -> Result<RawAuth, D::Error> {
     Ok(Option::deserialize(value)?.unwrap_or_else(|| RawAuth {
         tokens: Some(Vec::new()),
@@ -31,7 +32,8 @@ pub(super) fn section<'de, D: Deserializer<'de>>(value: D) -> Result<RawAuth, D:
     }))
 }
 
-/// The parser's own errors quote what it did not expect, which may be a token: `{token:secret}` is a key.
+/// Replaces the parser's error, which quotes unexpected input and so could reveal a token. For example,
+/// `{token:secret}` is parsed as an unknown key.
 fn tokens<'de, D: Deserializer<'de>>(value: D) -> Result<Option<Vec<RawToken>>, D::Error> {
     written(value).map_err(|_| {
         serde::de::Error::custom(
@@ -66,15 +68,15 @@ enum Access {
 }
 
 impl RawAuth {
-    /// Prometheus asks without a token, and the numbers name no database.
+    /// True by default, because Prometheus scrapes without a token and the metrics name no database.
     pub(super) fn metrics_public(&self) -> bool {
         self.metrics_public.unwrap_or(true)
     }
 
-    /// Takes the files of keys that are not there, or empty, from the list, and answers them.
+    /// Removes missing and empty key files from the list, and returns them.
     ///
-    /// INVARIANT: in a server that runs, a key that is deleted is revoked, and keeps no other change from being taken. Tested by
-    /// `a_key_whose_file_is_gone_is_none`.
+    /// INVARIANT: in a running server, deleting a key file revokes the key and does not block other changes
+    /// to the configuration. Tested by `a_key_whose_file_is_gone_is_none`.
     pub(super) fn take_missing_files(&mut self) -> Vec<PathBuf> {
         let is_missing = |path: &mut PathBuf| match orion_api::text::read(path) {
             Ok(text) => text.trim().is_empty(),
@@ -84,8 +86,9 @@ impl RawAuth {
         files.flat_map(|files| files.extract_if(.., is_missing)).collect()
     }
 
-    /// INVARIANT: who writes down whom to believe never lets everybody in, also where the list has come to be empty: somebody took the
-    /// last key away to revoke it. Tested by `an_empty_list_of_keys_lets_nobody_in`.
+    /// INVARIANT: a configuration that has a list of keys or tokens enables authentication, even if the list
+    /// is empty. The last key may have been removed to revoke it. Tested by
+    /// `an_empty_list_of_keys_lets_nobody_in`.
     pub(super) fn check(self) -> Result<Auth, Error> {
         if self.public_keys.is_none() && self.public_key_files.is_none() && self.tokens.is_none() {
             return match self.audience {

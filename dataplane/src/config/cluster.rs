@@ -1,4 +1,4 @@
-//! `cluster`: how a node is one of several.
+//! The `cluster` section: how a node reaches and authenticates the other nodes.
 
 use super::Error;
 use orion_engine::node::Cluster;
@@ -37,7 +37,7 @@ struct RawTls {
 }
 
 impl RawCluster {
-    /// None where the node is alone in its group.
+    /// Returns `None` for a single node.
     pub(super) fn check(self) -> Result<Option<Cluster>, Error> {
         let Some(listen) = self.listen else {
             let has_others = self.advertise.is_some() || !self.peers.is_empty() || self.tls.is_some();
@@ -66,7 +66,7 @@ impl RawCluster {
         self.peers
             .iter()
             .try_for_each(|peer| check_address("cluster.peers", peer))?;
-        // Whoever reaches the address could read and write everything.
+        // Without TLS, any client that reaches the peer port could read and write everything.
         if self.tls.is_none() && !listen.ip().is_loopback() && !self.insecure {
             let message = format!(
                 "is missing, and others than this machine reach {listen}: give certificates, or say `insecure: true` where only the group's nodes can reach it"

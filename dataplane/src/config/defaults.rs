@@ -1,4 +1,5 @@
-//! Defaults of the process, with their reasons. Those of parts are taken from the parts.
+//! The defaults of process-wide settings, with their reasons. A component's defaults come from that
+//! component.
 
 use std::path::PathBuf;
 
@@ -8,33 +9,33 @@ use orion_http::hrana::StreamLimits;
 use orion_http::http::connections;
 use orion_storage::store;
 
-/// Below the working directory: `orion server` alone must work without rights elsewhere.
+/// Relative to the working directory, so that a plain `orion server` needs no permissions elsewhere.
 pub(super) const DATA_DIR: &str = "orion-data";
 /// Loopback: a server without tokens must not be reachable from other machines by accident.
 pub(super) const LISTEN: &str = "127.0.0.1:8091";
-/// A first `orion cli` or curl needs a database that is there.
+/// A first `orion cli` or curl request needs an existing database.
 pub(super) const DATABASE: &str = "default";
-/// The embedded default has one group.
+/// A server without a configuration has one group.
 pub(super) const GROUP: &str = "default";
-/// A log that shows starts, stops and what a person must look at.
+/// Logs starts, stops and events that need attention.
 pub(super) const LOG_FILTER: &str = "info,openraft=error,slatedb=warn,object_store=warn";
 
-/// With what the log needs it fits a disk of 10 GiB, and takes about 45 MiB of memory.
+/// Together with the log this fits on a disk of 10 GiB. It needs about 45 MiB of memory.
 pub(super) const DISK_CACHE_BYTES: u64 = 4 << 30;
 
-/// A tenth of a link of 1 Gbit/s.
+/// For each five seconds. That is a tenth of a 1 Gbit/s link.
 pub(super) const PREFETCH_BYTES: u32 = 64 << 20;
 
 fn database() -> database::Options {
     database::Options::new(PathBuf::new())
 }
 
-/// What one connection needs to do anything.
+/// The least memory with which one SQLite connection can work.
 pub(super) const HEAP_BYTES_MIN: u64 = 64 << 20;
 
 pub(super) fn limits() -> Limits {
     let options = database();
-    // The others are for overlays, caches, bodies and replies.
+    // The other three quarters are for overlays, caches, request bodies and replies.
     let a_quarter = memory::available().map_or(u64::MAX, |bytes| bytes / 4);
     Limits {
         // Four busy databases fill the node. With four or more cores a single query is never throttled.
@@ -56,12 +57,12 @@ pub(super) fn limits() -> Limits {
 pub(super) fn http() -> Http {
     let connections = connections::Limits::default();
     Http {
-        // Behind one address for all nodes they pass on what is another's.
+        // If all nodes share one address, each node forwards the requests for another node's streams.
         base_url: None,
-        // As many as the process has descriptors for, up to the part's default.
+        // As many as the file descriptor limit allows, up to the listener's default.
         connections_max: None,
         streams_total: StreamLimits::default().connected_per_node,
-        // Eight of the largest.
+        // Eight bodies of the maximum size.
         body_bytes_total: 256 << 20,
         reply_bytes_total: 256 << 20,
         idle: connections.idle,
@@ -80,7 +81,7 @@ pub(super) fn transactions() -> Transactions {
     }
 }
 
-/// A node's own defaults; its paths and store are not looked at.
+/// The default options of a node. Their paths and store are placeholders.
 pub(super) fn node() -> node::Options {
     let group = GROUP.parse().expect("the default group's name is one");
     let store = store::Config::new(url::Url::parse("memory:///").expect("a URL"));

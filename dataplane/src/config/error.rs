@@ -1,4 +1,4 @@
-//! Why a configuration is refused. The message names the key, because a person wrote the file.
+//! Errors in a configuration. Each message names the key or line, so that the user can find it in the file.
 
 use std::path::PathBuf;
 
@@ -10,7 +10,7 @@ pub enum Error {
     Read {
         /// The file.
         path: PathBuf,
-        /// Why not.
+        /// The I/O error.
         source: std::io::Error,
     },
     /// Not YAML, an unknown key, or a value of the wrong type; the text says where.
@@ -21,7 +21,7 @@ pub enum Error {
     Twice {
         /// The key.
         key: String,
-        /// Where its second time is.
+        /// The line of the second occurrence.
         line: u64,
     },
     /// A value that cannot be used.

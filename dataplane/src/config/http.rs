@@ -1,4 +1,4 @@
-//! The `http` section, and the keys of `limits` that are of the node's connections: how many, how fast.
+//! The `http` section, and the node-wide keys of `limits` that restrict connections and their memory.
 
 use super::raw::{at_least, http_url, time, written};
 use super::{Error, defaults};
@@ -8,31 +8,32 @@ use serde::Deserialize;
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// What connects: its limits, and where this very node is reached.
+/// The limits of client connections, and this node's own URL.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Http {
-    /// Where clients reach this node and no other, without a slash at the end: streams are sent there.
+    /// The URL of this particular node, without a trailing slash. Clients send a stream's requests there.
     pub base_url: Option<String>,
-    /// Connections at a time; without it as many as there is room for, up to the default.
+    /// The maximum number of connections. `None` means as many as the file descriptors allow, up to the
+    /// default.
     pub connections_max: Option<usize>,
     /// Time without a request after which a connection is closed.
     pub idle: Duration,
-    /// Time for a request's head.
+    /// The time allowed for receiving the head of a request.
     pub head: Duration,
     /// The value of `http.tick_ms`, which is accepted and ignored.
     pub tick: Option<Duration>,
-    /// Streams with a connection of their own, of the node.
+    /// The maximum number of streams on the node that hold their own SQLite connection.
     pub streams_total: usize,
-    /// Bytes of bodies that arrive or are being answered, of the node.
+    /// The node's memory limit for request bodies that are being received or processed.
     pub body_bytes_total: u64,
-    /// Bytes of replies that are made or not yet read, of the node.
+    /// The node's memory limit for replies that are being built or have not been read yet.
     pub reply_bytes_total: u64,
     /// How fast bodies must be sent and replies be read.
     pub pace: Pace,
 }
 
 impl Http {
-    /// What the listener is told.
+    /// The limits for the listener, with at most `most` connections.
     pub fn connection_limits(&self, most: usize) -> connections::Limits {
         connections::Limits {
             most,
@@ -44,7 +45,7 @@ impl Http {
     }
 }
 
-/// Keys of `limits` that are of the node and not of a database.
+/// The keys of `limits` that apply to the whole node.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct NodeWide {
     pub connections_max: Option<usize>,
@@ -75,7 +76,7 @@ struct RawTls {
 }
 
 impl RawHttp {
-    /// What clients see, where HTTPS is served.
+    /// Reads the server certificate, if HTTPS is configured.
     pub(super) fn certificate(&self) -> Result<Option<Certificate>, Error> {
         let tls = self.tls.as_ref();
         if tls.is_some_and(|tls| tls.certificate.as_os_str().is_empty()) {
@@ -103,13 +104,14 @@ impl RawHttp {
                 .map(|url| url.as_str().trim_end_matches('/').to_owned()),
             connections_max: limits.connections_max,
             streams_total,
-            // One body of the largest size has room of its own, so that of many at once one comes to its end.
+            // The pool reserves one body of the maximum size, so that one of many concurrent uploads can
+            // always finish.
             body_bytes_total: at_least(
                 "limits.body_bytes_total",
                 limits.body_bytes_total.unwrap_or(default.body_bytes_total),
                 2 * body_bytes_max,
             )?,
-            // Or a result within its limit could never be had.
+            // Otherwise a result within its own limit might never fit.
             reply_bytes_total: at_least(
                 "limits.reply_bytes_total",
                 limits.reply_bytes_total.unwrap_or(default.reply_bytes_total),

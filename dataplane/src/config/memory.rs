@@ -1,14 +1,14 @@
-//! How much memory the process may have.
+//! Detects how much memory the process may use.
 
-/// Of its control group (cgroup v2's `memory.max`, v1's `memory.limit_in_bytes`; in a container these are its own) and of the
-/// machine (proc_meminfo(5)) the smaller. None: nobody says.
+/// The smaller of the cgroup's limit (v2 `memory.max`, v1 `memory.limit_in_bytes`) and the machine's memory
+/// (proc_meminfo(5)). In a container these files describe its own cgroup. `None` if none can be read.
 pub(super) fn available() -> Option<u64> {
     let read = |path: &str| std::fs::read_to_string(path).ok();
     let groups = [
         "/sys/fs/cgroup/memory.max",
         "/sys/fs/cgroup/memory/memory.limit_in_bytes",
     ];
-    // "max" is no number, and no limit.
+    // "max" means no limit, and does not parse as a number.
     let of_groups = groups
         .into_iter()
         .filter_map(|path| read(path)?.trim().parse().ok());

@@ -1,9 +1,11 @@
-//! The server's configuration, in two steps: `raw` is the YAML as people write it (unknown keys refused, every
-//! key optional), [`Config`] is what the server uses (types, units, checked against each other), made once, at
-//! the start. `orion init-config` prints [`template`], which a test reads back to the defaults.
+//! The server's configuration, which is loaded in two steps.
 //!
-//! Defaults that belong to one part are that part's (`node::Options`, `database::Options`, `store::Retry`), with their reasons
-//! there; those of the process stand in `defaults`.
+//! `raw` parses the YAML as users write it: every key is optional, and unknown keys are rejected. It is then
+//! validated once, at startup, into a [`Config`] with proper types and units. `orion init-config` prints
+//! [`template`], and a test checks that it parses to the defaults.
+//!
+//! A default that belongs to one component is defined and explained there (`node::Options`,
+//! `database::Options`, `store::Retry`). The process-wide defaults are in `defaults`.
 
 mod archive;
 mod auth;
@@ -39,83 +41,84 @@ pub use template::template;
 /// A checked configuration.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// Log, snapshots, overlay, temporary files; of this process alone.
+    /// The directory for the log, snapshots, overlay and temporary files. Only this process may use it.
     pub data_dir: PathBuf,
     /// Where HTTP is served.
     pub listen: SocketAddr,
-    /// What clients are told to connect to, where it is not the listen address.
+    /// The URL that is advertised to clients, if it differs from the listen address.
     pub public_url: Option<Url>,
-    /// What clients see: with it HTTPS is served, without it HTTP.
+    /// The server certificate. With it the server speaks HTTPS, otherwise HTTP.
     pub certificate: Option<Certificate>,
-    /// The database of requests that name none; made at the start if it is not there.
+    /// The database for requests that name none. It is created at startup if it does not exist.
     pub default_database: Option<DatabaseName>,
-    /// The node's home: the group where databases are made if nothing else is said.
+    /// The node's home group, in which databases are created by default.
     pub group: GroupName,
-    /// Other groups that it is a member of.
+    /// The other groups of which the node is a member.
     pub more_groups: Vec<GroupName>,
     /// Where the node runs.
     pub topology: orion_api::admin::Topology,
-    /// Scripts that databases begin with may lie below these.
+    /// The URL prefixes from which a database's initial SQL script may be downloaded.
     pub source_urls: Vec<Url>,
-    /// The data's lasting home.
+    /// The object store that holds the data durably.
     pub object_store: store::Config,
-    /// Pages kept in memory, of all databases.
+    /// The size of the in-memory page cache, which all databases share.
     pub page_cache_bytes: u64,
-    /// Pages of a remote object store that are kept on the local disk.
+    /// The size of the local disk cache for pages of a remote object store.
     pub disk_cache_bytes: u64,
-    /// What is read whole of cold databases from a remote object store, in five seconds.
+    /// The budget for prefetching cold databases from a remote object store, for each five seconds.
     pub waking_bytes: u32,
     /// Limits of a database that has none of its own.
     pub limits: Limits,
-    /// What connects.
+    /// The limits of client connections.
     pub http: Http,
-    /// Open transactions.
+    /// The timeouts of transactions.
     pub transactions: Transactions,
     /// When pages go to the object store.
     pub materialize: Materialize,
-    /// How the log is archived; none: it is not.
+    /// How the log is archived. `None` disables the archive.
     pub archive: Option<orion_group::archive::Options>,
-    /// Who may do what; everybody everything where nothing is configured.
+    /// The keys and tokens that authenticate requests. Without any, every request is allowed.
     pub auth: Auth,
     /// Whether `/metrics` is served without a token.
     pub metrics_public: bool,
-    /// Other nodes of the group; none: this node is alone in it.
+    /// How to reach the other nodes. `None` for a single node.
     pub cluster: Option<Cluster>,
-    /// The group writes newer formats as soon as all members read them; else when an operator says so.
+    /// Whether the format level is raised as soon as all members can read it, instead of on request.
     pub raise_format: bool,
-    /// What the process tells of itself.
+    /// The logging settings.
     pub log: Log,
 }
 
-/// What is read again while a server runs.
+/// The settings that are reloaded while a server runs.
 #[derive(Clone, Debug)]
 pub struct Live {
-    /// Who may do what.
+    /// The keys and tokens that authenticate requests.
     pub auth: Auth,
-    /// Named, and not there or empty: their keys count no more.
+    /// Configured key files that are missing or empty. Their keys are revoked.
     pub missing_key_files: Vec<PathBuf>,
-    /// Databases of a group.
+    /// The maximum number of databases in a group.
     pub databases: usize,
 }
 
-/// Limits of one database.
+/// The default limits of a database, and the limits of the node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
-    /// Pages times page size.
+    /// The maximum size of a database: its page count times its page size.
     pub size_bytes: u64,
-    /// Changed pages of one transaction.
+    /// The maximum size of the pages that one transaction changes.
     pub transaction_bytes: u64,
-    /// Time of one request's statements.
+    /// The maximum time for all statements of one request.
     pub statement_time: Duration,
-    /// Result of one request.
+    /// The maximum size of the results of one request.
     pub result_bytes: u64,
-    /// Open streams.
+    /// The maximum number of streams of a database that hold their own connection.
     pub streams: usize,
-    /// Memory of SQLite for all databases of the node together; one of them has at most half of it.
+    /// SQLite's memory for all databases of the node together. One database may use at most half of it.
     pub heap_bytes_total: u64,
-    /// Databases of a group.
+    /// The maximum number of databases in a group.
     pub databases: usize,
-    /// The percentage of the node's cores that one database may use while others are active. Zero means no quota.
+    /// The percentage of the node's cores that one database may use while others are active. Zero means no
+    /// quota.
     pub cpu_percent: u8,
     /// The rate of background writes to local disks, for the whole node. Zero means no limit.
     pub background_io_bytes_per_second: u64,
@@ -123,56 +126,56 @@ pub struct Limits {
     pub stuck_threads: usize,
 }
 
-/// Times of open transactions and of commits.
+/// The timeouts of open transactions and of commits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Transactions {
-    /// An open transaction waits at most so long for its next request.
+    /// How long an open transaction waits for its next request.
     pub idle: Duration,
-    /// And is open at most so long.
+    /// How long a transaction may stay open.
     pub total: Duration,
-    /// A write whose outcome is not known by then is answered with `ORION_COMMIT_UNKNOWN`.
+    /// A write whose outcome is still unknown after this time fails with `ORION_COMMIT_UNKNOWN`.
     pub commit_deadline: Duration,
 }
 
 /// When pages go to the object store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Materialize {
-    /// Bytes of committed pages of one database, at which it is due.
+    /// A database is materialized when its overlay reaches this size.
     pub flush_bytes: u64,
-    /// Age of its oldest commit, at which a database is due.
+    /// A database is materialized when its oldest unmaterialized commit reaches this age.
     pub age: Duration,
-    /// Bytes of committed pages of one database, at which its writes wait.
+    /// Writes to a database wait while its overlay has this size.
     pub database_overlay_bytes: u64,
-    /// Bytes of committed pages of all databases, at which writes wait; from three quarters of it on the largest
-    /// are due.
+    /// Writes wait while all overlays together have this size. From three quarters of it, the largest
+    /// databases are materialized.
     pub node_overlay_bytes: u64,
-    /// Bytes of log after which there is a local snapshot, and the log up to it is let go.
+    /// After this many bytes of log the node takes a local snapshot, and can purge the log up to it.
     pub snapshot_log_bytes: u64,
-    /// A dropped database's objects are purged after that.
+    /// How long a dropped database's objects are kept before they are purged.
     pub dropped_retention: Duration,
 }
 
-/// What the process tells of itself, on standard error.
+/// The settings of the process's log, which goes to standard error.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Log {
-    /// As of `tracing_subscriber::EnvFilter`: `info`, `orion=debug,warn`.
+    /// A `tracing_subscriber::EnvFilter`, such as `info` or `orion=debug,warn`.
     pub filter: String,
-    /// How lines look.
+    /// The format of the lines.
     pub format: LogFormat,
 }
 
-/// How log lines look.
+/// The format of log lines.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum LogFormat {
-    /// For people.
+    /// Human-readable text.
     #[default]
     Text,
     /// One JSON object a line.
     Json,
 }
 
-/// What the command line may say instead of the file.
+/// Command-line options that override the file.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Overrides {
     /// Instead of `data_dir`.
@@ -182,13 +185,13 @@ pub struct Overrides {
 }
 
 impl Config {
-    /// From a file, or the defaults; what the command line says wins.
+    /// Loads the file, or the defaults if there is none, and applies the overrides.
     pub fn load(path: Option<&Path>, overrides: Overrides) -> Result<Config, Error> {
         raw::Config::parse(&text(path)?)?.with(overrides).check()
     }
 
-    /// Only what changes while a server runs, from a file, or the default. Of the rest its shape is looked at and nothing else: a file
-    /// that another part names, and that is bad for a moment, must not keep keys from being read.
+    /// Loads only the settings that can change while a server runs. Other keys are parsed but not validated,
+    /// so that a temporarily broken file that they name does not block a key rotation.
     pub fn load_live(path: Option<&Path>) -> Result<Live, Error> {
         raw::Config::parse(&text(path)?)?.check_live()
     }
@@ -222,7 +225,7 @@ impl Config {
         Duration::ZERO
     }
 
-    /// How the node is run.
+    /// The options of the node.
     pub fn node_options(&self) -> orion_engine::node::Options {
         let (data_dir, store) = (self.data_dir.clone(), self.object_store.clone());
         let mut options = orion_engine::node::Options::new(data_dir, self.group.clone(), store);
@@ -250,7 +253,7 @@ impl Config {
         options
     }
 
-    /// How databases are run, with temporary files below the data directory.
+    /// The options of the databases, with temporary files below the data directory.
     fn database_options(&self) -> orion_engine::database::Options {
         let mut options = orion_engine::database::Options::new(self.data_dir.join("temp"));
         options.database_bytes = self.limits.size_bytes;
@@ -270,7 +273,7 @@ impl Config {
     }
 }
 
-/// What a file says; nothing where there is none.
+/// The contents of the file, or an empty string if no file is given.
 fn text(path: Option<&Path>) -> Result<String, Error> {
     let Some(path) = path else {
         return Ok(String::new());

@@ -1,4 +1,4 @@
-//! The YAML file as it is written. Nothing is checked here but the shape.
+//! The YAML file as users write it, and its validation into a `Config`.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -15,7 +15,8 @@ use orion_storage::store;
 
 const GROUPS_MAX: usize = orion_engine::node::Options::GROUPS_MAX;
 
-/// A key without a value, as where the last line below it was deleted, is empty and not none.
+/// Deserializes a key without a value as empty instead of absent. Deleting the last line below a key leaves
+/// it in that state.
 pub(super) fn written<'de, D, T>(value: D) -> Result<Option<T>, D::Error>
 where
     D: Deserializer<'de>,
@@ -257,7 +258,8 @@ impl Config {
     }
 }
 
-/// A password would be printed, and of `bucket/a#b` only `bucket/a` be used.
+/// Rejects a password, which would be printed, and a query or fragment: of `bucket/a#b` only `bucket/a` would
+/// be used.
 fn plain_url(key: &'static str, url: Url) -> Result<Url, Error> {
     match url.password().or(url.query()).or(url.fragment()) {
         Some(_) => Err(Error::value(
@@ -319,7 +321,7 @@ impl ObjectStore {
 }
 
 impl RawLimits {
-    /// Those that are not of a database.
+    /// The limits that apply to the whole node.
     fn node_wide(&self) -> NodeWide {
         NodeWide {
             connections_max: self.connections_max,

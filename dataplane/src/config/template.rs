@@ -1,9 +1,13 @@
-//! The YAML that `orion init-config` prints: every key with its default and what it means.
+//! The YAML that `orion init-config` prints: every key with its default and its meaning.
+//!
+//! The reference manual is generated from this text. Comments stand on their own lines above their keys, and
+//! are at most 100 columns wide. A line of the form `# key: value` is an example, which a test uncomments and
+//! parses. So a sentence must not begin with a single word and a colon.
 
 use super::defaults;
 use orion_storage::store;
 
-/// A commented configuration that says what the defaults are.
+/// Returns a commented configuration file with the default of every key.
 pub fn template() -> String {
     let limits = defaults::limits();
     let http = defaults::http();

@@ -1,4 +1,4 @@
-//! What is taken, what is refused, and that the printed template says what the defaults are.
+//! Tests of the values that a configuration accepts and rejects, and that the template matches the defaults.
 
 use super::*;
 

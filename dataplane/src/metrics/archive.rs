@@ -1,4 +1,5 @@
-//! Numbers of the log archive, of all groups together; of the time, the longest. All are 0 on a node that does not lead.
+//! Metrics of the log archive. Counters are summed over all groups, and the loss window is the longest of any
+//! group. Only a group's leader archives, so a node that never leads reports 0.
 
 use super::{counter, gauge};
 use orion_engine::node::Node;
@@ -12,7 +13,8 @@ use std::sync::atomic::Ordering::Relaxed;
 type Read = fn(&Counters) -> &AtomicU64;
 
 pub(super) fn encode(node: &Node, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
-    // A loss window of 0 would say that all is safe. Tested by `a_node_without_an_archive_claims_no_loss_window`.
+    // Without an archive, a loss window of 0 would falsely claim that all data is safe. Tested by
+    // `a_node_without_an_archive_claims_no_loss_window`.
     if node.options().archive.is_none() {
         return Ok(());
     }

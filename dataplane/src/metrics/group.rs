@@ -1,4 +1,4 @@
-//! Numbers of the groups: how far its members are, and what they are sent.
+//! Metrics of replication: the lag of each member, deferred proposals, peer certificates and peer traffic.
 
 use super::{counter, gauge};
 use openraft::ServerState;
@@ -12,7 +12,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
-/// Reads them when somebody asks.
+/// Collects the replication metrics at each scrape.
 #[derive(Debug)]
 pub(super) struct Group {
     pub(super) node: Arc<Node>,
@@ -28,7 +28,7 @@ impl Collector for Group {
 }
 
 impl Group {
-    /// Only the leader knows; others show nothing.
+    /// Only a group's leader knows the lag, so other members report nothing.
     fn members(&self, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
         let (name, help) = (
             "orion_group_member_lacks_entries",

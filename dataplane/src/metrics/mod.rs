@@ -1,6 +1,7 @@
-//! `/metrics` for Prometheus: read from the counters that the parts keep, when somebody asks.
+//! The Prometheus endpoint `/metrics`. Each scrape reads the counters that the components already keep.
 //!
-//! Names: `orion_<part>_<noun>_<unit>[_total]`. Labels are bounded: operation, area, code; never a database.
+//! Metrics are named `orion_<part>_<noun>_<unit>[_total]`. Labels have a bounded set of values, such as an
+//! operation, an area or an error code. No label names a database.
 
 mod archive;
 mod group;
@@ -24,7 +25,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
-/// The route.
+/// The router that serves `/metrics`.
 pub(crate) fn router(
     node: Arc<Node>,
     http: Arc<Http<Arc<Databases>>>,
@@ -84,7 +85,7 @@ pub(crate) fn router(
     )
 }
 
-/// Numbers that are somebody's state, not counted for metrics alone.
+/// Collects the metrics that are read from the node's state at each scrape.
 struct Numbers {
     node: Arc<Node>,
     http: Arc<Http<Arc<Databases>>>,
@@ -382,7 +383,7 @@ impl Numbers {
     }
 }
 
-/// The codes are SQLite's primary ones and a few of ours: some forty at most.
+/// The codes are SQLite's primary result codes and a few of Orion's, about forty in all.
 fn errors(encoder: &mut DescriptorEncoder<'_>, by_code: &BTreeMap<&'static str, u64>) -> fmt::Result {
     let (name, help) = ("orion_statement_errors", "Statements that failed, by code");
     let kind = ConstCounter::new(0u64).metric_type();

@@ -1,4 +1,4 @@
-//! Numbers of the connections and of what they bring and take.
+//! Metrics of client connections, and of the memory pools for request bodies and replies.
 
 use super::{counter, gauge};
 use orion_core::memory_pool::MemoryPool;
@@ -9,7 +9,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
-/// Reads them when somebody asks.
+/// Collects the connection metrics at each scrape.
 #[derive(Debug)]
 pub(super) struct Transport {
     pub(super) connections: Arc<Connections>,
@@ -67,7 +67,7 @@ impl Collector for Transport {
     }
 }
 
-/// What is taken of a room, and who found none.
+/// Encodes a memory pool's usage, and how often a reservation had to wait or was refused.
 fn encode_pool(encoder: &mut DescriptorEncoder<'_>, of: &str, encode_pool: &MemoryPool) -> fmt::Result {
     let (waited, refused) = encode_pool.counts();
     let name = |what: &str| format!("orion_http_{of}_{what}");

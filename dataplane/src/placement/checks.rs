@@ -1,4 +1,4 @@
-//! What is checked before a move starts, so that one that cannot work never fences its database.
+//! The checks before a move starts, so that a move that cannot succeed never fences its database.
 
 use super::{ClientTransport, DEFAULT_TIMEOUT_MS, Error, Placement, endpoint, failed};
 use orion_api::admin::RefusalReason::{
@@ -54,7 +54,7 @@ impl Placement {
         let notes = match (self.node.groups.get(target), &request.target_url) {
             (Some(_), _) if *target == group.name => Vec::new(),
             (Some(target), url) => {
-                // While a move runs, the owner chain and the room at the target are about to change.
+                // While a move runs, the owner chain and the target's capacity are about to change.
                 if !refusals.iter().any(|refusal| refusal.reason == MoveRunning) {
                     refusals.extend(self.check_arrival(&target.name, &arrival).await?);
                 }

@@ -1,4 +1,4 @@
-//! Empties a group: its leader moves each database to the first standby target that has room for it.
+//! Drains a group: its leader moves each database to the first standby target that has capacity for it.
 
 use super::Placement;
 use super::checks::check_capacity;

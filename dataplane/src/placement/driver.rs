@@ -1,4 +1,4 @@
-//! The task that takes one group's side of one move to its end, with deadlines and retries.
+//! The [`Driver`] task, which runs one group's side of one move to its end, with deadlines and retries.
 
 use super::{Placement, shortened};
 use orion_api::admin::OperationId;
@@ -27,7 +27,7 @@ const RETRY: [Duration; 2] = [Duration::from_millis(50), Duration::from_secs(2)]
 /// The shortest and the longest pause between two reads of an object that the other group is to write.
 const POLL: [Duration; 2] = [Duration::from_millis(10), Duration::from_secs(1)];
 
-/// So many moves poll at the full rate. More share it.
+/// Up to this many moves poll at the full rate. More moves share that rate.
 const POLLERS: usize = 4;
 
 /// Why a step failed. It is tried again.

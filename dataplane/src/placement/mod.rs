@@ -68,7 +68,7 @@ pub(crate) struct Placement {
     signals: Signals,
     /// Makes every task of this module start its present step again.
     restart: watch::Sender<()>,
-    /// Held from the check for room until the `Expect` entry has reserved it.
+    /// Held from the capacity check until the `Expect` entry has reserved the capacity.
     reserving: tokio::sync::Mutex<()>,
 }
 

@@ -1,4 +1,4 @@
-//! The steps of a move at the group that the database leaves.
+//! The steps of a move in the source group, which the database leaves.
 
 use super::driver::{Driver, StepError};
 use bytes::Bytes;

@@ -1,4 +1,4 @@
-//! The steps of a move at the group that the database comes to.
+//! The steps of a move in the target group, which receives the database.
 
 use super::driver::{Driver, StepError, wait_for_record};
 use super::{ClientTransport, Placement};

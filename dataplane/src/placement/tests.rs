@@ -1,4 +1,4 @@
-//! Moves between two nodes on one object store, taken one step at a time, and recoveries in between.
+//! Tests that step through moves between two nodes on one object store, with recoveries between the steps.
 
 use super::driver::Driver;
 use super::source::keys_at_target;

@@ -1,4 +1,4 @@
-//! The admin API on a node.
+//! [`NodeAdmin`] implements the admin API for the databases, groups and members of one node.
 
 mod placement;
 
@@ -36,10 +36,11 @@ use std::time::Duration;
 use tokio::sync::Semaphore;
 use uuid::Uuid;
 
-/// Databases in one page of a list, if the request says nothing, and at most.
+/// The default and maximum number of databases in one page of a list.
 const PAGE: u32 = 1000;
 
-/// LIMIT: exports at a time. Each keeps the overlay of its moment for as long as its client takes. Tested by `exports_beyond_a_few_wait_for_their_turn`.
+/// LIMIT: concurrent exports. Each pins the overlay of its snapshot until its client has read everything.
+/// Tested by `exports_beyond_a_few_wait_for_their_turn`.
 const COPIES_AT_ONCE: usize = 8;
 
 /// How long the object store has to name the owner of a database that has moved away.
@@ -50,10 +51,11 @@ pub(super) struct NodeAdmin {
     /// Base URL for clients.
     url: String,
     started_at_ms: u64,
-    /// Creates and drops of one name, one after the other.
+    /// Serializes the creates and drops of each name.
     ///
-    /// INVARIANT: each finds what the one before it did, whole, also where that one's client has left. Tests:
-    /// `of_creates_of_one_name_at_once_one_is_new`, `a_create_or_drop_waits_for_the_one_whose_client_left`.
+    /// INVARIANT: each one sees the complete effect of the one before it, even if that one's client has
+    /// disconnected. Tested by `of_creates_of_one_name_at_once_one_is_new` and
+    /// `a_create_or_drop_waits_for_the_one_whose_client_left`.
     name_locks: NameLocks,
     copies: Arc<Semaphore>,
     imports: Imports,
@@ -110,8 +112,8 @@ impl NodeAdmin {
         }
     }
 
-    /// INVARIANT: a name is missing only if each group says so, not the home alone, to which unknown names go. Tested by
-    /// `a_name_is_missing_only_if_all_groups_say_so`.
+    /// INVARIANT: a name is reported as missing only if every group confirms it. The home group, to which
+    /// unknown names are routed, is not enough. Tested by `a_name_is_missing_only_if_all_groups_say_so`.
     async fn find_in_all_groups(&self, name: &DatabaseName) -> Result<(), Error> {
         if self.node.get(name.as_str()).is_err() {
             self.node.databases.catch_up().await?;
@@ -138,19 +140,21 @@ impl NodeAdmin {
         }
     }
 
-    /// What was tried with this database, and failed.
+    /// The API error for a failed operation on this database.
     fn error(&self, name: &DatabaseName, why: LifecycleError) -> Error {
         error(&self.node.of(name.as_str()).group.name, why)
     }
 
-    /// Of the databases of this name that are `meant`: the one that is served, else the one that was dropped last.
+    /// Among the databases of this name that match `meant`, returns the live one, or else the one dropped
+    /// last.
     fn find(&self, name: &DatabaseName, meant: impl Fn(&DatabaseInfo) -> bool) -> Option<DatabaseInfo> {
         let all = self.node.named(name.as_str()).into_iter();
         all.filter(meant)
             .max_by_key(|info| info.left_at_ms().unwrap_or(u64::MAX))
     }
 
-    /// The tombstone for a drop that is asked for again. Its name is freed, if that was interrupted.
+    /// Returns the tombstone for a repeated drop. Frees the name if the first drop was interrupted before
+    /// that.
     async fn dropped_before(
         &self,
         name: &DatabaseName,
@@ -162,7 +166,7 @@ impl NodeAdmin {
         };
         match self.node.holder(name).await? {
             Some(holder) if holder == tombstone.id => self.node.finish_drop(holder).await?,
-            // The name is another's by now, of a group that has not said so here.
+            // Another database has taken the name, in a group that this node has not heard from yet.
             Some(_) if id.is_none() => return Ok(None),
             Some(_) | None => {}
         }
@@ -230,7 +234,7 @@ impl Admin for NodeAdmin {
     async fn list_databases(&self, query: ListDatabases) -> Result<DatabaseList, Error> {
         let limit = query.limit.unwrap_or(PAGE).clamp(1, PAGE) as usize;
         let after = match query.after {
-            // What earlier releases answered as `next`: all of that name were on the page.
+            // Earlier releases returned a bare name as `next`, after listing all databases of that name.
             Some(name) if !name.contains(',') => format!("{name},~"),
             after => after.unwrap_or_default(),
         };
@@ -274,8 +278,8 @@ impl Admin for NodeAdmin {
         };
         let turn = self.name_locks.begin(&wish.name).await;
         if existing().is_some() {
-            // INVARIANT: it may have been dropped, which a member that lags does not know. Tested by
-            // `a_member_that_lags_takes_no_dropped_database_for_existing`.
+            // INVARIANT: a lagging member catches up first, because the database may have been dropped.
+            // Tested by `a_member_that_lags_takes_no_dropped_database_for_existing`.
             Databases::catch_up_with(&self.node.of(wish.name.as_str()).group).await?;
         }
         if let Some(existing) = existing() {
@@ -296,9 +300,10 @@ impl Admin for NodeAdmin {
     }
 
     async fn get_database(&self, name: DatabaseName) -> Result<Database, Error> {
-        // INVARIANT: a member that reaches its leader shows what was acknowledged. Tested by `a_member_that_lags_shows_the_newest_database`.
+        // INVARIANT: a member that reaches its leader shows every acknowledged change. Tested by
+        // `a_member_that_lags_shows_the_newest_database`.
         if self.node.get(name.as_str()).is_ok() {
-            // Who is cut off shows what it has.
+            // A partitioned member returns its local state.
             let _ = Databases::catch_up_with(&self.node.of(name.as_str()).group).await;
         }
         let caught_up = self.find_in_all_groups(&name).await;
@@ -354,7 +359,7 @@ impl Admin for NodeAdmin {
             let some = walk.next(|_, image| image).await.map_err(io::Error::other)?;
             Ok::<_, io::Error>((!some.is_empty()).then(|| (Bytes::from(some.concat()), (walk, turn))))
         });
-        // The reply has begun: its client sees only that it breaks off.
+        // The reply has started, so the client sees only a truncated body. Log the cause here.
         let pages = pages.inspect_err(move |error| {
             tracing::warn!(database = %name, error = error_chain::text(error), "an export ends half-way");
         });
@@ -370,12 +375,12 @@ impl Admin for NodeAdmin {
         id: Option<DatabaseId>,
         change: ChangeDatabase,
     ) -> Result<Database, Error> {
-        // Nothing is changed by a wish that is wrong in one part.
+        // Validate everything first, so that a partly invalid request changes nothing.
         let keys = change.token_keys.map(requested_keys).transpose()?;
         limits::check(&change.limits.of(&Limits::default()))?;
         self.find_in_all_groups(&name).await?;
         let meant = Meant::new(name.as_str(), id);
-        // First what needs the newest format.
+        // The policy comes first, because it needs the newest format level.
         let policy = |policy: Policy| {
             let policy = match change.dropped_retention_ms {
                 Some(retention) => policy.with_retention(retention.map(Duration::from_millis)),
@@ -441,12 +446,14 @@ impl Admin for NodeAdmin {
     async fn change_members(&self, name: GroupName, change: ChangeMembers) -> Result<Group, Error> {
         let hosted = self.hosted(&name)?;
         let group = &hosted.group;
-        // A leader that is to vote no more lets one lead that goes on voting, and that does the rest. Where there is none it
-        // makes the change itself: another one that leaves would only pass it on.
+        // A leader that is to lose its vote hands over to a member that keeps voting, and the new leader
+        // makes the change. If there is no such member, it makes the change itself: another departing voter
+        // would only hand over again.
         let roles = change.roles.clone();
         let leaves = move |node| roles.get(&node).is_some_and(|role| *role != Role::Voter);
         if leaves(self.node.id()) {
-            // INVARIANT: not for a wish that is refused. Tested by `a_wrong_wish_moves_no_leader_and_a_dead_one_is_not_said_to_lead`.
+            // INVARIANT: a request that will be refused does not move the leadership. Tested by
+            // `a_wrong_wish_moves_no_leader_and_a_dead_one_is_not_said_to_lead`.
             let checked = group.check_roles(&change.roles).await;
             checked.map_err(|why| membership(&name, why))?;
             if group.hand_over_to(move |node| !leaves(node)).await {
@@ -477,7 +484,7 @@ impl Admin for NodeAdmin {
         let hosted = self.hosted(&name)?;
         let group = &hosted.group;
         if group.leader() == Some(change.node) {
-            // A member names the last leader that it had, also when that one is gone.
+            // A member reports the last leader that it knew, even if that leader is gone.
             Databases::catch_up_with(group).await?;
         }
         if group.leader() == Some(change.node) {
@@ -491,7 +498,7 @@ impl Admin for NodeAdmin {
             );
             return Err(Error::new(Code::MembershipConflict, message));
         }
-        // Somebody else may have been elected instead.
+        // Another member may have been elected instead.
         let handed = group.hand_over_to(move |node| node == change.node).await;
         match handed && group.leader() == Some(change.node) {
             true => Ok(self.group(&hosted)),
@@ -558,7 +565,7 @@ impl Admin for NodeAdmin {
                 applied_index: group.applied_index,
                 apply_lag: group.committed_index.0.saturating_sub(group.applied_index.0),
                 group: group.name,
-                // Of all groups: the log and the databases are the node's.
+                // These are totals over all groups, because the node has one log and one set of counters.
                 entries_total: node.disk().counters().entries.load(Ordering::Relaxed),
                 transactions_total: node.databases.counters().units.load(Ordering::Relaxed),
             }
@@ -648,7 +655,7 @@ fn blob(node: &Node) -> BlobMetrics {
     blob
 }
 
-/// The operation that an idempotency key means: the same key for the same name is the same operation.
+/// The operation id for an idempotency key. The same key and name always give the same id.
 fn operation(name: &DatabaseName, key: &str) -> Uuid {
     Uuid::from_bytes(*DatabaseId::of_key(name, key).as_bytes())
 }
@@ -678,7 +685,7 @@ fn keys_of(keys: &entry::TokenKeys) -> TokenKeys {
     }
 }
 
-/// Why members were not changed.
+/// The API error for a failed membership change.
 fn membership(group: &GroupName, why: group::Error) -> Error {
     match why {
         group::Error::Membership(detail) => Error::new(Code::MembershipConflict, detail),
@@ -686,7 +693,7 @@ fn membership(group: &GroupName, why: group::Error) -> Error {
     }
 }
 
-/// What was tried in this group, and failed.
+/// The API error for a failed operation in this group.
 pub(super) fn error(group: &GroupName, error: LifecycleError) -> Error {
     Error::in_group(group, error)
 }

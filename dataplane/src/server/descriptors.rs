@@ -1,8 +1,10 @@
-//! File descriptors: as many as the system gives, and how many of them connections may have.
+//! Raises the file descriptor limit, and divides it among connections, temporary files and the node itself.
 //!
-//! INVARIANT: neither clients' connections nor temporary files take the last descriptor. The log makes segments, the base and the object store
-//! open files and sockets: where they find no descriptor writes are refused or the node stops, which neither a stranger's half request nor
-//! a statement must bring about. Tests: `connections_leave_descriptors_to_the_log`, `temporary_files_leave_descriptors_to_the_log`.
+//! INVARIANT: client connections and temporary files never use up the last descriptor. The log creates
+//! segments, and the base and the object store open files and sockets. If they get no descriptor, writes are
+//! refused or the node stops. Neither an unauthenticated client's partial request nor a statement may cause
+//! that. Tested by `connections_leave_descriptors_to_the_log` and
+//! `temporary_files_leave_descriptors_to_the_log`.
 
 use super::Error;
 use orion_http::http::connections::Limits;
@@ -13,8 +15,8 @@ use std::sync::Arc;
 /// Descriptors that are not for connections. Half of them are for temporary files.
 const OTHERS: u64 = 4096;
 
-/// Raises the soft limit of descriptors to the hard one; answers what is in force. A system that says no leaves
-/// the limit as it is.
+/// Raises the soft limit of descriptors to the hard limit, and returns the limit in force. If the system
+/// refuses, the limit stays as it is.
 pub(super) fn raise() -> u64 {
     let limit = getrlimit(Resource::Nofile);
     let wish = Rlimit {
@@ -30,7 +32,7 @@ pub(super) fn raise() -> u64 {
     getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX)
 }
 
-/// Connections that `descriptors` have room for, besides everything else.
+/// The number of connections that fit into `descriptors`, after the other uses.
 fn capacity(descriptors: u64) -> usize {
     Limits::most_within(descriptors - others(descriptors))
 }
@@ -44,7 +46,7 @@ pub(super) fn temp_files(descriptors: u64) -> Arc<Quota> {
     Quota::new(others(descriptors) / 2, None)
 }
 
-/// How many connections are taken: the wish, or as many as there is room for up to the default.
+/// The connection limit: the configured value, or else as many as fit, up to the default.
 pub(super) fn connections(wish: Option<usize>, descriptors: u64) -> Result<usize, Error> {
     let capacity = capacity(descriptors);
     match wish {

@@ -1,8 +1,8 @@
-//! Receives the files of imports, and takes each import to its end.
+//! Receives the files of imports, and runs each import to its end.
 //!
-//! The parts of a file are collected on the leader's disk, because SQLite must check the whole file before its
-//! pages are stored (`node/lifecycle/import.rs`). Only this node knows the import: after a change of leader
-//! the client starts again.
+//! The parts of a file are collected on the leader's disk, because SQLite must check the whole file before
+//! its pages are stored (`node/lifecycle/import.rs` in the engine crate). Only this node knows about the
+//! import, so the client starts again after a change of leader.
 
 use super::admin::error;
 use super::limits;
@@ -100,7 +100,7 @@ impl Imports {
         found.ok_or_else(|| Error::new(Code::NotFound, message))
     }
 
-    /// Creates the file, if the disk has room for it and for the parts that other uploads still lack.
+    /// Creates the file, if the disk has space for it and for the outstanding parts of other uploads.
     async fn create_file(&self, bytes: u64) -> Result<(File, TempPath), Error> {
         let states = Vec::from_iter(self.all.lock().values().map(|it| it.state.borrow().clone()));
         if states.iter().filter(|state| !state.phase.has_ended()).count() >= OPEN_MAX {
@@ -308,7 +308,7 @@ impl ImportAdmin for Imports {
         let upload = self.find(&group, id)?;
         let mut changes = upload.state.subscribe();
         let ended = async { changes.wait_for(|state| state.phase.has_ended()).await.is_ok() };
-        // Either way the state is the answer.
+        // The current state is returned whether or not the wait timed out.
         let _ = timeout(POLL, ended).await;
         Ok(upload.describe())
     }

@@ -1,4 +1,4 @@
-//! Where the leaders of this node's groups are, for the requests that only they can answer.
+//! Tells the HTTP layer which node leads each group, so that it can forward requests that need the leader.
 
 use async_trait::async_trait;
 use orion_api::{GroupName, NodeId};

@@ -1,4 +1,5 @@
-//! A database's limits, as the admin API says them and as entries hold them: there 0 is the node's default.
+//! Converts a database's limits between the admin API and log entries. In an entry, 0 means the node's
+//! default.
 
 use orion_api::Code;
 use orion_api::admin::Limits;
@@ -6,7 +7,7 @@ use orion_core::entry;
 use orion_engine::database;
 use orion_http::http::admin::Error;
 
-/// Refuses a limit of 0: nothing could be done then, and in entries it means the node's default.
+/// Rejects a limit of 0, which would allow nothing, and which entries use for the node's default.
 pub(super) fn check(limits: &Limits) -> Result<(), Error> {
     let named = [
         ("size_bytes", limits.size_bytes),
@@ -26,7 +27,7 @@ pub(super) fn check(limits: &Limits) -> Result<(), Error> {
     }
 }
 
-/// What an entry says.
+/// Converts limits to their form in a log entry.
 pub(super) fn wished(limits: &Limits) -> entry::Limits {
     entry::Limits {
         database_bytes: limits.size_bytes.unwrap_or(0),
@@ -37,7 +38,7 @@ pub(super) fn wished(limits: &Limits) -> entry::Limits {
     }
 }
 
-/// Those that the database has of its own.
+/// The limits that are set on the database itself.
 pub(super) fn own(limits: &entry::Limits) -> Limits {
     let said = |value: u64| (value > 0).then_some(value);
     Limits {
@@ -49,7 +50,7 @@ pub(super) fn own(limits: &entry::Limits) -> Limits {
     }
 }
 
-/// Those that the node holds it to.
+/// The limits that apply: the database's own, or else the node's defaults.
 pub(super) fn in_force(limits: &entry::Limits, node: &database::Options) -> Limits {
     let own = own(limits);
     let statement_ms = u64::try_from(node.sql.statement_time.as_millis());

@@ -1,4 +1,5 @@
-//! What is read again while the server runs: keys of tokens, which are rotated without a restart, and the limit of databases.
+//! Reloads part of the configuration while the server runs: the token keys, so that they can be rotated
+//! without a restart, and the limit on the number of databases.
 
 use crate::config::{self, Live};
 use orion_core::error_chain;
@@ -9,8 +10,8 @@ use tokio_util::sync::CancellationToken;
 /// How soon a change is seen.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Reads the configuration, and the files with keys that it names, again and again until `stop`. Of a configuration with a mistake
-/// nothing is taken. `take` answers whether the keys are others than before.
+/// Rereads the configuration and its key files periodically until `stop`. An invalid configuration is ignored
+/// entirely. `take` applies the settings, and returns whether the keys have changed.
 pub(super) async fn keep<L>(
     take: impl Fn(Live) -> Result<bool, NeedsRestart>,
     load: L,
@@ -18,7 +19,7 @@ pub(super) async fn keep<L>(
 ) where
     L: Fn() -> Result<Live, config::Error> + Clone + Send + 'static,
 {
-    // Said once, as long as it stays the same.
+    // Each problem is logged once, until it changes.
     let (mut said, mut missing) = (String::new(), Vec::new());
     let mut checks = tokio::time::interval(POLL_INTERVAL);
     while stop.run_until_cancelled(checks.tick()).await.is_some() {
@@ -46,7 +47,7 @@ pub(super) async fn keep<L>(
                 Err(error) => error.to_string(),
             },
             Ok(Err(error)) => error_chain::text(&error),
-            // The runtime ends.
+            // The runtime is shutting down.
             Err(_) => return,
         };
         if trouble != said && !trouble.is_empty() {

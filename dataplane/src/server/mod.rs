@@ -1,7 +1,8 @@
-//! `orion server`: the node, and HTTP in front of it.
+//! `orion server`: assembles a [`Node`] and the HTTP layer in front of it into a [`Server`].
 //!
-//! Start: node → routes → listen → say where. Stop (SIGTERM, SIGINT): no new connections, requests in flight
-//! are answered, then the node stops.
+//! At startup the server binds its address, starts the node, builds the routes and prints how to connect. On
+//! SIGTERM or SIGINT it hands over leadership, stops accepting connections, finishes the requests in flight
+//! and then stops the node.
 
 mod admin;
 mod descriptors;
@@ -43,10 +44,10 @@ use tokio_util::sync::CancellationToken;
 /// Why the server does not start, or stopped by itself.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// The node.
+    /// The node failed to start or to keep running.
     #[error(transparent)]
     Node(#[from] node::Error),
-    /// The default database could not be made.
+    /// The default database could not be created.
     #[error("the default database")]
     DefaultDatabase(#[from] node::LifecycleError),
     /// The address cannot be listened on.
@@ -54,20 +55,20 @@ pub enum Error {
     Listen {
         /// The address.
         address: SocketAddr,
-        /// What the system said.
+        /// The I/O error.
         #[source]
         source: std::io::Error,
     },
-    /// More connections are wished than there are file descriptors for.
+    /// `limits.connections_max` exceeds what the file descriptor limit allows.
     #[error(
         "limits.connections_max: {wish} is more than {capacity}, all that {descriptors} file descriptors have room for; raise the hard limit (ulimit -Hn) or lower the key"
     )]
     Descriptors {
-        /// What is configured.
+        /// The configured number of connections.
         wish: usize,
-        /// What the process may have.
+        /// The file descriptor limit of the process.
         descriptors: u64,
-        /// What fits beside everything else.
+        /// The number of connections that this limit allows.
         capacity: usize,
     },
     /// The threads that serve connections cannot be started.
@@ -76,13 +77,13 @@ pub enum Error {
     /// Signals cannot be received.
     #[error("signals")]
     Signals(#[source] std::io::Error),
-    /// Ctrl-C while it stops.
+    /// A second interrupt arrived during the shutdown.
     #[error("the stop was cut short; what was acknowledged is in the log, and may not be in its archive")]
     StopCutShort,
 }
 
 impl Error {
-    /// How the process ends, for whoever starts it: see [`exit`].
+    /// The exit code, which tells a supervisor the kind of failure. See [`exit`].
     pub fn exit_code(&self) -> u8 {
         use node::Error as N;
         let of_store = |kind| match kind {
@@ -100,25 +101,26 @@ impl Error {
     }
 }
 
-/// How the process ends after any other error.
+/// The exit code for all other errors.
 const OTHER_FAILURE: u8 = 1;
 
 /// How long requests in flight have to end at a stop.
 const DRAIN: Duration = Duration::from_secs(10);
 
-/// How long bodies and results wait for room: as long as clients wait for other writers.
+/// How long bodies and results wait for memory. Clients wait equally long for the write lock.
 const MEMORY_WAIT: Duration = Duration::from_secs(10);
 
-/// Runs until SIGTERM or SIGINT, or until a group cannot go on in this process: whoever starts it again may mend that.
+/// Runs until SIGTERM or SIGINT, or until a group cannot continue in this process, which a restart may fix.
 ///
-/// `load` reads what changes without a restart: keys and tokens, and how many databases a group takes.
+/// `load` reads the settings that change without a restart: keys, tokens and the limit on databases.
 pub async fn run<L>(config: Config, load: L) -> Result<(), Error>
 where
     L: Fn() -> Result<Live, config::Error> + Clone + Send + 'static,
 {
     let stop = CancellationToken::new();
     let mut signals = Signals::catch().map_err(Error::Signals)?;
-    // A start may wait long for the object store, and is safe to end anywhere. Tested by `a_start_that_waits_is_ended_by_a_signal`.
+    // Startup may wait a long time for the object store, and is safe to cancel at any point. Tested by
+    // `a_start_that_waits_is_ended_by_a_signal`.
     let server = tokio::select! {
         biased;
         started = Server::start(config, stop.clone()) => started?,
@@ -143,7 +145,8 @@ where
     if let Ok(signal) = ended {
         tracing::info!("{signal}: stopping");
     }
-    // Only a person's: supervisors repeat SIGTERM without meaning more. Tested by `a_stop_is_cut_short_by_another_interrupt`.
+    // Only SIGINT aborts the shutdown, because supervisors routinely repeat SIGTERM. Tested by
+    // `a_stop_is_cut_short_by_another_interrupt`.
     tokio::select! {
         () = server.stop() => ended.map(drop),
         () = signals.interrupt() => ended.and(Err(Error::StopCutShort)),
@@ -160,7 +163,7 @@ pub struct Server {
     stop: CancellationToken,
     auth: SharedAuth,
     serving: tokio::task::JoinHandle<()>,
-    /// Until the node has stopped: what requests began there may still be waited for.
+    /// Kept until the node has stopped, because the node may wait for tasks that requests started on them.
     loops: Arc<Loops>,
 }
 
@@ -223,7 +226,7 @@ impl Server {
             manifests,
             admin: Arc::clone(&admin),
             placement,
-            // What is written down must not change with the leader.
+            // The URL is stored in statuses, so it must not change with the leader.
             url: match (&config.public_url, node.peers()) {
                 (None, Some(_)) => String::new(),
                 _ => url.clone(),
@@ -276,7 +279,7 @@ impl Server {
         &self.node
     }
 
-    /// Tells people where everything is and how to connect.
+    /// Prints the server's addresses and how to connect.
     #[expect(
         clippy::print_stdout,
         reason = "what a person who starts the server needs to see"
@@ -324,9 +327,9 @@ impl Server {
         );
     }
 
-    /// Stops in order.
+    /// Shuts down gracefully.
     pub async fn stop(self) {
-        // First: while another node begins to lead, requests go on to be passed to it.
+        // Hand over first, so that this node still forwards requests while the new leader takes over.
         self.node.hand_over().await;
         self.stop.cancel();
         let forwarded = OptionFuture::from(self.node.peers().map(|peers| peers.finish_forwarded()));
@@ -341,8 +344,8 @@ impl Server {
     }
 }
 
-/// Only a restart ends a stuck statement. The failing probe makes Kubernetes send SIGTERM, on which the node hands
-/// over its leadership and exits without waiting for those threads.
+/// Only a restart ends a stuck statement. The failing probe makes Kubernetes send SIGTERM, on which the node
+/// hands over its leadership and exits without waiting for those threads.
 fn liveness(node: Arc<Node>, stuck_max: usize) -> http::Readiness {
     Arc::new(move || match node.threads.written_off() {
         stuck if stuck_max > 0 && stuck > stuck_max => Err(format!(
@@ -361,7 +364,7 @@ fn front(
 ) -> Arc<Dispatcher<Arc<Databases>>> {
     let streams = StreamLimits {
         connected_per_node: config.http.streams_total,
-        // Each database has its own limit, and keeps it.
+        // Each database enforces its own limit.
         connected_per_database: config.http.streams_total,
         ..StreamLimits::default()
     };
@@ -385,7 +388,7 @@ fn front(
             if !ready.is_ready() {
                 return Err("this node is not in its group, is cut off from it or lags behind it or its log archive, its disk is full or hangs, or the group has no leader now".to_owned());
             }
-            // One that was dropped is not waited for.
+            // Readiness does not wait for a default database that was dropped.
             let was_made = |name: &str| ready.databases.exists(name) || !ready.named(name).is_empty();
             match default.as_ref().filter(|name| !was_made(name)) {
                 Some(name) => Err(format!("the default database {name} is not there yet")),
@@ -435,14 +438,14 @@ fn front(
     Dispatcher::new(shared, router, leaders)
 }
 
-/// How often the default database is tried again.
+/// The pause between attempts to create the default database.
 const DEFAULT_AGAIN: Duration = Duration::from_secs(5);
 
-/// How long the start of a single node with other databases waits for it.
+/// How long a single node that has other databases waits at startup for the default database.
 const DEFAULT_WAIT: Duration = Duration::from_secs(1);
 
-/// INVARIANT: a default database that cannot be made keeps no other from being served. Tested by
-/// `a_node_starts_though_its_default_database_cannot_be_made_again`.
+/// INVARIANT: a failure to create the default database does not keep other databases from being served.
+/// Tested by `a_node_starts_though_its_default_database_cannot_be_made_again`.
 async fn begin_with_default(
     node: &Arc<Node>,
     name: String,
@@ -460,7 +463,7 @@ async fn begin_with_default(
         stop.clone()
             .run_until_cancelled_owned(make_default(Arc::clone(node), name)),
     );
-    // Of several whoever leads then makes it; the others have nothing to wait for.
+    // In a cluster the future leader creates it, so startup does not wait.
     if is_uncontended {
         let _ = tokio::time::timeout(DEFAULT_WAIT, making).await;
     }
@@ -472,7 +475,7 @@ fn is_default_settled(node: &Node, name: &str) -> bool {
     node.home.placement().drain || node.named(name).iter().any(|info| info.moved_at_ms.is_some())
 }
 
-/// Makes the default database when this node first leads, if it is not there.
+/// Creates the default database, if it does not exist, when this node first leads.
 async fn make_default(node: Arc<Node>, name: String) {
     let home = Arc::clone(&node.home);
     let mut changes = home.group.leadership_changes();
@@ -493,7 +496,7 @@ async fn make_default(node: Arc<Node>, name: String) {
                 ),
             }
         }
-        // Also where it leads on, and the object store was away for a moment.
+        // Also retry without a change of leader, because the object store may have been briefly unavailable.
         if let Ok(Err(_)) = tokio::time::timeout(DEFAULT_AGAIN, changes.changed()).await {
             return;
         }

@@ -1,4 +1,4 @@
-//! `orion db groups drain`.
+//! `orion db groups drain`: starts or stops the drain of a group, and follows its progress.
 
 use super::moves::{self, POLL, Target};
 use super::tables::groups;
@@ -14,16 +14,17 @@ use std::io::{IsTerminal, Write};
 pub(super) struct Options {
     /// The group to empty.
     name: GroupName,
-    /// The groups to move its databases to, in order of preference. They are kept for later drains.
+    /// The groups to move the databases to, comma-separated and in order of preference. The group remembers
+    /// them for later drains.
     #[arg(long, value_delimiter = ',', value_name = "GROUPS")]
     standby_targets: Option<Vec<GroupName>>,
-    /// How many databases move at a time, 1 to 64 [default: as before, at first 32].
+    /// How many databases move at a time, from 1 to 64 [default: the group's current setting, initially 32].
     #[arg(long)]
     concurrent_moves: Option<u32>,
     /// Return as soon as the drain has started.
     #[arg(long, conflicts_with = "target_url")]
     no_wait: bool,
-    /// End the drain, so that the group takes databases again. Running moves finish.
+    /// Stop the drain, so that the group accepts databases again. Running moves finish.
     #[arg(long, conflicts_with = "target_url")]
     stop: bool,
     #[command(flatten)]

@@ -11,82 +11,86 @@ use std::io::Write;
 
 #[derive(Debug, clap::Subcommand)]
 pub(super) enum Command {
-    /// List groups with a member on the node.
+    /// List the groups of which the node is a member.
     List,
-    /// Show how far the node's log is in each of its groups, and what keeps it from doing its part.
+    /// Show the node's log positions and current problems in each of its groups.
     Runtime,
-    /// Show a group.
+    /// Show a group's Raft state, leader and number of databases.
     Get {
-        /// Its name.
+        /// The name of the group.
         name: GroupName,
     },
     /// Create a group on the nodes of this cluster, without a restart.
     Create {
-        /// Its name, which must be unique in the object store.
+        /// The name of the new group, which must be unique in the object store.
         name: GroupName,
-        /// The layout that it is meant to have; the view database_placement shows it.
+        /// The intended layout, which the view database_placement shows: single_region, regional_primary,
+        /// dual_cloud_quorum, follow_the_tenant, read_global_write_home or manual.
         #[arg(long, value_parser = mode, default_value = "manual")]
         mode: PlacementMode,
-        /// A node with its role and leader priority; the other nodes become read replicas. Without this
-        /// option each node has the role of its configuration.
+        /// A node id with its role (voter, learner or read_replica) and leader priority. May be repeated.
+        /// Nodes that are not named become read replicas. By default each node has the role from its
+        /// configuration.
         #[arg(long = "member", value_parser = member, value_name = "NODE[:ROLE[:PRIORITY]]")]
         members: Vec<(NodeId, MemberSettings)>,
-        /// The groups that a drain moves its databases to, in order of preference.
+        /// The groups that a drain moves the databases to, comma-separated and in order of preference.
         #[arg(long, value_delimiter = ',', value_name = "GROUPS")]
         standby_targets: Vec<GroupName>,
     },
-    /// Give a node of this cluster a role and a leader priority in a group.
+    /// Set the role and the leader priority of a node in a group. The node must have joined the group.
     AddMember {
-        /// The group.
+        /// The name of the group.
         name: GroupName,
-        /// The node.
+        /// The id of the node.
         node: NodeId,
-        /// voter, learner or read_replica.
+        /// The node's role: voter, learner or read_replica.
         #[arg(long, value_parser = role, default_value = "voter")]
         role: Role,
-        /// The caught-up voter with the lowest priority leads.
+        /// The leader priority. Of the voters that have caught up, the one with the lowest number leads.
         #[arg(long)]
         priority: Option<u32>,
     },
     /// Move all databases out of a group, and keep new ones out.
     Drain(drain::Options),
-    /// Show a group's members.
+    /// List a group's members with their roles, reachability and replication lag.
     Members {
-        /// The group.
+        /// The name of the group.
         name: GroupName,
     },
-    /// Change what members are, all at once: who votes, who only learns.
+    /// Change the roles of several members in one step.
     SetMembers {
-        /// The group.
+        /// The name of the group.
         name: GroupName,
-        /// `<node id>=voter`, `=learner` or `=read_replica`.
+        /// The new roles, each as NODE=ROLE, where ROLE is voter, learner or read_replica.
         #[arg(required = true, value_parser = member_role)]
         roles: Vec<(NodeId, Role)>,
     },
-    /// Remove a member, for good: its id never comes back.
+    /// Remove a member permanently. Its node id can never join the group again.
     RemoveMember {
-        /// The group.
+        /// The name of the group.
         name: GroupName,
-        /// The member.
+        /// The node id of the member to remove.
         node: NodeId,
     },
-    /// Let another member lead.
+    /// Transfer leadership to another member.
     SetLeader {
-        /// The group.
+        /// The name of the group.
         name: GroupName,
-        /// Who is to lead; it must vote, and have caught up.
+        /// The node id of the new leader. It must be a voter that has caught up.
         node: NodeId,
     },
-    /// End a group that holds no databases, and delete all that it has in the object store. Nothing brings it back.
+    /// Delete a group that holds no databases, with all of its data in the object store. This cannot be
+    /// undone.
     End {
-        /// The group.
+        /// The name of the group.
         name: GroupName,
     },
-    /// Let a group write newer formats: an older release cannot be started again afterwards.
+    /// Raise the format level that a group writes. Older releases that cannot read that level no longer
+    /// start.
     SetFormatLevel {
-        /// The group.
+        /// The name of the group.
         name: GroupName,
-        /// The level; all members must read it.
+        /// The new level. Every member must be able to read it.
         level: u32,
     },
 }
@@ -149,7 +153,7 @@ pub(super) async fn ask(
             format.print(&client.change_leader(name, *node).await?, members, out)
         }
         Command::End { name } => loop {
-            // Each request works at it for some seconds.
+            // Each request makes progress for a few seconds and then returns.
             let group = client.end_group(name).await?;
             if group.ended {
                 return format.print(&group, |group| groups(std::slice::from_ref(group)), out);

@@ -1,8 +1,8 @@
-//! A database's limits as options of the command line.
+//! The limits of a database as command-line options.
 
 use orion_api::admin::{Limits, LimitsChange};
 
-/// A limit, as its option is called.
+/// The name of a limit, spelled like its option.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub(super) enum LimitName {
     SizeBytes,
@@ -14,19 +14,19 @@ pub(super) enum LimitName {
 
 #[derive(Debug, clap::Args)]
 pub(super) struct LimitOptions {
-    /// Largest size. Sizes may have a unit, such as 1GiB.
+    /// The maximum size of the database. Sizes may have a unit, such as 1GiB.
     #[arg(long, value_parser = crate::config::parse_size)]
     size_bytes: Option<u64>,
-    /// Changed pages of one transaction.
+    /// The maximum size of the pages that one transaction changes.
     #[arg(long, value_parser = crate::config::parse_size)]
     transaction_bytes: Option<u64>,
-    /// Time of all statements of one request.
+    /// The maximum time for all statements of one request, in milliseconds.
     #[arg(long)]
     statement_time_ms: Option<u64>,
-    /// Result of one request.
+    /// The maximum size of the results of one request.
     #[arg(long, value_parser = crate::config::parse_size)]
     result_bytes: Option<u64>,
-    /// Open streams.
+    /// The maximum number of streams that hold an open transaction, temporary tables or similar state.
     #[arg(long)]
     streams: Option<u64>,
 }

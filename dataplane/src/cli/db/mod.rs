@@ -27,12 +27,12 @@ use tables::{Placement, databases, fields, metrics, nodes, placement};
 pub(super) struct Options {
     #[command(subcommand)]
     command: Command,
-    /// The server [env: ORION_URL, LIBSQL_URL] [default: http://127.0.0.1:8091].
+    /// The URL of the server [env: ORION_URL, LIBSQL_URL] [default: http://127.0.0.1:8091].
     #[arg(long, alias = "orion-url", global = true)]
     url: Option<String>,
     #[command(flatten)]
     remote: Remote,
-    /// Format of the result.
+    /// The output format.
     #[arg(long, short, global = true, value_enum, default_value_t)]
     output: Format,
 }
@@ -41,110 +41,120 @@ pub(super) struct Options {
 enum Command {
     /// List databases.
     List {
-        /// Also list databases that have moved to other servers, and dropped ones until a week after their
-        /// purge.
+        /// Also list databases that have moved to other servers, and dropped databases until a week after
+        /// their data was purged.
         #[arg(long)]
         include_deleted: bool,
     },
-    /// Create a database, or show it if it is there with the same limits.
+    /// Create a database.
+    ///
+    /// If the database already exists with the same limits, the command shows it and succeeds. Limits that
+    /// are not given follow the `limits` section of the server's configuration.
     Create {
-        /// a-z, 0-9, '-', '_' and '.'.
+        /// The name of the new database. It may contain a-z, 0-9, '-', '_' and '.'.
         name: DatabaseName,
-        /// Makes a retry safe also after the database was dropped.
+        /// A key that makes a retry safe, even if the database has been dropped in the meantime.
         #[arg(long)]
         idempotency_key: Option<String>,
-        /// The group to own it.
+        /// The group to create the database in [default: the server's home group].
         #[arg(long)]
         group: Option<GroupName>,
         #[command(flatten)]
         limits: LimitOptions,
     },
-    /// Show a database.
+    /// Show a database's state, size, limits and endpoint.
     Get {
-        /// Its name.
+        /// The name of the database.
         name: DatabaseName,
     },
-    /// Show where a database lives: its group, and that one's members.
+    /// Show the group that holds a database, and the members of that group.
     Placement {
-        /// Its name.
+        /// The name of the database.
         name: DatabaseName,
     },
     /// Create a database from an SQLite file, an SQL dump or a CSV file.
+    ///
+    /// An SQLite file is uploaded page by page. A dump or a CSV file is first converted to a temporary SQLite
+    /// file on this machine. A failed import leaves no database behind.
     Import {
-        /// The new database's name.
+        /// The name of the new database.
         name: DatabaseName,
         #[command(flatten)]
         source: transfer::Source,
-        /// The group to own it.
+        /// The group to create the database in [default: the server's home group].
         #[arg(long)]
         group: Option<GroupName>,
         #[command(flatten)]
         limits: LimitOptions,
     },
-    /// Write a database to a new SQLite file: all of one moment, while others write.
+    /// Write a consistent snapshot of a database to a new SQLite file. Writes continue meanwhile.
     Export {
-        /// Its name.
+        /// The name of the database.
         name: DatabaseName,
-        /// The file.
+        /// The file to create. It must not exist.
         file: PathBuf,
     },
-    /// Read all pages of a database on the node that is asked, and show their checksum: equal on all members.
+    /// Read every page of a database on the node and show the checksum. All members show the same checksum
+    /// for the same version.
     Checksum {
-        /// Its name.
+        /// The name of the database.
         name: DatabaseName,
     },
-    /// Change a database's limits, at once.
+    /// Change a database's limits. The change takes effect at once.
     SetLimits {
-        /// Its name.
+        /// The name of the database.
         name: DatabaseName,
         #[command(flatten)]
         limits: LimitOptions,
-        /// Limits that become the node's defaults again.
+        /// The limits to reset to the server's defaults, comma-separated.
         #[arg(long, value_delimiter = ',', value_name = "LIMIT")]
         reset: Vec<LimitName>,
     },
-    /// Say whose signature counts under tokens that name a database. Tokens that others signed are refused at once.
+    /// Set the public keys that may sign tokens for a database. Tokens signed by other keys are rejected at
+    /// once.
     SetTokenKeys {
-        /// Its name.
+        /// The name of the database.
         name: DatabaseName,
-        /// Public keys of its own: files of `orion token keys`, or url-safe base64 (after `--`, since that may begin with `-`).
+        /// The database's own public keys: .pub files from `orion token keys`, or URL-safe base64. Put base64
+        /// keys after `--`, because they may begin with `-`.
         #[arg(required_unless_present = "reset")]
         keys: Vec<String>,
-        /// The group's keys count beside them.
+        /// Also accept tokens that are signed by the group's keys.
         #[arg(long)]
         with_group: bool,
-        /// The group's keys count again, and no others.
+        /// Remove the database's own keys, so that only the group's keys are accepted.
         #[arg(long, conflicts_with_all = ["keys", "with_group"])]
         reset: bool,
     },
-    /// Say how fresh a database's reads are, and how long its objects stay after it is dropped.
+    /// Set a database's default read policy, and how long its data is kept after it is dropped.
     #[command(group(clap::ArgGroup::new("policy").required(true).multiple(true)))]
     SetPolicy {
-        /// Its name.
+        /// The name of the database.
         name: DatabaseName,
-        /// strong, revocation_safe, session, bounded_staleness or local: for requests that do not say it.
+        /// The read policy for requests that do not name one: strong, revocation_safe, session,
+        /// bounded_staleness or local.
         #[arg(long, group = "policy", value_parser = read_policy)]
         read_policy: Option<ReadPolicy>,
-        /// Milliseconds that its objects stay after it is dropped.
+        /// How long the database's objects are kept after it is dropped, in milliseconds.
         #[arg(long, group = "policy")]
         dropped_retention_ms: Option<u64>,
-        /// They stay as long as the node says.
+        /// Reset the retention to the server's `materialize.dropped_retention_seconds`.
         #[arg(long, group = "policy", conflicts_with = "dropped_retention_ms")]
         reset_dropped_retention: bool,
     },
-    /// Drop a database: it cannot be brought back. Its objects are deleted after the server's retention.
+    /// Drop a database. This cannot be undone. Its objects are deleted after the retention period.
     Drop {
-        /// Its name.
+        /// The name of the database.
         name: DatabaseName,
     },
     #[command(flatten)]
     Moves(moves::Command),
-    /// Show, create and drain replication groups.
+    /// Manage replication groups and their members.
     #[command(subcommand)]
     Groups(groups::Command),
-    /// Show the node that is asked; `groups members` shows the others.
+    /// Show the node that serves the request. `orion db groups members` lists the other nodes.
     Nodes,
-    /// Show the node's numbers.
+    /// Show the node's Raft, storage and object-store metrics.
     Metrics,
 }
 
@@ -163,13 +173,14 @@ pub(super) fn run(options: &Options, out: &mut impl Write) -> anyhow::Result<()>
     result
 }
 
-/// By its id: a proxy may send the request again, when the name is another database's.
+/// Drops a database by its id, because a proxy may repeat the request after another database has taken the
+/// name.
 async fn drop_database(client: &Client, name: &DatabaseName) -> anyhow::Result<Database> {
     if let Some(of_url) = client.database().and_then(|name| name.parse().ok()) {
         let why = "the URL ends with neither a database nor the path of a server; nothing was dropped";
         client.get_database(&of_url).await.context(why)?;
     }
-    // A change of nothing is answered by the leader; another member may still know the database before this one.
+    // An empty change goes to the leader. Another member may lag and return an earlier database of this name.
     let found = match client.change_database(name, &ChangeDatabase::default()).await {
         Err(error) if error.code() == Some(orion_api::Code::DatabaseNotFound) => {
             client.get_database(name).await
@@ -272,7 +283,8 @@ async fn ask(client: &Client, command: &Command, format: Format, out: &mut impl 
     }
 }
 
-/// A key as it stands, or the keys of a file. Nothing else of the file leaves this machine: it may be the private one.
+/// Parses `text` as a public key, or else reads the public keys from the file that it names. Only parsed
+/// public keys are sent, because the file may be the private key by mistake.
 fn public_keys(text: &str) -> anyhow::Result<Vec<String>> {
     if let Ok(key) = PublicKey::parse(text) {
         return Ok(vec![key.to_base64()]);

@@ -13,7 +13,7 @@ use std::io::{IsTerminal, Write};
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-/// How often a running move or drain is looked at.
+/// How often a running move or drain is polled.
 pub(super) const POLL: Duration = Duration::from_millis(50);
 
 /// How long a command that waits tolerates a server that does not answer, as during its restart.
@@ -23,7 +23,7 @@ const OUTAGE: Duration = Duration::from_secs(60);
 pub(super) enum Command {
     /// Show what a move would do, or why it cannot start. Nothing is changed.
     Plan {
-        /// The database.
+        /// The name of the database.
         name: DatabaseName,
         /// The group to move it to.
         #[arg(long)]
@@ -31,17 +31,21 @@ pub(super) enum Command {
         #[command(flatten)]
         target: Target,
     },
-    /// Move a database to another group while it is in use, and wait for the end of the move.
+    /// Move a database to another group while it is in use, and wait for the move to finish.
+    ///
+    /// Both groups must share an object-store root. No pages are copied. Writes wait briefly while the last
+    /// changes are flushed and ownership is transferred.
     Move {
-        /// The database.
+        /// The name of the database.
         name: DatabaseName,
         /// The group to move it to.
         #[arg(long)]
         target_group: GroupName,
-        /// How long an open transaction may delay the move before it is rolled back [default: 5000].
+        /// How long an open transaction may delay the move before it is rolled back, in milliseconds
+        /// [default: 5000].
         #[arg(long)]
         drain_timeout_ms: Option<u64>,
-        /// How long the move may take before it fails [default: 3600000].
+        /// How long the move may take before it fails, in milliseconds [default: 3600000].
         #[arg(long)]
         timeout_ms: Option<u64>,
         /// Return as soon as the move has started.
@@ -52,43 +56,43 @@ pub(super) enum Command {
     },
     /// List the moves of a database.
     Operations {
-        /// The database.
+        /// The name of the database.
         name: DatabaseName,
     },
     /// Cancel a move. The database stays in its source group, unless the target has claimed it already.
     Cancel {
-        /// The database.
+        /// The name of the database.
         name: DatabaseName,
         /// The id of the move, as `orion db operations` shows it.
         operation: OperationId,
-        /// Why, for the record of the move.
+        /// The reason to store in the record of the move.
         #[arg(long)]
         reason: Option<String>,
     },
     /// Make a running move resume at once from its recorded state.
     Repair {
-        /// The database.
+        /// The name of the database.
         name: DatabaseName,
         /// The id of the move, as `orion db operations` shows it.
         operation: OperationId,
         /// Do nothing unless the move is in this phase.
         #[arg(long, value_parser = phase)]
         phase: Option<MovePhase>,
-        /// Why, for the server's log.
+        /// The reason to write to the server's log.
         #[arg(long)]
         reason: Option<String>,
     },
-    /// Make all moves and drains resume at once, and list the running moves. They also go on without this.
+    /// Make all moves and drains resume at once, and list the running moves. They also resume by themselves.
     Reconcile,
 }
 
 /// A target group that runs on other servers.
 #[derive(Debug, clap::Args)]
 pub(super) struct Target {
-    /// The URL of the target group, if it runs on other servers.
+    /// The URL of a server of the target group, if that group runs on other servers.
     #[arg(long, value_name = "URL")]
     target_url: Option<String>,
-    /// An admin token of the target group.
+    /// An admin token for the target group's servers.
     #[arg(
         long,
         env = "ORION_TARGET_AUTH_TOKEN",

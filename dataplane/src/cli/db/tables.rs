@@ -1,4 +1,4 @@
-//! The admin API's objects as tables, for `orion db` and the shell.
+//! Formats the objects of the admin API as tables, for `orion db` and the shell.
 
 use crate::cli::output::{Rows, size};
 use orion_api::GroupName;
@@ -20,7 +20,7 @@ pub(in crate::cli) fn databases(all: &[Database]) -> Rows {
     rows
 }
 
-/// A line for each field: one object has room.
+/// A line for each field of a single object.
 pub(super) fn fields(object: &impl serde::Serialize) -> Rows {
     let mut rows = Rows::new(&["FIELD", "VALUE"]);
     flatten(

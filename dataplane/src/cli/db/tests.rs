@@ -1,4 +1,4 @@
-//! What `orion db` sends and prints, without a server.
+//! Tests of what `orion db` sends and prints, without a server.
 
 use super::groups::change_of_members;
 use super::*;

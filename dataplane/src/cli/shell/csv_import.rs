@@ -1,4 +1,4 @@
-//! `.import`: the rows of a CSV file into a table, all or none.
+//! `.import`: inserts the rows of a CSV file into a table, atomically.
 
 use super::session::Session;
 use crate::cli::csv_file::{CsvFile, CsvOptions, create_table};
@@ -14,7 +14,9 @@ const COLUMNS: &str = "SELECT name FROM pragma_table_info(?)";
 #[derive(Clone, Debug, PartialEq, Eq, clap::Parser)]
 #[command(name = ".import", no_binary_name = true)]
 pub(super) struct CsvImport {
+    /// The CSV file to read.
     file: PathBuf,
+    /// The table to insert into. It is created if it does not exist.
     table: String,
     /// Accepted for scripts that were written for sqlite3.
     #[arg(long)]

@@ -1,4 +1,4 @@
-//! Dot commands: the shell's own, never sent as SQL.
+//! Parses dot commands, which the shell handles itself and never sends as SQL.
 
 use super::csv_import::CsvImport;
 use super::render::{Header, Mode};

@@ -1,7 +1,8 @@
-//! Turns foreign keys off while a script loads a dump of Python or D1.
+//! Turns foreign keys off while a script loads a dump from Python or Cloudflare D1.
 //!
-//! Those dumps rely on foreign keys being off, as they are in `sqlite3`, and do not say so. The pragma must
-//! come before the BEGIN, so the statements of a transaction that may be a dump are held until that is clear.
+//! Those dumps assume that foreign keys are off, as they are in `sqlite3`, but do not turn them off. The
+//! pragma must come before the BEGIN. So the statements of a transaction that may be a dump are held back
+//! until it is clear whether it is one.
 
 use super::session::Session;
 use orion_api::Value;
@@ -10,7 +11,7 @@ use orion_plan::{DumpOpening, DumpShape};
 use orion_sqlite::sql::words;
 use std::io::Write;
 
-/// A transaction that has looked like a dump for this long is taken for one.
+/// A transaction that still looks like a dump after this many bytes is treated as one.
 const HELD_BYTES_MAX: usize = 1 << 20;
 
 /// Whether the script is within a dump.

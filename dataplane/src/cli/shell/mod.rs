@@ -1,6 +1,7 @@
-//! `orion cli`: SQL from a terminal, with history, or from standard input. In a terminal an error is shown and
-//! the next line is read; from a script the first error ends it with exit code 1, because what follows was
-//! written for what came before.
+//! `orion cli`: a SQL shell that reads from a terminal, with history, or runs a script.
+//!
+//! On a terminal an error is shown and the next line is read. In a script the first error ends the command
+//! with exit code 1, because later statements depend on earlier ones.
 
 mod csv_import;
 mod dot;
@@ -29,19 +30,20 @@ use session::{Flow, Progress, Session};
 /// Options of `orion cli`.
 #[derive(Debug, clap::Args)]
 pub(super) struct Options {
-    /// The server and, as its path, the database [env: ORION_URL, LIBSQL_URL] [default: http://127.0.0.1:8091].
+    /// The URL of the server, with the database as its path, such as http://127.0.0.1:8091/shop
+    /// [env: ORION_URL, LIBSQL_URL] [default: http://127.0.0.1:8091].
     url: Option<String>,
     #[command(flatten)]
     remote: Remote,
-    /// Run this SQL and leave.
+    /// Run this SQL and exit.
     #[arg(long, short, allow_hyphen_values = true)]
     execute: Option<String>,
-    /// How results look.
+    /// The output format of query results.
     #[arg(long, short, value_enum, default_value_t)]
     mode: Mode,
 }
 
-/// Reads to the end.
+/// Runs the shell until its input ends.
 pub(super) fn run(options: &Options, out: &mut impl Write) -> anyhow::Result<()> {
     let (runtime, client) = options.remote.connect(options.url.as_deref())?;
     let mut session = Session::new(client, options.mode);
@@ -75,7 +77,7 @@ async fn feed(
         if flow == Flow::Quit {
             return Ok(flow);
         }
-        // No row waits for a line that is not there yet: the transaction would be idle meanwhile.
+        // Send the buffered rows before blocking on input, so that the transaction does not sit idle.
         if !script.has_line_ready() {
             session.send_rows().await?;
         }
@@ -116,7 +118,7 @@ async fn run_script(session: &mut Session, script: Script<'_>, out: &mut impl Wr
     };
     let mut ran = ran.await;
     if ran.is_err() {
-        // One of those that wait may have an earlier error.
+        // A buffered row comes earlier in the script, so its error takes precedence.
         ran = session.send_rows().await.and(ran);
         session.leave().await;
     }
@@ -131,9 +133,9 @@ async fn run_script(session: &mut Session, script: Script<'_>, out: &mut impl Wr
         ),
     };
     ran.map_err(|error| match (super::is_closed_pipe(&error), next) {
-        // For a command that only prints it is no failure.
+        // A closed pipe counts as success for commands that only print, but here statements were skipped.
         (true, _) => anyhow::anyhow!("the output was closed; what follows in the script did not run"),
-        // The usual hint would have all of it run again.
+        // The usual hint to retry would make the user run the whole script again.
         (false, Some(next)) if hint::did_nothing(&error) => {
             anyhow::anyhow!("line {reached}: {error:#}\n  {next}")
         }
@@ -142,10 +144,10 @@ async fn run_script(session: &mut Session, script: Script<'_>, out: &mut impl Wr
     })
 }
 
-/// What was typed or pasted at once, until an error or Ctrl-C.
+/// Runs the lines that were typed or pasted at once, until an error or Ctrl-C.
 ///
-/// INVARIANT: no half of a statement outlasts either: a `;` would run a DELETE whose WHERE was in the lines that are dropped. Tested by
-/// `an_error_leaves_no_half_of_a_statement`.
+/// INVARIANT: an error or Ctrl-C discards any partial statement. Otherwise a later `;` could run a DELETE
+/// whose WHERE clause was in the dropped lines. Tested by `an_error_leaves_no_half_of_a_statement`.
 async fn entered(session: &mut Session, text: &str, out: &mut impl Write) -> anyhow::Result<Flow> {
     let lines = async {
         for line in text.split('\n') {
@@ -213,7 +215,7 @@ fn converse(
     runtime.block_on(session.end(out))
 }
 
-/// `ORION_HISTORY`, else `.orion_history` at home.
+/// The history file: `ORION_HISTORY`, or else `.orion_history` in the home directory.
 fn history_path() -> Option<PathBuf> {
     let named = std::env::var_os("ORION_HISTORY").map(PathBuf::from);
     named.or_else(|| std::env::var_os("HOME").map(|home| PathBuf::from(home).join(".orion_history")))

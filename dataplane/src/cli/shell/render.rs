@@ -1,4 +1,4 @@
-//! Rows of a result as text, in the shell's modes.
+//! Renders query results as text in the shell's output modes.
 
 use std::fmt::Write as _;
 use std::io::{self, Write};
@@ -9,22 +9,22 @@ use orion_api::hrana::StatementResult;
 use orion_api::json::NonFinite;
 use serde_json::json;
 
-/// Names of up to so many characters are aligned, in the mode with a line for each value.
+/// In line mode, column names are aligned up to this many characters.
 const ALIGNED_MAX: usize = 80;
 
-/// How results look.
+/// The output format of query results.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
 pub(super) enum Mode {
-    /// A table with lines.
+    /// A table with borders.
     #[default]
     Table,
-    /// Values with `|` between them, without a head.
+    /// Values separated by `|`, without a header.
     List,
-    /// A line for each value.
+    /// One line for each value, as `column = value`.
     Line,
-    /// RFC 4180.
+    /// CSV (RFC 4180), with a header.
     Csv,
-    /// An array of objects.
+    /// A JSON array with one object for each row.
     Json,
 }
 
@@ -116,7 +116,7 @@ fn lines(
     })
 }
 
-/// A value for people: NULL is told from an empty text, a blob is shown as SQL writes it.
+/// Formats a value for display. NULL differs from an empty string, and a blob is shown as an SQL literal.
 fn text(value: &Value) -> String {
     match value {
         Value::Null => "NULL".into(),
@@ -133,7 +133,7 @@ fn text(value: &Value) -> String {
     }
 }
 
-/// NULL is nothing and an empty text is quoted, as SQLite's shell has them.
+/// NULL is an empty field and an empty string is quoted, as in SQLite's shell.
 fn csv(value: &Value) -> String {
     match value {
         Value::Null => String::new(),

@@ -1,13 +1,15 @@
-//! INSERTs of a script's transaction that go in one request. By a round trip each, a dump of some hundred thousand rows would outlast
-//! the time that a transaction has.
+//! Batches the INSERTs of a script's transaction into few requests.
+//!
+//! With one round trip for each row, a dump of some hundred thousand rows would exceed the transaction
+//! timeout. [`Rows`] buffers the statements and sends them as one Hrana batch.
 
 use orion_api::hrana::{Batch, Condition, Statement, Step};
 use orion_sqlite::sql::words;
 
-/// LIMIT: of one request, but for the statement that passes it.
+/// LIMIT: the SQL bytes of one request. The last statement may exceed it.
 const BYTES_MAX: usize = 256 << 10;
 
-/// LIMIT: of one request, whose limit of results counts 256 bytes for each.
+/// LIMIT: the statements of one request. Each counts 256 bytes against the request's result limit.
 const STATEMENTS_MAX: usize = 1000;
 
 /// Statements that are not sent yet.
@@ -19,7 +21,7 @@ pub(super) struct Rows {
 }
 
 impl Rows {
-    /// Whether a statement may wait for others: it prints nothing, and has no query to run.
+    /// Whether a statement can be buffered: an INSERT that returns no rows and runs no query.
     pub(super) fn takes(sql: &str) -> bool {
         let mut words = words(sql);
         let is_more = |word: &str| {
@@ -43,9 +45,10 @@ impl Rows {
         self.bytes >= BYTES_MAX || self.inserts.len() >= STATEMENTS_MAX
     }
 
-    /// All that there are, with their lines.
+    /// Takes all buffered statements as a batch, with their line numbers.
     ///
-    /// INVARIANT: none runs behind one that failed, which may have ended the transaction. Tested by `rows_go_together_up_to_the_first_that_fails`.
+    /// INVARIANT: no statement runs after one that failed, because the failure may have ended the
+    /// transaction. Tested by `rows_go_together_up_to_the_first_that_fails`.
     pub(super) fn take(&mut self) -> (Vec<usize>, Batch) {
         let inserts = std::mem::take(self).inserts.into_iter().zip(0u32..);
         let step = |((line, sql), number): ((usize, String), u32)| {

@@ -1,6 +1,8 @@
-//! What the shell does with a line: collects statements, runs them on one stream (so that transactions, TEMP
-//! tables and pragmas last from one to the next), and carries out dot commands. It knows no terminal: lines
-//! come in, text goes out, and errors are returned.
+//! The state of the shell, and the handling of each input line.
+//!
+//! A [`Session`] collects lines into statements and executes dot commands. It runs all statements on one
+//! stream, so that transactions, TEMP tables and pragmas last from one to the next. It does not depend on a
+//! terminal: it takes lines, writes text and returns errors.
 
 use std::io::Write;
 use std::path::PathBuf;
@@ -21,12 +23,13 @@ use orion_engine::views;
 use orion_sqlite::sql::{Splitter, terminator, words};
 
 const TABLES: &str = "SELECT name FROM sqlite_schema WHERE type IN ('table', 'view') AND name NOT LIKE 'sqlite!_%' ESCAPE '!' ORDER BY name";
-/// Without what SQLite makes by itself, and would refuse to be told: its own tables, and those of virtual ones.
+/// Omits SQLite's internal tables and the shadow tables of virtual tables. SQLite creates those itself, and
+/// rejects CREATE statements for them.
 const SCHEMA: &str = "SELECT sql FROM sqlite_schema WHERE sql IS NOT NULL AND (?1 IS NULL OR tbl_name = ?1 COLLATE NOCASE) \
     AND name NOT LIKE 'sqlite!_%' ESCAPE '!' AND name NOT IN (SELECT name FROM pragma_table_list WHERE type = 'shadow') \
     ORDER BY tbl_name, type NOT IN ('table', 'view'), type, name";
 
-/// By SQLite's shell. Run as it is, it would load nothing and succeed.
+/// The last line of a dump in which SQLite's shell met an error. Such a dump would load nothing and succeed.
 pub(in crate::cli) const END_OF_A_DAMAGED_DUMP: &str = "ROLLBACK; -- due to errors";
 
 /// Whether to read on.
@@ -38,7 +41,7 @@ pub(super) enum Flow {
     Quit,
 }
 
-/// The transaction, as the user believes it to be.
+/// The state of the transaction from the user's point of view.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Transaction {
     None,
@@ -47,7 +50,7 @@ enum Transaction {
     Lost,
 }
 
-/// What the statements that succeeded have left.
+/// The state after the statements that have succeeded so far.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Progress {
     NothingRan,
@@ -68,13 +71,13 @@ pub(super) struct Session {
     translator: DumpTranslator,
     timer: bool,
     progress: Progress,
-    /// Of a script; what a person types is sent at once.
+    /// The buffered INSERTs of a script. `None` on a terminal, where each statement is sent at once.
     rows: Option<Rows>,
     /// The number of the last line; after an error, of the one that failed.
     pub(super) line: usize,
 }
 
-/// What a script interrupts.
+/// The state of the enclosing script or terminal, saved while a script runs.
 pub(super) struct Outer {
     rows: Option<Rows>,
     line: usize,
@@ -99,7 +102,8 @@ impl Session {
         }
     }
 
-    /// From now on [`Rows`] wait for another statement, the end, or [`Session::send_rows`].
+    /// Enters script mode, in which [`Rows`] are buffered until another statement, the end of the script or
+    /// [`Session::send_rows`].
     pub(super) fn begin_script(&mut self) -> Outer {
         Outer {
             rows: self.rows.replace(Rows::default()),
@@ -107,7 +111,7 @@ impl Session {
         }
     }
 
-    /// Goes back to what a script has interrupted, and drops what the script has left unfinished.
+    /// Restores the state from before a script, and discards the script's unfinished statement.
     pub(super) async fn end_script(&mut self, outer: Outer) -> anyhow::Result<()> {
         (self.rows, self.line) = (outer.rows, outer.line);
         self.discard_pending();
@@ -158,7 +162,7 @@ impl Session {
         self.pending = Splitter::default();
     }
 
-    /// The stream is gone or of no use, and with it its transaction, pragmas and TEMP tables. Says so.
+    /// Abandons the stream with its transaction, pragmas and TEMP tables. Returns a message that says so.
     pub(super) fn lose_stream(&mut self) -> &'static str {
         self.stream.forget();
         self.dump = Dump::None;
@@ -195,7 +199,7 @@ impl Session {
         Ok(Flow::GoOn)
     }
 
-    /// Runs all that waits. A last statement may lack its semicolon.
+    /// Runs all buffered input. The last statement may lack its semicolon.
     pub(super) async fn flush(&mut self, out: &mut impl Write) -> anyhow::Result<()> {
         if let Some(last) = self.pending.take_rest() {
             self.statement_or_dump(last, out).await?;
@@ -217,10 +221,10 @@ impl Session {
         }
     }
 
-    /// Closes the stream: a transaction that is left open would keep other writers waiting until it expires.
+    /// Closes the stream. An open transaction would otherwise block other writers until it expires.
     ///
-    /// INVARIANT: that it cannot be closed is no failure: what was committed would be sent again. Tested by
-    /// `a_script_whose_stream_cannot_be_closed_has_run`.
+    /// INVARIANT: a failure to close is not an error, or the user would repeat statements that have
+    /// committed. Tested by `a_script_whose_stream_cannot_be_closed_has_run`.
     pub(super) async fn leave(&mut self) {
         let _ = self.stream.close().await;
     }
@@ -231,7 +235,8 @@ impl Session {
 
     pub(super) async fn statement(&mut self, sql: String, out: &mut impl Write) -> anyhow::Result<()> {
         if self.transaction == Transaction::Lost {
-            // INVARIANT: nothing of a lost transaction commits by itself. Tested by `nothing_runs_unasked_after_a_stream_has_expired`.
+            // INVARIANT: no statement of a lost transaction runs in autocommit mode. Tested by
+            // `nothing_runs_unasked_after_a_stream_has_expired`.
             let first: Vec<String> = words(&sql).take(3).map(str::to_ascii_lowercase).collect();
             match first.iter().map(String::as_str).collect::<Vec<_>>()[..] {
                 ["begin", ..] => self.transaction = Transaction::None,
@@ -286,7 +291,7 @@ impl Session {
         Ok(())
     }
 
-    /// Sends those that wait.
+    /// Sends the buffered INSERTs.
     pub(super) async fn send_rows(&mut self) -> anyhow::Result<()> {
         let (lines, batch) = self.rows.as_mut().map(Rows::take).unwrap_or_default();
         let Some(first) = lines.first() else {
@@ -309,8 +314,9 @@ impl Session {
         }
     }
 
-    /// Runs it on the stream. Never on a new one in its place: without `PRAGMA foreign_keys=OFF`, or a TEMP table that hides
-    /// another, it would do something else. A stream that held nothing does not expire.
+    /// Runs a request on the stream. It is never retried on a new stream, where it could have a different
+    /// effect: `PRAGMA foreign_keys=OFF` would be gone, or a TEMP table that hides another table. A stream
+    /// without such state does not expire.
     async fn request(&mut self, request: Request) -> anyhow::Result<Response> {
         let was_open = self.stream.is_open();
         match self.try_request(request).await {
@@ -410,7 +416,7 @@ impl Session {
         Ok(())
     }
 
-    /// Before what does not run on the stream, and would not see what its transaction wrote.
+    /// Guards commands that do not run on the stream, and so would not see the writes of its transaction.
     fn check_no_transaction(&self) -> anyhow::Result<()> {
         anyhow::ensure!(
             self.transaction == Transaction::None,
@@ -419,7 +425,7 @@ impl Session {
         Ok(())
     }
 
-    /// Goes to another database after asking it for a sign of life, so that a wrong name is seen at once.
+    /// Switches to another database. A test query comes first, so that a wrong name fails at once.
     async fn go_to(&mut self, name: &str) -> anyhow::Result<()> {
         self.check_no_transaction()?;
         let client = self.client.with_database(name);

@@ -1,5 +1,5 @@
-//! The shell against a server made of real SQLite behind the real protocol types: what a person types and
-//! what is printed.
+//! Tests of the shell's input and output, against a mock server that runs real SQLite behind the real
+//! protocol types.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -272,7 +272,7 @@ async fn nothing_runs_unasked_after_a_stream_has_expired() {
     let (mut session, server, _directory) = connect().await;
     let mut out = Vec::new();
     let insert = "INSERT INTO t VALUES (1);";
-    // Each line, whether the stream has expired before it, what it is told, and the next prompt.
+    // Each case: the line, whether the stream expires before it, the expected error, and the next prompt.
     for (line, expires, error, prompt) in [
         ("CREATE TABLE t(a); CREATE TEMP TABLE t(a);", false, "", "orion> "),
         (insert, true, "did not run", "orion> "),

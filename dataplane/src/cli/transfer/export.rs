@@ -1,4 +1,4 @@
-//! `orion db export`.
+//! `orion db export`: downloads a snapshot of a database into an SQLite file.
 
 use super::{byte_progress, show_total};
 use anyhow::Context;
@@ -9,11 +9,11 @@ use orion_core::signals::Signals;
 use std::io::Write;
 use std::path::Path;
 
-/// Writes one version of a database to a new file, which has its name only when it is whole.
+/// Writes one version of a database to a new file. The file gets its name only when it is complete.
 pub(in crate::cli) async fn export(client: &Client, name: &DatabaseName, path: &Path) -> anyhow::Result<()> {
     anyhow::ensure!(!path.exists(), "{} is there already", path.display());
-    // INVARIANT: SQLite would take these for the new file's, and write an old database over it. Tested by
-    // `nothing_is_exported_beside_the_journal_of_another_file`.
+    // INVARIANT: no stale journal is next to the new file. SQLite would apply it, and so write pages of an
+    // old database into the export. Tested by `nothing_is_exported_beside_the_journal_of_another_file`.
     for ending in ["-wal", "-journal"] {
         let mut left = path.to_owned();
         left.as_mut_os_string().push(ending);
@@ -34,7 +34,7 @@ pub(in crate::cli) async fn export(client: &Client, name: &DatabaseName, path: &
         }
         let mut file = progress.wrap_write(&mut part);
         match client.copy_database(name, |piece| file.write_all(&piece)).await {
-            // Of a read that says nothing.
+            // The usual hint about an unknown outcome makes no sense for a read.
             Err(error) if error.kind() == Kind::CommitUnknown => {
                 anyhow::bail!(
                     "{}; no file was made: run it again, and if it ends so again the server's log says why",

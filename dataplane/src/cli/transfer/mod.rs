@@ -23,26 +23,27 @@ use std::time::Duration;
 
 pub(super) use export::export;
 
-/// How often a request is sent, and the pause before it is sent again.
+/// The maximum number of attempts of a request, and the pause between them.
 const ATTEMPTS: u32 = 10;
 const PAUSE: Duration = Duration::from_secs(1);
 
 /// What to import, and how.
 #[derive(Clone, Debug, clap::Args)]
 pub(super) struct Source {
-    /// An SQLite file, which may be in use; an SQL dump (.sql); or a CSV file (.csv, .tsv).
+    /// The file to import: an SQLite database, which may be in use, an SQL dump (.sql) or a CSV file (.csv,
+    /// .tsv).
     file: PathBuf,
-    /// Send the rows as SQL. That is slower than copying pages, and builds all indexes anew.
+    /// Send the rows as SQL statements instead of copying pages. This is slower, and rebuilds all indexes.
     #[arg(long)]
     as_sql: bool,
-    /// CSV: the table to create [default: the file's name without its extension].
+    /// CSV only: the name of the table to create [default: the file's name without its extension].
     #[arg(long)]
     table: Option<String>,
     #[command(flatten)]
     csv: CsvOptions,
 }
 
-/// Creates a database with all that a file has. A failed import leaves no database.
+/// Creates a database with the contents of a file. A failed import leaves no database.
 pub(super) async fn import(
     client: &Client,
     database: CreateDatabase,
@@ -50,7 +51,7 @@ pub(super) async fn import(
 ) -> anyhow::Result<Database> {
     let unreadable = || format!("{} cannot be imported", source.file.display());
     let kind = FileKind::of(source).with_context(unreadable)?;
-    // A server that is not there at all is not waited for.
+    // Fail at once if the server is unreachable, instead of retrying.
     client.list_nodes().await?;
     let mut signals = Signals::catch_with_hangup()?;
     let converted = match kind {

@@ -19,7 +19,7 @@ use std::os::unix::fs::FileExt;
 use std::path::Path;
 use tempfile::NamedTempFile;
 
-/// Parts that are on their way at a time.
+/// The number of parts that are uploaded concurrently.
 const PARTS_AT_ONCE: usize = 8;
 
 /// How often the upload starts, if the group's leader changes meanwhile.
@@ -58,7 +58,7 @@ impl Snapshot {
             (true, true) => Some(with_log(&source, path).context("no copy of it could be made")?),
             // While a reader that began with an empty log is open, no checkpoint writes the file.
             (true, false) => None,
-            // A reader stops all writers. A copy takes a moment, and room beside the file.
+            // Here a reader blocks all writers. A copy is quick, but needs free space next to the file.
             (false, _) => tempfile::tempfile_in(folder_of(path))
                 .and_then(|mut copy| std::io::copy(&mut original, &mut copy).map(|_| copy))
                 .ok(),

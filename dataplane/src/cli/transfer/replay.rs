@@ -14,10 +14,11 @@ use super::{byte_progress, repeated};
 use orion_core::signals::Signals;
 use orion_sqlite::sql;
 
-/// SQL in one transaction: enough that its own cost does not count, and little beside what others do.
+/// The SQL bytes of one transaction: enough to amortize its overhead, and too few to delay other clients.
 const PART_BYTES: usize = 4 << 20;
 
-/// Makes a database with all that a file has, which may be in use. What is half-way when something fails is dropped.
+/// Creates a database with the contents of a file, which may be in use. On failure the partial database is
+/// dropped.
 pub(super) async fn import(
     client: &Client,
     mut wish: CreateDatabase,
@@ -25,7 +26,7 @@ pub(super) async fn import(
     signals: &mut Signals,
 ) -> anyhow::Result<Database> {
     let operation = Uuid::new_v4();
-    // Never one that is there already.
+    // The unique key makes the request fail if the database already exists.
     wish.idempotency_key.get_or_insert_with(|| operation.to_string());
     let made = repeated(async || client.create_database(&wish).await).await?;
     let database = client.with_database(made.name.as_str());
@@ -42,7 +43,7 @@ pub(super) async fn import(
     still(client, &made).await
 }
 
-/// The database as it is now, if the name is still its own.
+/// Returns the current state of the database. Fails if it was dropped, or if its name has been reused.
 async fn still(client: &Client, made: &Database) -> anyhow::Result<Database> {
     let now = repeated(async || client.get_database(&made.name).await).await?;
     let is_same = now.id == made.id && now.state == made.state;
@@ -50,8 +51,10 @@ async fn still(client: &Client, made: &Database) -> anyhow::Result<Database> {
     Ok(now)
 }
 
-/// INVARIANT: no part gets into a later database of the name, which refuses a session token of this one. Tested by
-/// `an_import_writes_into_no_later_database_of_its_name`.
+/// Returns request options with a session token of the new database.
+///
+/// INVARIANT: no part is written to a later database of the same name, because that database rejects the
+/// token. Tested by `an_import_writes_into_no_later_database_of_its_name`.
 async fn session_of(database: &Client, made: &Database) -> anyhow::Result<SqlOptions> {
     let (baton, requests) = (None, vec![Request::Close]);
     let (nothing, strong) = (PipelineRequest { baton, requests }, SqlOptions::default());
@@ -94,11 +97,11 @@ async fn fill(database: &Client, made: &Database, path: &Path, operation: Uuid) 
     reading.await?
 }
 
-/// Some whole statements.
+/// A sequence of complete statements.
 #[derive(Default)]
 struct Part {
     text: String,
-    /// Where each ends.
+    /// The end offset of each statement.
     ends: Vec<usize>,
 }
 
@@ -114,7 +117,7 @@ impl Part {
     }
 }
 
-/// Makes parts of statements.
+/// Groups the statements that are written to it into parts.
 struct Parts {
     part: Part,
     sender: mpsc::Sender<Part>,
@@ -141,7 +144,8 @@ impl Write for Parts {
     }
 }
 
-/// Limits of one transaction: its changed pages, which may be many times as large as its text, its time, its memory. Or a proxy's of a body.
+/// Whether a part exceeded a limit, so that its halves may succeed. The limits are a transaction's changed
+/// pages (which can be much larger than its SQL), time and memory, and a proxy's limit on the body.
 fn is_too_much(error: &Error) -> bool {
     match error {
         Error::Statement(error) => {

@@ -1,4 +1,4 @@
-//! The placement part of the admin API on a node.
+//! The admin API's operations for moves, drains and group creation.
 
 use super::{NodeAdmin, error};
 use crate::placement::no_operation;
@@ -104,8 +104,8 @@ impl PlacementAdmin for NodeAdmin {
     }
 
     async fn check_arrival(&self, group: GroupName, arrival: Arrival) -> Result<ArrivalCheck, Error> {
-        // A group without a leader could not take the database, and one that lags may be wrong about its
-        // room.
+        // A group without a leader could not take the database, and a lagging member may be wrong about the
+        // group's capacity.
         if let Some(group) = self.node.groups.get(&group) {
             Databases::catch_up_with(&group).await?;
         }

@@ -1,4 +1,4 @@
-//! The admin API on a whole node.
+//! Tests of the admin API on a complete node.
 
 use super::*;
 use orion_engine::database::{IdempotencyKey, RequestOptions};
@@ -186,7 +186,7 @@ async fn pages_show_a_database_beside_those_of_its_name_that_were_dropped() {
         query.after = page.next;
     }
     assert_eq!((dropped, active), (3, vec!["app".to_owned(), "app-b".to_owned()]));
-    // As releases say it that know of names only.
+    // A cursor from an earlier release, which is a bare name.
     let query = ListDatabases {
         after: Some("app".to_owned()),
         ..ListDatabases::default()

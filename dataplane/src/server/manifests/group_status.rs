@@ -1,5 +1,6 @@
-//! What is said of a group without a cluster: what it is, and how that differs from what its manifest wishes. Members are
-//! processes that people start, so nothing is done about it.
+//! Computes the status of a ReplicationGroup without Kubernetes: the group's state, and how it differs from
+//! the spec. Users start and stop the member processes themselves, so differences in membership are only
+//! reported.
 
 use orion_api::NodeId;
 use orion_api::admin::{DrainStatus, Group, MOVE_FORMAT, Role as MemberRole};
@@ -16,7 +17,7 @@ const SAMPLE_MAX: usize = 100;
 #[derive(Clone, Copy)]
 pub(super) struct Observed<'a> {
     pub(super) group: &'a Group,
-    /// The members that answer.
+    /// The members that the leader can reach.
     pub(super) reached: &'a BTreeSet<NodeId>,
     /// How many databases the group has.
     pub(super) databases: usize,
@@ -26,7 +27,7 @@ pub(super) struct Observed<'a> {
     pub(super) settings: &'a SettingsPlan,
 }
 
-/// The status.
+/// Computes the status from the spec and the observed state.
 pub(super) fn status(object: &ReplicationGroup, observed: Observed<'_>, now: &str) -> ReplicationGroupStatus {
     let Observed {
         group,

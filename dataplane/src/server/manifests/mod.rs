@@ -1,16 +1,15 @@
-//! Manifests without a cluster: the kinds that the operator reconciles on Kubernetes, kept in their group's catalog and
-//! carried out by the node that leads it.
+//! Manifests without Kubernetes: stores and reconciles the same kinds of objects as the operator.
 //!
-//! An object lies in the group that it is about: a ReplicationGroup in itself, a Database in the group that
-//! holds its database, and a PlacementMove in the group that the database leaves. The leader of that group
-//! carries it out, by the operator's own plans (`orion_plan`). What the API server refuses is refused here
-//! ([`Admission`]).
+//! [`Manifests`] stores each object in the catalog of the group that it concerns: a ReplicationGroup in that
+//! group, a Database in the group that holds its database, and a PlacementMove in the group that the database
+//! leaves. The [`Reconciler`] on that group's leader acts on it, with the operator's own planners
+//! (`orion_plan`). [`Admission`] rejects the same objects as the Kubernetes API server.
 //!
-//! A Database object travels with its database. During the hand-over the source's copy is frozen, and for a
+//! A Database object moves with its database. During the handover the source's copy is frozen, and for a
 //! moment both groups, or neither, may have a copy.
 //!
-//! Not here, because nothing stands for it without a cluster: namespaces, Secrets, Services, pods. Groups are made by the
-//! configuration; an object of a group says what it is.
+//! Namespaces, Secrets, Services and pods have no equivalent here. A ReplicationGroup object does not create
+//! a group, but describes one that exists.
 
 mod group_status;
 mod moves;
@@ -46,14 +45,14 @@ const DATABASES: &str = "databases";
 /// Kind of moves, in the plural.
 const MOVES: &str = "placementmoves";
 
-/// LIMIT: bytes of a group's objects, because all of them are in memory and in each local snapshot. A Database has 1 to 2
-/// KiB with its status.
+/// LIMIT: the total size of a group's objects, because all of them are in memory and in each local snapshot.
+/// A Database takes 1 to 2 KiB with its status.
 const OBJECT_BYTES_MAX: u64 = 64 << 20;
 
-/// Takes manifests, keeps their objects, and shows them.
+/// Validates, stores and returns the objects of manifests.
 pub(super) struct Manifests {
     node: Arc<Node>,
-    /// Made when the first manifest comes: most servers never see one.
+    /// Built on first use, because most servers never receive a manifest.
     admission: OnceLock<Admission>,
 }
 
@@ -98,7 +97,7 @@ impl Manifests {
         Ok(shown(&object))
     }
 
-    /// The object becomes what a manifest says.
+    /// Creates or updates an object from a manifest.
     pub(super) async fn apply(
         &self,
         kind: &str,
@@ -119,7 +118,7 @@ impl Manifests {
         let group = &hosted.group;
         group.check_leads().map_err(|why| refused(group, why))?;
         let one = hosted.changing_objects.begin().await;
-        // What an earlier leader acknowledged is here, and nobody leads beside this one.
+        // Confirm leadership, and apply everything that an earlier leader acknowledged.
         catch_up(group).await?;
         let before = group.catalog.objects.get(&key);
         if found.is_some() && before.is_none() {
@@ -141,8 +140,8 @@ impl Manifests {
                 group.name
             )));
         }
-        // INVARIANT: from the moment on that it is acknowledged that the data goes with the object, the object goes only after
-        // the data. Tested by `a_wish_to_delete_is_kept_from_the_moment_that_it_is_acknowledged`.
+        // INVARIANT: once `deletionPolicy: Delete` is acknowledged, the object is removed only after its
+        // data. Tested by `a_wish_to_delete_is_kept_from_the_moment_that_it_is_acknowledged`.
         let new = match key.kind == DATABASES && new["spec"]["deletionPolicy"] == "Delete" {
             true => object::with_finalizer(new),
             false => new,
@@ -189,7 +188,7 @@ impl Manifests {
         })
     }
 
-    /// The object goes: at once, or when its end is carried out.
+    /// Deletes an object, or marks it for deletion if it has finalizers.
     pub(super) async fn delete(&self, kind: &str, name: &str) -> Result<Value, Error> {
         let key = self.key(kind, name)?;
         let (hosted, _) = self.find_newest(&key).await?.ok_or_else(|| missing(&key))?;
@@ -222,7 +221,7 @@ impl Manifests {
         Ok(left.as_ref().map_or_else(|| shown(&before), shown))
     }
 
-    /// Puts an object in the place of another, unless somebody else did meanwhile.
+    /// Replaces `before` with `object`. Fails if the stored object has changed in the meantime.
     async fn write(
         &self,
         group: &Group,
@@ -255,10 +254,10 @@ impl Manifests {
         }
     }
 
-    /// Where it is, of all groups: as new as whatever was acknowledged before. A group without a leader is in the way only of
-    /// its own objects, and of those that are in none.
+    /// Finds an object in any group, with every change that was acknowledged before. A group without a leader
+    /// blocks only the lookup of its own objects, and of objects that do not exist.
     ///
-    /// LIMIT: of two nodes that lead a group each, both may find none and make one; `list` shows both then.
+    /// LIMIT: the leaders of two groups may both find no object and both create it. `list` then shows both.
     async fn find_newest(&self, key: &ObjectKey) -> Result<Option<(Arc<Hosted>, Arc<Object>)>, Error> {
         if let Some((hosted, _)) = self.find(key) {
             catch_up(&hosted.group).await?;
@@ -311,7 +310,8 @@ impl Manifests {
         copies.min_by_key(|(hosted, _)| is_frozen(hosted, key))
     }
 
-    /// The group that an object which is new belongs to. Where that does not say, what else is wrong comes first.
+    /// The group in which to store a new object. If there is no such group, validation errors are reported
+    /// first.
     async fn group_for(&self, manifest: &Manifest, kind: &Kind) -> Result<Arc<Hosted>, Error> {
         let hosted = self.node.hosted();
         let database = manifest.moved_database().map(database_key);
@@ -378,23 +378,23 @@ fn is_frozen(hosted: &Hosted, key: &ObjectKey) -> bool {
     hosted.group.catalog.moves.freezes(key)
 }
 
-/// Whether an object may take so many bytes in the place of so many.
+/// Whether an object may change from `before` to `after` bytes, when all objects together have `all` bytes.
 fn has_capacity(all: u64, before: u64, after: u64) -> bool {
     after <= before || all - before + after <= OBJECT_BYTES_MAX
 }
 
-/// Everything is here that was acknowledged before: an object that was just applied, elsewhere too.
+/// Waits until this node has applied every acknowledged change, including those made through other nodes.
 async fn catch_up(group: &Arc<Group>) -> Result<(), Error> {
     group.catch_up(false).await.map_err(|why| refused(group, why))
 }
 
-/// As it is kept.
+/// The object as it is stored.
 fn value(object: &Object) -> Value {
-    // What is kept was written by this module.
+    // This module wrote the JSON, so it is valid.
     serde_json::from_slice(&object.json).unwrap_or_default()
 }
 
-/// As it is shown, with its version.
+/// The object as the API returns it, with its resource version.
 fn shown(object: &Arc<Object>) -> Value {
     let mut value = value(object);
     value["metadata"]["resourceVersion"] = object.version.to_string().into();
@@ -409,7 +409,7 @@ fn missing(key: &ObjectKey) -> Error {
     Error::new(Code::NotFound, format!("there is no {}", title(key)))
 }
 
-/// What is kept was admitted by this release or an earlier one, and the definitions are this release's own.
+/// An internal error: stored objects passed admission, and the definitions are built into this release.
 fn broken(error: serde_json::Error) -> Error {
     Error::new(Code::Internal, format!("an object cannot be read: {error}"))
 }

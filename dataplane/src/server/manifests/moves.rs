@@ -1,7 +1,7 @@
-//! Carries out a PlacementMove.
+//! Reconciles a PlacementMove.
 //!
 //! The object is stored in the group that the database leaves, because only that group's leader can start,
-//! cancel or repair the move. One node then plans, acts and writes the status, also if the target has another
+//! cancel or repair the move. One node then plans, acts and writes the status, even if the target has another
 //! leader. The price is that a move fails if another move takes the database away before it starts.
 
 use super::object::is_deleting;

@@ -1,4 +1,5 @@
-//! An object as Kubernetes writes it, in JSON: what a manifest says, and what is kept beside it.
+//! Objects in the JSON form of Kubernetes: the fields that a [`Manifest`] sets, and the metadata that the
+//! server maintains beside them.
 
 use orion_crds::admission::Kind;
 use orion_plan::{FINALIZER, now};
@@ -8,7 +9,7 @@ use uuid::Uuid;
 /// The only version of the kinds.
 const API_VERSION: &str = "orion-db.dev/v1alpha1";
 
-/// The one namespace that there is without a cluster.
+/// The only namespace without Kubernetes.
 const NAMESPACE: &str = "default";
 
 /// The fields of an object, and those of its `metadata` (Kubernetes' ObjectMeta).
@@ -31,7 +32,7 @@ const METADATA: [&str; 15] = [
     "uid",
 ];
 
-/// What somebody wants an object to be.
+/// The fields of an object that a user sets.
 #[derive(Clone, Debug)]
 pub(super) struct Manifest {
     kind: String,
@@ -42,8 +43,8 @@ pub(super) struct Manifest {
 }
 
 impl Manifest {
-    /// Reads a manifest. What an API server adds to objects (`uid`, `status`, …) is passed over, so that what it prints can be
-    /// applied here.
+    /// Reads a manifest. Fields that an API server adds (`uid`, `status`, …) are ignored, so that its output
+    /// can be applied here.
     pub(super) fn read(mut manifest: Value, kind: &Kind, name: &str) -> Result<Manifest, String> {
         check_is_for_here(&manifest, kind)?;
         let metadata = &manifest["metadata"];
@@ -98,7 +99,7 @@ impl Manifest {
         self.spec["databaseRef"]["name"].as_str()
     }
 
-    /// The object, with what was kept of the one before it.
+    /// Builds the object, keeping the metadata and status of its previous version.
     pub(super) fn object(self, before: Option<&Value>) -> Value {
         let mut metadata = Map::new();
         match before {
@@ -126,7 +127,7 @@ impl Manifest {
     }
 }
 
-/// Refuses a manifest that is another product's, or of a namespace of a cluster.
+/// Rejects a manifest of another API or kind, or one that names a Kubernetes namespace.
 pub(crate) fn check_is_for_here(manifest: &Value, kind: &Kind) -> Result<(), String> {
     let said = |field: &str| manifest[field].as_str().unwrap_or_default();
     let (version, of_kind) = (said("apiVersion"), said("kind"));
@@ -139,7 +140,7 @@ pub(crate) fn check_is_for_here(manifest: &Value, kind: &Kind) -> Result<(), Str
     check_namespace("metadata.namespace", &manifest["metadata"]["namespace"])
 }
 
-/// Without a cluster there is one namespace, and it need not be named.
+/// Accepts only the default namespace, or none.
 fn check_namespace(path: &str, value: &Value) -> Result<(), String> {
     match value {
         Value::Null => Ok(()),
@@ -150,7 +151,7 @@ fn check_namespace(path: &str, value: &Value) -> Result<(), String> {
     }
 }
 
-/// With a new generation if the spec is another one.
+/// Increments the generation if the spec has changed.
 pub(super) fn numbered(mut object: Value, before: Option<&Value>) -> Value {
     if let Some(before) = before
         && before["spec"] != object["spec"]
@@ -161,7 +162,7 @@ pub(super) fn numbered(mut object: Value, before: Option<&Value>) -> Value {
     object
 }
 
-/// Marked as on its way out.
+/// Marks the object for deletion.
 pub(super) fn deleting(mut object: Value) -> Value {
     object["metadata"]["deletionTimestamp"] = now().into();
     object
@@ -171,13 +172,13 @@ pub(super) fn is_deleting(object: &Value) -> bool {
     object["metadata"]["deletionTimestamp"].is_string()
 }
 
-/// What must be done before it is gone.
+/// The object's finalizers, which must be removed before it is deleted.
 pub(super) fn finalizers(object: &Value) -> Vec<String> {
     let finalizers = object["metadata"]["finalizers"].as_array().into_iter().flatten();
     finalizers.filter_map(Value::as_str).map(str::to_owned).collect()
 }
 
-/// With the one that the carrying out of the end takes off.
+/// Adds Orion's finalizer, which the reconciler removes after it has handled the deletion.
 pub(super) fn with_finalizer(object: Value) -> Value {
     let mut wanted = finalizers(&object);
     if wanted.iter().any(|finalizer| finalizer == FINALIZER) {
@@ -187,7 +188,8 @@ pub(super) fn with_finalizer(object: Value) -> Value {
     with_finalizers(object, &wanted)
 }
 
-/// Whether an object on its way out may become this: its data may be let go, or kept after all.
+/// Whether an object that is being deleted may change like this. In the spec only `deletionPolicy` may
+/// differ.
 pub(super) fn may_change_at_the_end(before: &Value, after: &Value) -> bool {
     let without_policy = |object: &Value| {
         let mut spec = object["spec"].clone();
@@ -199,7 +201,7 @@ pub(super) fn may_change_at_the_end(before: &Value, after: &Value) -> bool {
     without_policy(before) == without_policy(after)
 }
 
-/// With these, and no others.
+/// Replaces the object's finalizers.
 pub(super) fn with_finalizers(mut object: Value, finalizers: &[String]) -> Value {
     if let Some(metadata) = object["metadata"].as_object_mut() {
         match finalizers.is_empty() {

@@ -1,5 +1,7 @@
-//! Carries out what objects say, on the node that leads their group: look, plan, act, write the status. A pass that was cut
-//! off anywhere is begun anew by whoever leads next; each act may be repeated.
+//! The [`Reconciler`] makes a group match its objects. It runs on the group's leader.
+//!
+//! Each reconcile observes the state, plans, acts and writes the status. Every action is idempotent, so the
+//! next leader can start an interrupted reconcile again.
 
 use super::object::{finalizers, is_deleting, with_finalizer, with_finalizers};
 use super::{DATABASES, GROUPS, MOVES, Manifests, Scripts, broken, group_status, is_frozen, title, value};
@@ -25,25 +27,28 @@ use std::time::Duration;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-/// When all objects are looked at, for what nobody tells of: a database that was dropped through the API, a size.
+/// The interval for reconciling all objects. It catches changes that raise no event, such as a database's
+/// size or a drop through the API.
 const AGAIN_ALL: Duration = Duration::from_secs(60);
 
-/// When those are looked at again that are not as they are to be.
+/// The interval for reconciling objects that have not reached their desired state.
 const AGAIN_WAITING: Duration = Duration::from_secs(2);
 
-/// LIMIT: of them in each such time, on the average; more when a script has ended, and all with all others. A look may cost requests to the object store.
+/// LIMIT: the average number of waiting objects that are reconciled in each such interval, because a
+/// reconcile may send requests to the object store. The end of a script and the periodic full pass exceed it.
 const WAITING_AT_ONCE: usize = 20;
 
 /// When an object is reconciled again while a move or a drain changes its status.
 const AGAIN_MOVING: Duration = Duration::from_millis(500);
 
-/// Acts that lead to further ones, in one look: to make, or to drop and let go.
+/// The maximum rounds of planning in one reconcile. One action can lead to another, as a drop leads to the
+/// removal of the finalizer.
 const ROUNDS: usize = 4;
 
 /// When an object needs its next reconcile, apart from changes to it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Next {
-    /// With all others.
+    /// In the next periodic pass over all objects.
     Settled,
     /// Soon, at the pace that [`WAITING_AT_ONCE`] allows.
     Waiting,
@@ -54,18 +59,18 @@ pub(super) enum Next {
 /// The times that objects have asked for with [`Next::After`].
 type Timers = BTreeMap<ObjectKey, Instant>;
 
-/// Carries out the objects of groups.
+/// Reconciles the objects of the groups that this node leads.
 pub(in crate::server) struct Reconciler {
     pub(in crate::server) manifests: Arc<Manifests>,
     pub(in crate::server) admin: Arc<dyn Admin>,
     pub(in crate::server) placement: Arc<Placement>,
-    /// Base URL for clients; empty where each node has another one.
+    /// The base URL for clients. Empty if it differs from node to node.
     pub(in crate::server) url: String,
     pub(in crate::server) scripts: Arc<Scripts>,
 }
 
 impl Reconciler {
-    /// Until `stop`, for one group, whenever this node leads it.
+    /// Reconciles the objects of one group whenever this node leads it, until `stop`.
     pub(in crate::server) async fn run(self: Arc<Reconciler>, hosted: Arc<Hosted>, stop: CancellationToken) {
         let objects = &hosted.group.catalog.objects;
         let mut leadership = hosted.group.leadership_changes();
@@ -74,9 +79,9 @@ impl Reconciler {
         let group = group_key(&hosted);
         let mut reached = BTreeSet::new();
         while !stop.is_cancelled() {
-            // Before the look, during which one may end.
+            // Subscribe before reconciling, because a script may end meanwhile.
             let script_ended = self.scripts.ended.notified();
-            // Also where another node leads: what was written before it led here is no news.
+            // Followers discard the changes too, because a new leader starts with a pass over all objects.
             let mut due = objects.take_written();
             if hosted.group.serves() {
                 let checks_of_waiting = waiting.len() < WAITING_AT_ONCE || Instant::now() >= waiting_at;
@@ -103,7 +108,7 @@ impl Reconciler {
                 timers.clear();
                 all_at = None;
             }
-            // No event tells of a member that falls silent.
+            // No event reports that a member has become unreachable, so poll for it.
             let watches_members = hosted.group.serves() && objects.get(&group).is_some();
             let again = match waiting.is_empty() && !watches_members {
                 true => all_at.unwrap_or_else(|| Instant::now() + AGAIN_ALL),
@@ -121,7 +126,7 @@ impl Reconciler {
         }
     }
 
-    /// Returns those that are not as they are to be.
+    /// Reconciles the `due` objects, and returns those that have not reached their desired state.
     async fn reconcile_objects(
         &self,
         hosted: &Hosted,
@@ -130,15 +135,15 @@ impl Reconciler {
         timers: &mut Timers,
     ) -> BTreeSet<ObjectKey> {
         let mut waiting = BTreeSet::new();
-        // What becomes of databases is told of their group too.
+        // The group's status summarizes its databases, so it is reconciled with them.
         let group = group_key(hosted);
         let has_group = due.remove(&group) | !due.is_empty();
         for key in due.into_iter().chain(has_group.then_some(group)) {
             if !hosted.group.serves() {
-                // Whoever leads now looks at all of them.
+                // The new leader reconciles all objects.
                 break;
             }
-            // An object that is as it is to be waits for nothing, and this thread takes connections too.
+            // Reconciling a settled object never waits, and this thread also accepts connections.
             tokio::task::yield_now().await;
             match self.reconcile(hosted, &key, reached).await {
                 Ok(Next::Settled) => {}
@@ -148,7 +153,7 @@ impl Reconciler {
                 Err(error) if error.code == Code::Fenced => {
                     _ = timers.insert(key, Instant::now() + AGAIN_MOVING);
                 }
-                // It was changed meanwhile, and is looked at again for that.
+                // The object has changed meanwhile, which triggers another reconcile.
                 Err(error) if error.code == Code::ObjectConflict => {}
                 Err(error) => {
                     tracing::warn!(object = title(&key), %error, "it was not carried out; it will be tried again");
@@ -269,7 +274,7 @@ impl Reconciler {
     }
 
     async fn observe(&self, hosted: &Hosted, mut database: Database) -> Result<DatabaseObserved, Error> {
-        // It is here, wherever its spec would have it by now.
+        // The object is in this group, whichever group its spec names by now.
         let status = database.status.get_or_insert_default();
         status.handled_group_ref.get_or_insert_with(|| reference(hosted));
         status.group = Some(reference(hosted));
@@ -282,14 +287,16 @@ impl Reconciler {
             .map(|object| value(&object));
         let name = name_in_group(&database);
         let made = self.find(hosted, &database, &name).await?;
-        // Made for this object, and not written down: its server died, or somebody changed the object meanwhile.
+        // The database was created for this object, but the status does not record it yet. The server
+        // crashed, or the object changed in between.
         if let Some(made) = made.as_ref().filter(|made| is_made_for(made, &database)) {
             let status = database.status.get_or_insert_default();
             status.database_id.get_or_insert_with(|| made.id.to_string());
         }
         let placement = self.see_placement(hosted, &database, made.as_ref());
         let made = Seen::Known(made);
-        // A rival has the same name or the same id. To parse all for each took minutes with thousands.
+        // A competing object has the same name or id. Search the JSON first, because parsing all objects for
+        // each reconcile is too slow with thousands of them.
         let id = database
             .status
             .as_ref()
@@ -327,7 +334,7 @@ impl Reconciler {
         let Ok(name) = name.parse::<DatabaseName>() else {
             return Ok(None);
         };
-        // To say that no group has it would need all their leaders.
+        // Confirming that no group has the name would need the leaders of all groups.
         if hosted.group.catalog.named(name.as_str()).is_empty() {
             return Ok(None);
         }
@@ -337,7 +344,7 @@ impl Reconciler {
         if made.group == hosted.group.name {
             return Ok(Some(made));
         }
-        // Another group's is in the way when it is to be made, and is neither adopted nor dropped from here.
+        // Another group's database of this name blocks the create, and is never adopted or dropped from here.
         let is_own = recorded_id(database) == Some(made.id) || is_made_for(&made, database);
         Ok((is_own && made.state != DatabaseState::Dropped).then_some(Made {
             state: DatabaseState::Released,
@@ -372,7 +379,7 @@ impl Reconciler {
         let is_create = matches!(action, DatabaseAction::Create(_));
         let made = match action {
             DatabaseAction::Create(mut wish) => {
-                // The plan goes on saying so; it was tried once in this look.
+                // The plan keeps asking for a refused create. One attempt is enough for this reconcile.
                 if observed.refused.is_some() {
                     return Ok(());
                 }
@@ -390,7 +397,8 @@ impl Reconciler {
                 changed
             }
             DatabaseAction::Drop(name, id) => {
-                // INVARIANT: only by the object as it is: whoever calls the end off before the drop is heard. Tested by
+                // INVARIANT: a drop happens only if the object is unchanged, so a user who cancels the
+                // deletion in time keeps the data. Tested by
                 // `a_drop_that_is_called_off_on_its_way_is_not_done`.
                 let _one = hosted.changing_objects.begin().await;
                 let newest = hosted.group.catalog.objects.get(&object.key);
@@ -427,7 +435,7 @@ impl Reconciler {
         match made {
             Ok(made) => {
                 if is_create && made.state != DatabaseState::Dropped {
-                    // From now on it is this object's, by its id.
+                    // From now on the object owns the database by its id.
                     let status = observed.database.status.get_or_insert_default();
                     status.database_id = Some(made.id.to_string());
                 }
@@ -492,7 +500,7 @@ pub(super) fn read<T: serde::de::DeserializeOwned>(object: &Value) -> Result<T, 
     serde_json::from_value(object.clone()).map_err(broken)
 }
 
-/// Those whose JSON is `wanted`. What cannot be read is broken for itself, and stands for nothing.
+/// The Database objects whose JSON matches `wanted`. Objects that cannot be parsed are skipped.
 fn databases_of(hosted: &Hosted, wanted: impl Fn(&str) -> bool) -> impl Iterator<Item = Database> {
     let objects = hosted.group.catalog.objects.all().into_iter();
     let databases = objects.filter(move |object| {

@@ -1,5 +1,7 @@
-//! Scripts that databases begin with (`source.sqlDump.url`), read and run beside the looks at objects: one may take a minute, and other objects do
-//! not wait for it. What is sent, and what the answer means, is said by [`Load`].
+//! Downloads and runs the initial SQL scripts of databases (`source.sqlDump.url`).
+//!
+//! A script may take a minute, so [`Scripts`] runs it in its own task, and the reconciles of other objects do
+//! not wait. [`Load`] builds the request and interprets its result.
 
 use orion_api::admin::Database as Made;
 use orion_api::client::{DownloadError, Downloads};
@@ -20,10 +22,11 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use url::Url;
 
-/// When a script is read again that was refused: what lies there may have been mended.
+/// The pause before a refused script is downloaded again, in case it has been fixed.
 const AGAIN: Duration = Duration::from_secs(60);
 
-/// When a run is forgotten that nobody began again: its object is gone, or has the outcome in its status.
+/// A run that is not restarted for this long is forgotten. Its object is gone, or has the outcome in its
+/// status.
 const FORGOTTEN: Duration = Duration::from_secs(600);
 
 /// A script's results are empty, and an error's text is short.
@@ -35,7 +38,7 @@ pub(in crate::server) struct Scripts {
     service: Service<Arc<orion_engine::database::Database>>,
     downloads: Downloads,
     runs: Mutex<Runs>,
-    /// One of them was loaded or refused.
+    /// Notified when a script has been loaded or refused.
     pub(super) ended: Notify,
     stop: CancellationToken,
 }
@@ -71,8 +74,9 @@ impl Runs {
         is_due
     }
 
-    /// Notes the end of an attempt; true if the reconciler is to be woken. An attempt without an outcome waits for the next
-    /// regular look: a reconciler that was woken for it would begin it again at once, in a busy loop.
+    /// Records the end of an attempt, and returns whether to wake the reconciler. An attempt without an
+    /// outcome waits for the next regular reconcile. Waking the reconciler would restart it at once, in a
+    /// busy loop.
     fn end(&mut self, uid: &str, seen: SourceSeen, now: Instant) -> bool {
         let run = self.0.entry(uid.to_owned()).or_default();
         if seen == SourceSeen::Untried {
@@ -85,7 +89,7 @@ impl Runs {
 }
 
 impl Scripts {
-    /// Those below `allowed` are read, until `stop`.
+    /// Scripts are downloaded only from below the `allowed` URLs, and are cancelled by `stop`.
     pub(in crate::server) fn new(
         node: NodeId,
         databases: Arc<Databases>,
@@ -103,7 +107,7 @@ impl Scripts {
         })
     }
 
-    /// What became of a database's script.
+    /// The outcome of a database's script so far.
     pub(super) fn seen(&self, database: &Database) -> SourceSeen {
         if script_of(database).is_some_and(|script| script.url.is_none()) {
             return SourceSeen::Unreadable;
@@ -111,10 +115,10 @@ impl Scripts {
         self.runs.lock().seen(uid(database))
     }
 
-    /// Runs it in the database that was made for it, unless that goes on, or was refused a moment ago.
+    /// Starts the script in the object's database, unless it is running or was refused recently.
     ///
-    /// INVARIANT: not for an object that has gone while it was read: the database may be another one's by then. Tested by
-    /// `the_script_of_a_deleted_object_does_not_run`.
+    /// INVARIANT: the script does not run if its object was deleted during the download, because the database
+    /// may belong to another object by then. Tested by `the_script_of_a_deleted_object_does_not_run`.
     pub(super) fn begin(
         self: &Arc<Scripts>,
         database: &Database,
@@ -170,7 +174,8 @@ impl Scripts {
             ));
         }
         match load {
-            // Objects are shown to who has the admin API, and may do anything here.
+            // The status may reveal details of the script: only admins can read it, and they have full
+            // access.
             Ok(load) => self.run(&load.open(), &target).await,
             Err(why) => Ok(refused_script(why, target.position().version)),
         }
