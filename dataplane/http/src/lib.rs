@@ -1,7 +1,7 @@
 //! libSQL's Hrana protocol and the admin API over HTTP.
 //!
-//! `hrana` runs pipelines and streams without knowing the transport. `auth` checks tokens. `http` has the
-//! connections, the routes and the forwarding to the leader.
+//! `hrana` runs pipelines and streams independently of the transport. `auth` verifies tokens. `http` manages
+//! connections, routes requests and forwards them to the leader.
 
 pub mod auth;
 pub mod hrana;

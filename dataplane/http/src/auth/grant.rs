@@ -1,26 +1,26 @@
-//! What a token allows.
+//! The permissions of a verified token: access to all databases, to single databases, and to the admin API.
 
 use super::AuthError;
 use orion_api::DatabaseId;
 use orion_engine::database::Access;
 use std::collections::HashMap;
 
-/// The same for a database that is there and for one that is not.
+/// The error for a database that the token does not cover. It is the same whether or not the database exists.
 const NOT_THIS_ONE: AuthError = AuthError::Forbidden("anything on this database");
 
-/// What a verified token allows.
+/// The permissions of a verified token.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Grant {
-    /// On every database.
+    /// Access to every database.
     everywhere: Option<Access>,
-    /// On single databases, by name or id; the wider of this and `everywhere` counts.
+    /// Access to single databases, by name or id. The higher of this and `everywhere` applies.
     databases: HashMap<String, Access>,
-    /// The admin API too.
+    /// Access to the admin API.
     admin: Option<Access>,
 }
 
 impl Grant {
-    /// Everything.
+    /// Full access to all databases and to the admin API.
     pub fn all() -> Grant {
         Grant {
             everywhere: Some(Access::Write),
@@ -37,7 +37,7 @@ impl Grant {
         }
     }
 
-    /// The same and the admin API.
+    /// Adds access to the admin API.
     pub fn with_admin(self, access: Access) -> Grant {
         Grant {
             admin: Some(access),
@@ -45,13 +45,13 @@ impl Grant {
         }
     }
 
-    /// Adds access to one database, by its name or id.
+    /// Adds access to one database, identified by its name or id.
     pub fn allow(&mut self, database: String, access: Access) {
         let held = self.databases.entry(database).or_insert(access);
         *held = access.max(*held);
     }
 
-    /// Without what it allows by a database's name or id; None: nothing is left on any database.
+    /// Removes the access to single databases. Returns `None` if no access to any database is left.
     pub(super) fn without_names(self) -> Option<Grant> {
         self.everywhere.is_some().then(|| Grant {
             databases: HashMap::new(),
@@ -59,18 +59,18 @@ impl Grant {
         })
     }
 
-    /// The name or id of its database, if it is for exactly one.
+    /// Returns the name or id of the database, if the grant covers exactly one.
     pub(super) fn into_only_database(self) -> Option<String> {
         let is_single = self.everywhere.is_none() && self.databases.len() == 1;
         self.databases.into_keys().next().filter(|_| is_single)
     }
 
-    /// Without the admin API.
+    /// Removes the access to the admin API.
     pub(super) fn without_admin(self) -> Grant {
         Grant { admin: None, ..self }
     }
 
-    /// What it allows on a database.
+    /// Returns the access to a database, or an error if the grant does not cover it.
     pub fn access(&self, id: DatabaseId, name: &str) -> Result<Access, AuthError> {
         if self.everywhere == Some(Access::Write) {
             return Ok(Access::Write);
@@ -84,16 +84,17 @@ impl Grant {
         self.everywhere.max(single).ok_or(NOT_THIS_ONE)
     }
 
-    /// Whether its owner may hear that there is no database of this name. A token for single ones does not tell which others there
-    /// are.
+    /// Checks whether the client may learn that no database has this name. A token for single databases must
+    /// not reveal which other databases exist.
     pub fn may_miss(&self, name: &str) -> Result<(), AuthError> {
         let is_known = self.everywhere.is_some() || self.admin.is_some() || self.databases.contains_key(name);
         is_known.then_some(()).ok_or(NOT_THIS_ONE)
     }
 
-    /// Whether it allows to read by the admin API, or to change something.
+    /// Checks that the grant allows the `wanted` access to the admin API.
     ///
-    /// INVARIANT: a token that only reads changes nothing here either. Tested by `an_admin_who_only_reads_drops_nothing`.
+    /// INVARIANT: a read-only token cannot change anything through the admin API either. Tested by
+    /// `an_admin_who_only_reads_drops_nothing`.
     pub fn admin(&self, wanted: Access) -> Result<(), AuthError> {
         match self.admin {
             Some(held) if held >= wanted => Ok(()),

@@ -1,15 +1,17 @@
-//! JSON Web Tokens signed with Ed25519 (RFC 7519, RFC 8037), with the claims that libSQL's servers know.
+//! JSON Web Tokens signed with Ed25519 (RFC 7519, RFC 8037), with the claims that libSQL's servers use.
 //!
-//! Only `alg: EdDSA` is accepted: a verifier that lets the token choose the algorithm can be tricked. Claims:
-//! - `exp`, `nbf`: seconds since 1970. `nbf` has [`LEEWAY_SECONDS`] for the signer's clock, and `exp` has none.
+//! Only `alg: EdDSA` is accepted, because a verifier that lets the token choose the algorithm can be tricked.
+//! The claims are:
+//! - `exp`, `nbf`: seconds since 1970. `nbf` allows [`LEEWAY_SECONDS`] of clock skew, and `exp` allows none.
 //! - `aud`: the services that the token is for. If it is present, one of them must be a configured audience.
-//! - `p`: rights by database, as `{"ro"|"rw"|"roa"|"rwa"|"ddl": {"ns": [names]}}`. `ddl` includes writing.
-//!   If `p` is present, `id` and `a` give no rights on databases, as in libsql-server.
-//! - `id`: the id or name of the only database that `a` applies to. Without it, `a` applies to all.
-//! - `a`: `ro`, `rw` (the default) or `roa`. There is no ATTACH here, so `roa` means `ro`.
-//! - `perm`: Turso's rights by table. They are not enforced here, so such a token is refused.
-//! - `admin`: `true` also grants the admin API, which covers all databases. It is read-only if `a` is, or, in
-//!   a token without `a`, if `p` is.
+//! - `p`: permissions by database, as `{"ro"|"rw"|"roa"|"rwa"|"ddl": {"ns":
+//!   [names]}}`. `ddl` includes writing. If `p` is present, `id` and `a` give no access to databases, as in
+//!   libsql-server.
+//! - `id`: the id or name of the only database that `a` applies to. Without it, `a` applies to all databases.
+//! - `a`: `ro`, `rw` (the default) or `roa`. Orion does not support ATTACH, so `roa` means `ro`.
+//! - `perm`: Turso's permissions by table. Orion cannot enforce them, so it rejects such a token.
+//! - `admin`: `true` also grants the admin API, which covers all databases. This access is read-only if `a`
+//!   is read-only or, in a token without `a`, if `p` is.
 
 use super::{AuthError, Grant, SigningKey};
 use jsonwebtoken::dangerous::insecure_decode_claims;
@@ -18,53 +20,53 @@ use orion_engine::database::Access;
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 
-/// How far a signer's clock may be ahead.
+/// How far the signer's clock may be ahead of this node's clock.
 const LEEWAY_SECONDS: f64 = 60.0;
 
-/// Longer texts are not looked at; ours have some 300 bytes.
+/// Longer tokens are rejected without being parsed. Orion's own tokens are about 300 bytes long.
 const TOKEN_BYTES_MAX: usize = 16 << 10;
 
-/// What a token says.
+/// The claims of a JWT.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Claims {
-    /// The database that `a` is about.
+    /// The id or name of the database that `a` applies to.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub id: Option<String>,
-    /// `ro`, `rw` or `roa`.
+    /// The access level: `ro`, `rw` or `roa`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub a: Option<Right>,
-    /// Rights by database.
+    /// Permissions by database.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub p: Option<Rights>,
-    /// Rights by table.
+    /// Permissions by table. A token that has them is rejected.
     #[serde(default, skip_serializing)]
     pub perm: Option<IgnoredAny>,
-    /// The admin API.
+    /// Whether the token also grants the admin API.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub admin: bool,
-    /// Good until then.
+    /// The expiry time, in seconds since 1970.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub exp: Option<f64>,
-    /// Good from then on.
+    /// The time from which the token is valid, in seconds since 1970.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub nbf: Option<f64>,
-    /// The services that it is for.
+    /// The services that the token is for.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub aud: Option<Audience>,
 }
 
-/// One service, or several.
+/// The `aud` claim: one service or several.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(untagged, expecting = "an audience: a string or a list of strings")]
 pub enum Audience {
-    /// A string.
+    /// A single service name.
     One(String),
-    /// A list.
+    /// A list of service names.
     Several(Vec<String>),
 }
 
 impl Audience {
-    /// Its names.
+    /// Returns the service names.
     pub fn names(&self) -> &[String] {
         match self {
             Audience::One(name) => std::slice::from_ref(name),
@@ -73,19 +75,19 @@ impl Audience {
     }
 }
 
-/// A right by its short name.
+/// The access level in the `a` claim.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Right {
-    /// Read.
+    /// Read-only.
     Ro,
     /// Read and write.
     Rw,
-    /// Read and attach: read.
+    /// Read and attach, which Orion treats as read-only.
     Roa,
 }
 
-/// Rights by database.
+/// The `p` claim: the database names for each access level.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Rights {
@@ -112,15 +114,16 @@ impl Right {
 }
 
 impl Claims {
-    /// The token that says so.
+    /// Encodes and signs a token with these claims.
     pub fn sign(&self, key: &SigningKey) -> Result<String, serde_json::Error> {
         let token = jsonwebtoken::encode(&Header::new(Algorithm::EdDSA), self, &key.encoding_key());
         token.map_err(serde::ser::Error::custom)
     }
 
-    /// What they allow.
+    /// Converts the claims to permissions.
     ///
-    /// INVARIANT: a token that lists databases is for no others. Tested by `claims_allow_what_they_say`.
+    /// INVARIANT: a token that lists databases gives no access to others. Tested by
+    /// `claims_allow_what_they_say`.
     pub fn grant(self) -> Grant {
         let said = self.a.map(Right::access);
         let mut grant = Grant::default();
@@ -151,16 +154,16 @@ impl Claims {
     }
 }
 
-/// The claims of a token whose signature has not been checked. They must decide no access.
+/// Decodes the claims without verifying the signature. They must not be used to grant access.
 pub(super) fn unverified(token: &str) -> Option<Claims> {
     (token.len() <= TOKEN_BYTES_MAX).then(|| insecure_decode_claims(token).ok())?
 }
 
-/// Checks a token, and returns its claims and its signer. `signer` finds that from the message and the encoded
-/// signature.
+/// Verifies a token and returns its claims and its signer. The `signer` callback identifies the signer from
+/// the message and the encoded signature.
 ///
-/// The steps of `jsonwebtoken::decode` are taken one by one, because signatures are cached and the time is an
-/// argument.
+/// This runs the steps of `jsonwebtoken::decode` one by one, because signature checks are cached and the
+/// current time is an argument.
 pub(super) fn verify<S>(
     token: &str,
     signer: impl FnOnce(&str, &str) -> Option<S>,

@@ -1,16 +1,18 @@
-//! Who may do what on which database.
+//! Authentication and authorization: which token gives which access to which database.
 //!
-//! Two kinds of tokens: static ones, compared in constant time, and JWTs signed with Ed25519 (`jwt`), of
-//! which several keys can be good at once, so that keys can be rotated. A verified token gives a [`Grant`],
-//! which is asked about a database; where no auth is configured, everybody may do everything.
+//! There are two kinds of token. Static tokens are compared in constant time. JWTs are signed with Ed25519
+//! (`jwt`), and several keys can be valid at once so that keys can be rotated. Verifying a token yields a
+//! [`Grant`], which determines the access to each database. If no authentication is configured, every request
+//! has full access.
 //!
-//! A database can have keys of its own ([`TokenKeys`]), so that its tokens can be revoked alone. Then
-//! - a token that they signed is good for this database only, whatever it says of others;
-//! - a token that the group's keys signed is good for what it allows on all databases. What it allows by naming this one counts
-//!   only while `with_group` says so;
-//! - static tokens, which are for all databases, are good as before.
+//! A database can have its own keys ([`TokenKeys`]), so that its tokens can be revoked separately. In that
+//! case:
+//! - A token signed by one of these keys is valid for this database only, whatever it claims about others.
+//! - A token signed by one of the group's keys keeps the access that it has to all databases. Access that it
+//!   gets by naming this database applies only while `with_group` is set.
+//! - Static tokens, which cover all databases, are not affected.
 //!
-//! Called by the transports. Not here: headers, statements.
+//! The transports call this module. It does not parse headers or classify statements.
 
 mod grant;
 mod jwt;
@@ -30,28 +32,28 @@ use signer::Signer;
 use std::time::{SystemTime, UNIX_EPOCH};
 use subtle::ConstantTimeEq;
 
-/// How tokens are checked.
+/// The authentication mode.
 #[derive(Clone, Debug, Default)]
 pub enum Auth {
-    /// Everybody may do everything: the embedded default, on the loopback address.
+    /// Every request has full access. This is the default in embedded mode, on the loopback address.
     #[default]
     Disabled,
-    /// Only with a token.
+    /// Every request needs a valid token.
     Enabled(Verifier),
 }
 
-/// What tokens are good.
+/// The keys, static tokens and audiences that are accepted.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Verifier {
-    /// Keys that sign JWTs.
+    /// The public keys that verify JWTs.
     pub keys: Vec<PublicKey>,
-    /// Tokens that are good as they stand.
+    /// The static tokens.
     pub tokens: Vec<StaticToken>,
     /// The accepted values of the claim `aud`. A JWT without that claim is accepted too.
     pub audience: Vec<String>,
 }
 
-/// A token that is good as it stands. Only its hash is kept.
+/// A fixed token with fixed permissions. Only its hash is stored.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StaticToken {
     hash: [u8; 32],
@@ -59,7 +61,7 @@ pub struct StaticToken {
 }
 
 impl StaticToken {
-    /// A token with what it allows.
+    /// Creates a static token with the permissions of `grant`.
     pub fn new(token: &str, grant: Grant) -> StaticToken {
         StaticToken {
             hash: Sha256::digest(token).into(),
@@ -68,25 +70,26 @@ impl StaticToken {
     }
 }
 
-/// Why somebody may not.
+/// Why authentication or authorization failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AuthError {
-    /// No token where one is needed.
+    /// A token is required, but the request has none.
     #[error("a token is needed: send it as \"Authorization: Bearer …\"")]
     Missing,
-    /// A token that is not good, and why.
+    /// The token is invalid, for the given reason.
     #[error("the token is not accepted: {0}")]
     Invalid(&'static str),
-    /// As far as is known here, no key has signed it that counts, and why. A node that knows newer keys may say otherwise.
+    /// The token is not signed by a key that this node accepts for the database. A node that knows newer keys
+    /// may accept it.
     #[error("the token is not accepted: {0}")]
     Stranger(&'static str),
-    /// A good token, but not for this.
+    /// The token is valid, but does not allow this operation.
     #[error("the token does not allow {0}")]
     Forbidden(&'static str),
 }
 
 impl AuthError {
-    /// The code for clients.
+    /// Returns the error code for clients.
     pub fn code(&self) -> Code {
         match self {
             AuthError::Missing => Code::AuthMissing,
@@ -97,12 +100,12 @@ impl AuthError {
 }
 
 impl Auth {
-    /// Checks a token, as it stands behind `Bearer `.
+    /// Verifies a token, given without the `Bearer ` prefix.
     pub fn verify(&self, token: Option<&str>) -> Result<Grant, AuthError> {
         self.verify_on(token, None)
     }
 
-    /// Checks the token of a request on a database with these keys of its own. What it allows is allowed there only.
+    /// Verifies a token for a database that has its own `keys`. The grant is valid for that database only.
     pub fn verify_on(&self, token: Option<&str>, keys: Option<&TokenKeys>) -> Result<Grant, AuthError> {
         match self {
             Auth::Disabled => Ok(Grant::all()),
@@ -114,12 +117,12 @@ impl Auth {
 }
 
 impl Verifier {
-    /// Checks a token at a time.
+    /// Verifies a token at the time `now`.
     pub fn verify(&self, token: &str, now: SystemTime) -> Result<Grant, AuthError> {
         self.verify_on(token, None, now)
     }
 
-    /// Checks the token of a request on a database with these keys of its own, at a time.
+    /// Verifies a token at the time `now`, for a database that has its own `keys`.
     pub fn verify_on(
         &self,
         token: &str,
@@ -127,7 +130,7 @@ impl Verifier {
         now: SystemTime,
     ) -> Result<Grant, AuthError> {
         let hash: [u8; 32] = Sha256::digest(token).into();
-        // All of them are compared, so that time does not tell which one comes near.
+        // Compare with every token, so that timing does not reveal which one matches.
         let found = self.tokens.iter().fold(None, |found, known| {
             if bool::from(known.hash.ct_eq(&hash)) {
                 Some(&known.grant)
@@ -146,8 +149,8 @@ impl Verifier {
     }
 }
 
-/// The name or id of the database that a JWT is for, if it is for exactly one. The token is not checked, so
-/// this only tells which database to check it for.
+/// Returns the name or id of the database that a JWT is for, if it is for exactly one. The token is not
+/// verified, so the result only selects the database to verify it against.
 pub(crate) fn only_database_of(token: &str) -> Option<String> {
     jwt::unverified(token)?.grant().into_only_database()
 }

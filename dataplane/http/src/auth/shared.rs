@@ -1,41 +1,41 @@
-//! The keys and tokens that are good now, shared by all who check them.
+//! The current keys and tokens, shared by all request handlers and replaceable at run time.
 
 use super::{Auth, AuthError, Grant, PublicKey};
 use arc_swap::ArcSwap;
 use orion_core::entry::TokenKeys;
 use std::sync::Arc;
 
-/// [`Auth`] that may be exchanged while requests are checked.
+/// An [`Auth`] that can be replaced while requests are being verified.
 #[derive(Clone, Debug)]
 pub struct SharedAuth(Arc<ArcSwap<Auth>>);
 
-/// Whether tokens are needed at all may not change while a server runs.
+/// Authentication cannot be enabled or disabled while the server runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("whether tokens are needed changes only by a restart")]
 pub struct NeedsRestart;
 
 impl SharedAuth {
-    /// These, until others take their place.
+    /// Creates the shared state with its initial settings.
     pub fn new(auth: Auth) -> SharedAuth {
         SharedAuth(Arc::new(ArcSwap::from_pointee(auth)))
     }
 
-    /// Checks a token, as [`Auth::verify`].
+    /// Verifies a token. See [`Auth::verify`].
     pub fn verify(&self, token: Option<&str>) -> Result<Grant, AuthError> {
         self.0.load().verify(token)
     }
 
-    /// Checks the token of a request on a database, as [`Auth::verify_on`].
+    /// Verifies a token for a database. See [`Auth::verify_on`].
     pub fn verify_on(&self, token: Option<&str>, keys: Option<&TokenKeys>) -> Result<Grant, AuthError> {
         self.0.load().verify_on(token, keys)
     }
 
-    /// Whether nobody may do anything without a token.
+    /// Whether authentication is enabled.
     pub fn needs_tokens(&self) -> bool {
         matches!(&**self.0.load(), Auth::Enabled(_))
     }
 
-    /// The keys that tokens are checked with now, as url-safe base64; None where nobody needs a token.
+    /// Returns the current public keys as URL-safe base64, or `None` if authentication is disabled.
     pub fn public_keys(&self) -> Option<Vec<String>> {
         match &**self.0.load() {
             Auth::Disabled => None,
@@ -43,9 +43,9 @@ impl SharedAuth {
         }
     }
 
-    /// These from now on; true if they are others than before.
+    /// Replaces the keys and tokens. Returns whether they changed.
     ///
-    /// INVARIANT: authentication is never switched off by a file that is empty for a moment. Tested by
+    /// INVARIANT: a file that is briefly empty never disables authentication. Tested by
     /// `keys_change_but_authentication_stays`.
     pub fn replace(&self, auth: Auth) -> Result<bool, NeedsRestart> {
         let before = self.0.load();

@@ -1,4 +1,4 @@
-//! Whose key signed a token, and what that leaves of it on the database that is asked.
+//! Identifies the key that signed a token, and restricts the token's permissions accordingly.
 
 use super::{AuthError, Grant, PublicKey};
 use orion_core::entry::TokenKeys;
@@ -6,28 +6,31 @@ use orion_core::signing_key;
 use quick_cache::sync::Cache;
 use std::sync::LazyLock;
 
-/// SHA-256 of a whole token.
+/// The SHA-256 hash of a whole token.
 pub(super) type TokenHash = [u8; 32];
 
-/// Whether a key has signed a token: to find that out takes longer than several point queries. LIMIT: about 4 MiB.
+/// Caches whether a key signed a token, because a signature check costs more than several point queries.
 ///
-/// INVARIANT: only this arithmetic is remembered. Which keys count, and the token's times, are looked at for each request. Tested by
+/// LIMIT: about 4 MiB.
+///
+/// INVARIANT: only the result of the signature check is cached. The set of valid keys and the token's
+/// validity period are checked for every request. Tested by
 /// `a_token_that_was_good_ends_with_its_key_and_its_time`.
 static CHECKED: LazyLock<Cache<(TokenHash, [u8; 32]), bool>> = LazyLock::new(|| Cache::new(32_768));
 
-/// Whose key signed a token.
+/// The owner of the key that signed a token.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Signer {
-    /// One of the group's.
+    /// A key of the group.
     Group,
-    /// One of the group's, and others sign the tokens that name the database.
+    /// A key of the group, when the database accepts only its own keys for tokens that name it.
     GroupBefore,
-    /// One of the database's own.
+    /// One of the database's own keys.
     Database,
 }
 
 impl Signer {
-    /// The database's own keys are tried first: most of its requests come with their tokens.
+    /// Finds the signer. Tries the database's own keys first, because they sign most of its tokens.
     pub(super) fn find(
         group: &[PublicKey],
         database: Option<&TokenKeys>,
@@ -56,9 +59,10 @@ impl Signer {
         group.iter().any(has_signed).then_some(signer)
     }
 
-    /// What counts of a token's rights.
+    /// Restricts `grant` to the permissions that this signer may give.
     ///
-    /// INVARIANT: a database's own key gives nobody the admin API. Tested by `a_databases_own_key_is_good_for_it_alone`.
+    /// INVARIANT: a database's own key never grants the admin API. Tested by
+    /// `a_databases_own_key_is_good_for_it_alone`.
     pub(super) fn limit(self, grant: Grant) -> Result<Grant, AuthError> {
         match self {
             Signer::Group => Ok(grant),

@@ -1,4 +1,4 @@
-//! Tokens: what each form allows, and that nothing else is taken.
+//! Tests of the permissions that each form of token grants, and of the tokens that are rejected.
 
 use super::*;
 use base64::Engine;
@@ -244,7 +244,7 @@ fn keys_are_read_in_every_form() {
     );
     let again = SigningKey::parse(&key.to_pem()).expect("own text");
     assert_eq!(again.public(), public);
-    // As `openssl genpkey -algorithm ed25519` writes it (RFC 8410, section 10.3).
+    // The output format of `openssl genpkey -algorithm ed25519` (RFC 8410, section 10.3).
     let openssl = "-----BEGIN PRIVATE KEY-----\nMC4CAQAwBQYDK2VwBCIEINTuctv5E1hK1bbY8fdp+K06/nwoy/HU++CXqI9EdVhC\n-----END PRIVATE KEY-----\n";
     assert!(SigningKey::parse(openssl).is_ok());
     for text in [
@@ -257,7 +257,7 @@ fn keys_are_read_in_every_form() {
     assert!(SigningKey::parse(&public.to_pem()).is_err());
 }
 
-/// A database whose tokens these keys sign.
+/// The token keys of a database that has its `own` signing keys.
 fn keys(own: &[&SigningKey], with_group: bool) -> TokenKeys {
     let own = own.iter().map(|key| key.public().as_bytes().to_vec().into());
     TokenKeys {
@@ -354,7 +354,7 @@ fn a_key_for_which_anybody_can_sign_is_none() {
     }
 }
 
-/// As RFC 8410, section 10.3, has it.
+/// The expected encoding is from RFC 8410, section 10.3.
 #[test]
 fn a_private_key_is_written_without_its_public_one() {
     let der = orion_api::pem::read(&key().to_pem(), "PRIVATE KEY").expect("PEM");

@@ -1,11 +1,13 @@
-//! Batons: what a client must show to go on with a stream.
+//! Batons: the signed values that a client presents to continue a stream.
 //!
-//! Format, version 1, url-safe base64 without padding of 57 bytes:
+//! Format version 1 is 57 bytes in URL-safe base64 without padding:
 //! `version (1) | node (8, big-endian) | stream (8) | sequence (8) | HMAC-SHA256 (32)`.
-//! The MAC is over a domain word, the first 25 bytes and the database's id, so a baton is good for one
-//! stream of one database, and for one request. Every node of the group can tell on which one the stream is.
-//! The highest bit of the sequence says that the stream held nothing, so that any node may begin a new one in its place. A release
-//! that does not know the bit sends such a baton to its node, as all others.
+//!
+//! The MAC covers a domain separator, the first 25 bytes and the database id. So a [`Baton`] is valid for one
+//! request on one stream of one database. Every node of the group can tell which node holds the stream.
+//!
+//! The highest bit of the sequence marks a stream without state, which any node may replace with a new
+//! stream. A release that does not know this bit forwards such a baton to its node, like any other.
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -16,23 +18,23 @@ const VERSION: u8 = 1;
 const BODY: usize = 25;
 const BYTES: usize = BODY + 32;
 const DOMAIN: &[u8] = b"orion baton";
-/// In the sequence: the stream held nothing.
+/// The bit in the sequence that marks a stream without state.
 const EMPTY: u64 = 1 << 63;
 
 /// Stream and request that a baton stands for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Baton {
-    /// On which node.
+    /// The node that holds the stream.
     pub node: NodeId,
-    /// Which stream.
+    /// The stream's number.
     pub stream: u64,
-    /// Which reply of the stream gave it.
+    /// The number of the reply that issued this baton.
     pub sequence: u64,
-    /// The stream held nothing then.
+    /// Whether the stream had no state when the baton was issued.
     pub is_empty: bool,
 }
 
-/// The text is not a baton that a node of the group gave for this database.
+/// The text is not a baton that a node of the group issued for this database.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the baton was not given by this node for this database")]
 pub struct Forged;
@@ -47,7 +49,7 @@ impl Baton {
         URL_SAFE_NO_PAD.encode(bytes)
     }
 
-    /// Reads what a client shows. Takes the same time whichever byte is wrong.
+    /// Verifies and decodes a client's baton. The MAC is compared in constant time.
     pub fn verify(text: &str, database: DatabaseId, key: &Secret) -> Result<Baton, Forged> {
         let mut bytes = [0; BYTES];
         let length = URL_SAFE_NO_PAD
@@ -107,7 +109,7 @@ mod tests {
         }
     }
 
-    /// Where the format is kept to byte by byte, releases understand each other's batons.
+    /// The format must stay the same byte for byte, so that releases understand each other's batons.
     #[test]
     fn only_an_empty_stream_changes_what_earlier_releases_wrote() {
         let mut before = vec![VERSION];

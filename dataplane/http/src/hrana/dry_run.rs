@@ -1,22 +1,25 @@
-//! Looks at a plan without running any of it: could it have changed anything?
+//! Determines whether a plan could have changed anything, without running it.
 //!
-//! Asked where a request went to another node and its reply got lost. SQLite says it of each statement, as it does when
-//! they run, and of all of them: which conditions held there, nobody knows here.
+//! A [`DryRun`] is needed when a request was forwarded and its reply was lost. SQLite classifies each
+//! statement, as it does before running it. All statements are classified, because this node cannot know
+//! which batch conditions held on the other node.
 //!
-//! INVARIANT: what is taken for a read changed nothing, whatever the schema was there and whichever steps ran. What does not
-//! compile here is not taken for one: a DROP TABLE that was done does not compile any more.
-//! LIMIT: nor is what asks for what only its stream has (TEMP tables, texts of `store_sql`), a script of several statements,
-//! or what writes TEMP tables only.
+//! INVARIANT: a plan that is classified as read-only changed nothing, whatever the schema was on the other
+//! node and whichever steps ran. A statement that does not compile here counts as a write: for example, a
+//! DROP TABLE that was applied no longer compiles.
+//!
+//! LIMIT: these also count as writes: statements that need their stream's state (TEMP tables, texts from
+//! `store_sql`), scripts with several statements, and statements that write only TEMP tables.
 
 use super::plan::{Plan, Task};
 use orion_api::hrana::Outcome;
 use orion_engine::database::{Progress, Work};
 use orion_sqlite::sql::{Budget, Connection, TransactionControl};
 
-/// A plan that is looked at.
+/// The work that classifies a plan.
 pub(super) struct DryRun {
     plan: Plan,
-    /// It goes on in a stream, whose earlier requests may have written.
+    /// Whether the plan continues a stream, whose earlier requests may have written.
     is_in_stream: bool,
     only_reads: bool,
 }
@@ -30,7 +33,7 @@ impl DryRun {
         }
     }
 
-    /// Nothing of it can have changed anything.
+    /// Whether the plan cannot have changed anything.
     pub(super) fn only_reads(&self) -> bool {
         self.only_reads
     }
@@ -43,7 +46,7 @@ impl DryRun {
                 Err(_) => !self.is_in_stream,
             }),
             Task::Sequence(sql) => self.is_read(sql, connection, budget),
-            // A mistake here may be none where the stream is: it has the texts.
+            // The request may be valid on the stream's node, which has the stored texts.
             Task::Answered(Outcome::Error(_)) => !self.is_in_stream,
             Task::Answered(Outcome::Ok(_)) => true,
             Task::Describe(_) | Task::GetAutocommit | Task::Close => true,
@@ -56,7 +59,7 @@ impl DryRun {
         };
         match class.transaction {
             Some(TransactionControl::Commit | TransactionControl::Release) => !self.is_in_stream,
-            // BEGIN IMMEDIATE takes the writer's turn, and changes nothing.
+            // BEGIN IMMEDIATE takes the write lock, but changes nothing.
             Some(_) => true,
             None => class.asks && !class.writes,
         }
@@ -64,7 +67,7 @@ impl DryRun {
 }
 
 impl Work for DryRun {
-    /// Nothing runs, so there is nothing to remember of it.
+    /// No statement runs, so there is none to report.
     fn statements(&self, _: &mut dyn FnMut(&str)) {}
 
     fn resume(&mut self, connection: &mut Connection) -> Progress {

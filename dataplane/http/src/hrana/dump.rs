@@ -1,6 +1,6 @@
-//! A dump as work: `sql::dump` in one unit, so in one read transaction.
+//! [`Dump`] runs `sql::dump_tables` as one unit of work, and so in one read transaction.
 //!
-//! LIMIT: the text is held in memory until it is sent; a slow client must not hold an SQL thread.
+//! LIMIT: the text is held in memory until it is sent, because a slow client must not block an SQL thread.
 
 use super::unit::pool_exhausted;
 use orion_api::Code;
@@ -12,10 +12,10 @@ use std::time::Duration;
 
 /// The largest text.
 const BYTES_MAX: usize = 128 << 20;
-/// A dump reads everything: more than a statement may take.
+/// The time limit. A dump reads everything, so it gets more time than a statement.
 const TIME: Duration = Duration::from_secs(300);
 
-/// The work, and what came of it.
+/// A dump and its result.
 #[derive(Debug)]
 pub struct Dump {
     text: Text,
@@ -56,7 +56,7 @@ impl Write for Text {
 }
 
 impl Dump {
-    /// A dump whose text takes its bytes by `share`.
+    /// Creates a dump whose text is counted in `reservation`.
     pub fn new(reservation: Reservation) -> Dump {
         Dump {
             text: Text::new(reservation),
@@ -70,7 +70,7 @@ impl Dump {
         Dump { patterns, ..self }
     }
 
-    /// The text and what holds its bytes, or why there is none.
+    /// Returns the text and its reservation, or the error.
     pub fn into_text(self) -> Result<(Vec<u8>, Reservation), (Code, String)> {
         match self.error {
             None => Ok((self.text.bytes, self.text.reservation)),
@@ -90,7 +90,7 @@ impl Dump {
                 let code = match error.kind() {
                     sql::Kind::Gone => Code::DatabaseNotFound,
                     sql::Kind::Corrupt => Code::Corrupt,
-                    // It would say the same the next time.
+                    // A retry would fail in the same way.
                     sql::Kind::Invalid => Code::InvalidRequest,
                     _ => Code::Unavailable,
                 };
@@ -108,12 +108,14 @@ impl Work for Dump {
     }
 
     fn resume(&mut self, connection: &mut Connection) -> Progress {
-        // Not of the database's half, which the largest text fills: rows are kept only while they are written.
+        // Rows are not charged to the database's half of the pool, which the largest dump fills. Each row is
+        // held only while it is written.
         let rows = Reservation::of(self.text.reservation.pool());
         let budget = Budget::lasting(TIME, connection.options().limits.result_bytes).out_of(rows);
         self.error = sql::dump_tables(connection, &self.patterns, &budget, &mut self.text).err();
         if connection.take_needs_blocking() {
-            // It only read, and its transaction is over: it begins anew where it may take its time.
+            // The dump only read, and its transaction has ended, so it can restart on a thread that may
+            // block.
             self.restart();
             return Progress::NeedsPatience;
         }

@@ -1,5 +1,6 @@
-//! A database for tests: real SQL connections over pages in memory, and the database layer's promises in
-//! their plainest form (one writer at a time, units restarted on it, streams with a connection).
+//! A fake database for tests, with real SQL connections over pages in memory. It provides the database
+//! layer's guarantees in their simplest form: one writer at a time, units that restart on the writer, and
+//! streams with their own connection.
 
 use super::target::{StreamTarget, Target};
 use bytes::Bytes;
@@ -51,17 +52,17 @@ impl Fake {
         }
     }
 
-    /// The next unit fails with this, or the one behind those that fail already.
+    /// Queues an error. Each of the next units fails with one queued error.
     pub(crate) fn fail_next(&self, error: Error) {
         self.shared.fail_next.lock().push_back(error);
     }
 
-    /// Bytes that were paid for since the last call.
+    /// Returns the bytes that were charged since the last call.
     pub(crate) fn take_paid_bytes(&self) -> u64 {
         self.shared.paid_bytes.swap(0, Ordering::Relaxed)
     }
 
-    /// From now on another node leads it.
+    /// Makes another node the database's leader.
     pub(crate) fn follow(&self, leader: ForwardTo) {
         *self.shared.leader.lock() = Some(leader);
     }
@@ -74,7 +75,7 @@ impl Fake {
 
     fn connection(&self, role: Role) -> Result<Connection, Error> {
         let (backend, role) = match role {
-            // As pooled ones are: they read until they have a turn.
+            // Like pooled connections, it only reads until it has the write lock.
             Role::Reader => (self.memory.reader(), Role::Stream),
             other => (self.memory.writer(), other),
         };

@@ -1,13 +1,13 @@
-//! Hrana without a transport: what the requests of libSQL's clients mean.
+//! The semantics of Hrana, the protocol of libSQL's clients, independent of the transport.
 //!
-//! 1. `plan` turns the requests of a pipeline into tasks, with every mistake answered that needs no database.
-//! 2. `unit` runs the tasks as [`Work`](orion_engine::database::Work), resumable between statements.
-//! 3. `service` decides where: on shared connections, or on a stream's own; and keeps the table of streams,
-//!    whose batons are signed.
+//! 1. `plan` turns a pipeline's requests into tasks, and reports the errors that need no database.
+//! 2. `unit` runs the tasks as [`Work`](orion_engine::database::Work) that can pause between statements.
+//! 3. `service` runs the unit on shared connections or on the stream's own connection. It also owns the table
+//!    of streams, whose batons are signed.
 //!
-//! `look` says of a plan whether it could change anything, where that is asked in place of its results.
+//! `dry_run` determines whether a plan could change anything, without running it.
 //!
-//! Called by `http`. Not here: parsing and writing JSON (orion-api has the types), headers, who may ask.
+//! `http` calls this module, and handles JSON (with the types of `orion-api`), headers and authorization.
 
 mod baton;
 mod deprecated;

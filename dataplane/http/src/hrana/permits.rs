@@ -1,4 +1,5 @@
-//! Counts connections, those of SQLite that streams hold or those of clients that wait for an answer, by database and in all, against their limits.
+//! Limits the number of connections for each database and for the node. [`ConnectionPermits`] is used both
+//! for the SQLite connections of streams and for client connections with a request in progress.
 
 use orion_api::{Code, DatabaseId};
 use orion_core::memory_pool::Tally;
@@ -15,19 +16,19 @@ struct Counts {
     per_node: usize,
 }
 
-/// Leave to hold one connection; given back when dropped.
+/// The permission to hold one connection. It is released on drop.
 pub struct ConnectionPermit {
     permits: ConnectionPermits,
     database: DatabaseId,
 }
 
-/// There is no room for one more.
+/// A connection limit has been reached.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Full {
-    /// The database has as many as it may.
+    /// The database's limit.
     #[error("the database has {0} open streams, as many as it may: close some")]
     Database(usize),
-    /// The node has as many as it may.
+    /// The node's limit.
     #[error("the node has {0} open streams, as many as it may")]
     Node(usize),
 }
@@ -43,7 +44,7 @@ impl Full {
 }
 
 impl ConnectionPermits {
-    /// No connection is held.
+    /// Creates the counters with these limits.
     pub fn new(per_node: usize, per_database: usize) -> ConnectionPermits {
         ConnectionPermits(Arc::new(Mutex::new(Counts {
             taken: Tally::default(),
@@ -52,7 +53,7 @@ impl ConnectionPermits {
         })))
     }
 
-    /// A seat for one more connection of a database.
+    /// Takes a permit for one more connection of a database.
     pub fn take(&self, database: DatabaseId) -> Result<ConnectionPermit, Full> {
         let mut counts = self.0.lock();
         let (total, taken) = (counts.taken.all() as usize, counts.taken.of(database) as usize);

@@ -1,8 +1,8 @@
-//! From the requests of a pipeline to a plan: what to run, with every text looked up and every mistake that
-//! needs no database already answered. Pure.
+//! Turns the requests of a pipeline into a [`Plan`]. Planning resolves the stored SQL texts and reports every
+//! error that needs no database. It does no I/O.
 //!
-//! Stored texts change while the plan is made and not while it runs: so a unit can be restarted without
-//! undoing anything.
+//! Stored texts change during planning, never during execution. So a unit can restart without undoing
+//! anything.
 
 use super::{Texts, fault};
 use orion_api::Code;
@@ -10,7 +10,8 @@ use orion_api::hrana::{Batch, Condition, Error, Outcome, Request, Response, Stat
 use orion_sqlite::sql::{Args, words};
 use std::sync::Arc;
 
-/// What statements begin with that are not meant to write (sqlite.org/lang.html). Whatever is not understood here may be a write.
+/// The first keywords of statements that are not meant to write (sqlite.org/lang.html). Any other statement
+/// may be a write.
 const READING: [&str; 11] = [
     "BEGIN",
     "COMMIT",
@@ -25,10 +26,11 @@ const READING: [&str; 11] = [
     "WITH",
 ];
 
-/// LIMIT: so far the first word is looked for. A small body can name a stored text of a MiB a hundred thousand times.
+/// LIMIT: the first keyword is searched for only in this many bytes. A small body can refer to a stored text
+/// of 1 MiB a hundred thousand times.
 const BEGINNING_BYTES: usize = 1 << 10;
 
-/// What a pipeline comes to.
+/// The tasks of a pipeline.
 #[derive(Debug)]
 pub struct Plan {
     /// One for each request.
@@ -40,7 +42,7 @@ pub struct Plan {
 /// One request, ready to run.
 #[derive(Debug)]
 pub enum Task {
-    /// Needs no database.
+    /// The outcome is known without the database.
     Answered(Outcome),
     /// Run one statement.
     Execute(Call),
@@ -48,7 +50,7 @@ pub enum Task {
     Batch(Vec<BatchStep>),
     /// Run a script.
     Sequence(Arc<str>),
-    /// Say what a statement is.
+    /// Describe a statement.
     Describe(Arc<str>),
     /// Is a transaction open?
     GetAutocommit,
@@ -67,7 +69,7 @@ pub struct Call {
     pub want_rows: bool,
 }
 
-/// A step of a batch: its statement may be wrong already.
+/// A step of a batch. Its statement may already have failed during planning.
 #[derive(Debug)]
 pub struct BatchStep {
     /// Skipped unless this holds.
@@ -115,9 +117,11 @@ impl Plan {
         self.tasks.iter().map(of).sum()
     }
 
-    /// Whether it has a script, or a statement that is meant to write. SQLite cannot say that of one that does not compile.
+    /// Whether the plan has a script or a statement that is meant to write. This goes by the first keyword,
+    /// because SQLite cannot classify a statement that does not compile.
     ///
-    /// LIMIT: `WITH … INSERT` and its like count as queries until they ask for the turn. They may not find a new table.
+    /// LIMIT: statements such as `WITH … INSERT` count as queries until they request the write lock. So they
+    /// may not find a new table.
     pub fn means_to_write(&self) -> bool {
         self.tasks.iter().any(|task| match task {
             Task::Execute(call) => call.means_to_write(),

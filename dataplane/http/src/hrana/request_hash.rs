@@ -1,8 +1,9 @@
-//! The hash of a request in canonical form, which an idempotency key is bound to.
+//! The hash of a request in canonical form, to which an idempotency key is bound.
 //!
-//! Made of what was understood, not of the bytes that came: field order, spaces, unknown fields, padding
-//! and the spelling of defaults do not matter. Form, version 1: each item is a tag byte; numbers are 8
-//! bytes, big-endian; texts and lists begin with their length. So no two requests have the same form.
+//! The hash covers the parsed request, not its bytes. So field order, whitespace, unknown fields, padding and
+//! explicit defaults do not matter. In version 1 of the canonical form, each item starts with a tag byte,
+//! numbers are 8 bytes big-endian, and texts and lists start with their length. So different requests never
+//! have the same form.
 
 use orion_api::Value;
 use orion_api::hrana::{Condition, NamedArg, Request, Statement};

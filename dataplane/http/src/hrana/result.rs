@@ -1,4 +1,4 @@
-//! From the results of SQL to those of Hrana.
+//! Converts the results and errors of the SQL layer to Hrana's types.
 
 use orion_api::hrana::{Column, DescribeResult, Error, Parameter, StatementResult};
 use orion_sqlite::sql;

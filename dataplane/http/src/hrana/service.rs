@@ -1,12 +1,13 @@
-//! Pipelines and cursors from end to end: takes the stream of a baton, makes the unit, runs it where it
-//! must run, and gives the stream back with a new baton.
+//! Runs pipelines and cursors. [`Service`] takes the stream of a baton, builds the [`Unit`], runs it on a
+//! suitable connection, and returns the stream with a new baton.
 //!
-//! A pipeline without baton that ends in `close` never has a stream. One that does not close gets a number;
-//! a connection comes only when a statement would leave something behind that a later request could see
-//! (see `unit`). A unit under an idempotency key never has a stream either: it is whole or not at all.
+//! A pipeline that has no baton and ends with `close` never gets a stream. A pipeline that stays open gets a
+//! stream number. It gets a connection only when a statement would leave state that a later request could see
+//! (see `unit`). A pipeline with an idempotency key never gets a stream either: it applies completely or not
+//! at all.
 //!
-//! An error here ends the stream, as Hrana's specification says of HTTP errors. A client that goes away
-//! drops the future, which ends it too.
+//! An error from this module ends the stream, as Hrana's specification requires for HTTP errors. A client
+//! that disconnects drops the future, which also ends the stream.
 
 use super::dry_run::DryRun;
 use super::permits::{ConnectionPermit, ConnectionPermits, Full};
@@ -35,29 +36,29 @@ pub struct Service<T: Target> {
     texts: Arc<Stored>,
 }
 
-/// What a pipeline comes to.
+/// The result of a pipeline.
 #[derive(Debug)]
 pub struct Answer {
     /// For the next request; none if the stream is closed.
     pub baton: Option<String>,
     /// The results.
     pub outcomes: Outcomes,
-    /// The newest state that it saw or made.
+    /// The newest state that the pipeline read or wrote.
     pub seen: Position,
     /// Bound on the age of what was read.
     pub staleness: Duration,
     /// What became of the idempotency key.
     pub idempotency: Option<Recorded>,
-    /// What it has of the room for replies.
+    /// The reservation for the results in the memory pool for replies.
     pub share: Reservation,
 }
 
 /// Results of a pipeline.
 #[derive(Debug)]
 pub enum Outcomes {
-    /// Of this run, one for each request.
+    /// The results of this run, one for each request.
     Fresh(Vec<Outcome>),
-    /// Of an earlier run under the same key: a JSON array, as it was sent then.
+    /// The results of an earlier run with the same idempotency key, as the JSON array that was sent then.
     Stored(Bytes),
 }
 
@@ -101,7 +102,7 @@ impl<S: StreamTarget> Stream<S> {
 }
 
 impl<T: Target> Service<T> {
-    /// No stream is open. What is answered has `replies` together.
+    /// Creates a service without streams. All results share the memory pool `replies`.
     pub fn new(node: NodeId, limits: StreamLimits, replies: Arc<MemoryPool>) -> Service<T> {
         Service {
             replies,
@@ -111,17 +112,17 @@ impl<T: Target> Service<T> {
         }
     }
 
-    /// Room of what is answered and not yet read.
+    /// The memory pool for replies that clients have not read yet.
     pub fn replies(&self) -> &Arc<MemoryPool> {
         &self.replies
     }
 
-    /// A share of that room for one request.
+    /// Returns an empty reservation in that pool for one request.
     pub fn new_reservation(&self, database: &T) -> Reservation {
         Reservation::for_database(&self.replies, Some(database.id()))
     }
 
-    /// Whether the stream of a baton rests within a transaction, or is another node's.
+    /// Whether the baton's stream is idle in a transaction, or has state on another node.
     pub fn may_be_in_transaction(&self, database: &T, baton: &str) -> bool {
         self.streams
             .may_be_in_transaction(baton, database.id(), database.secret())
@@ -137,7 +138,7 @@ impl<T: Target> Service<T> {
         self.permits.total()
     }
 
-    /// Ends streams that were idle for too long; answers how many. To be called every few seconds.
+    /// Ends the streams that were idle for too long, and returns their number. Call this every few seconds.
     pub fn expire(&self, now: Instant, is_dropped: impl Fn(DatabaseId) -> bool) -> usize {
         self.streams.expire(now, is_dropped)
     }
@@ -163,12 +164,14 @@ impl<T: Target> Service<T> {
         };
         let holds_nothing = stream.texts.is_empty() && stream.connection.is_none();
         if stream.texts.is_empty() && matches!(request.requests.last(), Some(hrana::Request::Close)) {
-            // As clients send a batch. What open streams have stored is no reason to refuse its texts.
+            // Clients send batches this way. The texts end with the request, so the node's limit on stored
+            // texts does not apply.
             stream.texts = Texts::default();
         }
         let plan = Plan::new(request.requests, &mut stream.texts);
         let keeps_texts = !plan.closes && !stream.texts.is_empty();
-        // They would bind it to this node, where it could never write, nor have a transaction. A reader of weaker policies needs no leader.
+        // Stored texts would bind the stream to this follower, where it could never write or open a
+        // transaction. A read-only client with a weak read policy needs no leader.
         if holds_nothing
             && keeps_texts
             && (options.access == Access::Write || options.read_policy.is_linearizable())
@@ -203,11 +206,11 @@ impl<T: Target> Service<T> {
         self.run(database, lease, stream, plan, options).await
     }
 
-    /// Answers without results if nothing of the plan could have changed anything. Nothing of it runs, and its stream, which
-    /// may be on another node, is left alone.
+    /// Returns an empty result if the plan cannot have changed anything. No statement runs, and the stream,
+    /// which may be on another node, is not touched.
     async fn dry_run(&self, database: &T, baton: Option<&str>, plan: Plan) -> Result<Answer, Error> {
         let dry_run = DryRun::new(plan, baton.is_some_and(|baton| !baton.is_empty()));
-        // What a statement is does not depend on how new this copy is.
+        // A statement's classification does not depend on how fresh this replica is.
         let options = RequestOptions {
             read_policy: ReadPolicy::Local,
             access: Access::Read,
@@ -230,10 +233,11 @@ impl<T: Target> Service<T> {
         }
     }
 
-    /// The stream of a request, whose body is paid for then.
+    /// Takes the request's stream, and charges the body to the database's CPU quota.
     ///
-    /// INVARIANT: who has the writer's turn waits for no payment, also on a node that passes its request on: the database's other writes
-    /// would wait too. Tested by `a_transaction_that_writes_pays_for_nothing` and
+    /// INVARIANT: a stream that holds the write lock is never throttled, not even on a node that forwards its
+    /// request, because the database's other writes would wait too. Tested by
+    /// `a_transaction_that_writes_pays_for_nothing` and
     /// `a_request_for_a_stream_of_another_node_is_not_paid_for_here`.
     async fn stream(
         &self,
@@ -297,9 +301,10 @@ impl<T: Target> Service<T> {
                     None => error.kind() != Kind::CommitUnknown,
                     Some(_) => !had_connection && error.elsewhere.is_some(),
                 };
-                // The request may come again, also from another node that was to do it.
+                // The request may be retried, here or on another node.
                 let may_come_again = lease.is_none_or(|lease| is_undone && lease.evict());
-                // Clients would send it again. Tested by `a_stream_that_a_hand_over_ends_says_so_at_once`.
+                // Clients would retry after `NotLeader`, but the stream is gone. Tested by
+                // `a_stream_that_a_hand_over_ends_says_so_at_once`.
                 let is_bound = had_connection && !was_open && error.code == Code::NotLeader;
                 if !may_come_again && (is_bound || error.elsewhere.is_some()) {
                     error = ended_here(error);
@@ -316,10 +321,10 @@ impl<T: Target> Service<T> {
             lease.give_back(stream, Instant::now())
         });
         let (fresh, reservation) = finished.work.into_outcomes();
-        // What is replayed did not run, and so has taken no room.
+        // A replayed request did not run, so it has reserved no memory yet.
         let (outcomes, reservation) = match &finished.idempotency {
             Some(Recorded::Replayed(reply)) => {
-                // It is in memory already, where nothing would count it while it waited.
+                // Do not wait: the reply is already in memory, and would not be counted meanwhile.
                 let mut reservation = self.new_reservation(database);
                 if !reservation.try_take(reply.len() as u64) {
                     return Err(was_done_before());
@@ -349,8 +354,8 @@ impl<T: Target> Service<T> {
         })
     }
 
-    /// A seat for a connection, if need be that of a stream which rests. Others may take the one that was made free:
-    /// then the next goes, until there is none.
+    /// Takes a connection permit, and evicts idle streams if necessary. Another request may take the freed
+    /// permit, so this repeats until no idle stream is left.
     fn permit(&self, database: DatabaseId) -> Result<ConnectionPermit, Full> {
         loop {
             let full = match self.permits.take(database) {
@@ -365,7 +370,7 @@ impl<T: Target> Service<T> {
         }
     }
 
-    /// A connection; if the database has as many as it may, in the place of a stream which rests.
+    /// Opens a connection. If the database is at its limit, this evicts an idle stream.
     async fn open(&self, database: &T, access: Access) -> Result<T::Stream, Error> {
         loop {
             match database.open_stream(access).await {
@@ -375,7 +380,7 @@ impl<T: Target> Service<T> {
         }
     }
 
-    /// So many bytes of the room for replies, as soon as they are there.
+    /// Reserves `bytes` in the memory pool for replies, and waits for them if necessary.
     async fn reserve(&self, database: &T, bytes: u64) -> Result<Reservation, Error> {
         let mut reservation = self.new_reservation(database);
         match reservation.take(bytes).await {
@@ -398,7 +403,7 @@ impl<T: Target> Service<T> {
         if stream.connection.is_none() {
             let mut finished = database.run(unit, options).await?;
             if let Some(bytes) = finished.work.starved() {
-                // It only read, and what it needs it asks for in line, before it holds anything.
+                // The unit only read. Restart it, and wait for its memory while it holds none.
                 let bytes = bytes.min(self.replies.limit());
                 finished.work.restart();
                 finished.work.feed(self.reserve(database, bytes).await?, bytes);
@@ -427,10 +432,14 @@ type Lent<T> = (
     Stream<<T as Target>::Stream>,
 );
 
-/// INVARIANT: a read policy is for reads. On an old schema `CREATE TABLE IF NOT EXISTS` finds nothing to do, never asks for the writer's turn, and
-/// would be acknowledged. Tested by `a_copy_that_lags_acknowledges_no_write`.
-/// Who only closes a connection reads nothing, and needs no leader: its client would take the refusal for that of what it did before. Tested by
-/// `a_connection_is_closed_without_a_leader`.
+/// Adjusts the read policy to the plan.
+///
+/// INVARIANT: a weak read policy applies only to reads. On a stale schema, `CREATE TABLE IF NOT EXISTS` could
+/// find nothing to do, never request the write lock, and be acknowledged. Tested by
+/// `a_copy_that_lags_acknowledges_no_write`.
+///
+/// A request that only closes a connection reads nothing and needs no leader. Its client would mistake an
+/// error for a failure of its earlier requests. Tested by `a_connection_is_closed_without_a_leader`.
 fn fresh_enough<'o>(
     options: &'o RequestOptions,
     plan: &Plan,
@@ -448,7 +457,7 @@ fn fresh_enough<'o>(
     })
 }
 
-/// It was done, but what it answered then is not known any more.
+/// The outcomes of a request that was already committed, but whose reply was not stored.
 fn reply_was_not_kept(requests: usize) -> Vec<Outcome> {
     let error = hrana::Error::new(
         Code::ResponseTooLarge,
@@ -471,13 +480,13 @@ pub fn idempotency_key(key: String, request: &PipelineRequest) -> Result<Idempot
     })
 }
 
-/// In place of a refusal that says that nothing was done.
+/// Replaces the usual overload error, which would wrongly say that nothing was done.
 fn was_done_before() -> Error {
     let message = "this was done before under its idempotency key, and the node has no room for its reply now (limits.reply_bytes_total); send it again later, with the same key";
     Error::new(Code::Overloaded, message)
 }
 
-/// What another node could have answered, but for its stream, which only this one had.
+/// The error for a request that cannot be forwarded, because its stream existed only on this node.
 fn ended_here(error: Error) -> Error {
     let code = match error.code {
         Code::NotLeader | Code::Fenced => Code::StreamExpired,

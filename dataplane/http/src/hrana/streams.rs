@@ -1,22 +1,28 @@
 //! The node's table of open streams.
 //!
-//! A stream is known by a number and a sequence. At most one request has it at a time: [`Streams::take`]
-//! lends it out, [`Lease::give_back`] makes the next baton. A lease that is dropped (the client went away,
-//! the request failed) ends the stream: nobody has a baton for it any more.
+//! A stream is identified by a number and a sequence. At most one request holds it at a time:
+//! [`Streams::take`] leases it, and [`Lease::give_back`] issues the next baton. Dropping a lease (the client
+//! disconnected, or the request failed) ends the stream, because no valid baton for it is left.
 //!
-//! Streams that hold a connection are limited by `seats`: past the limit the one of its database that rested
-//! outside of a transaction for longest makes room ([`Streams::evict_idle`]), because clients that never close
-//! would lock everybody out; else one whose transaction was rolled back; else, if it is the node that is full,
-//! one of the database that has the most at rest. Where there is none, a new one is refused. A stream that
-//! holds no connection is a number and costs about two hundred bytes: past their limit the one that was idle
-//! for longest goes, but none with texts while there is one without, and then one of the database that has the most.
+//! `permits` limits the streams that hold a connection. At the limit a stream is evicted
+//! ([`Streams::evict_idle`]), because clients that never close their streams would otherwise lock out all
+//! others. The first choice is the same database's longest idle stream outside a transaction, and the second
+//! is one whose transaction was rolled back. If the node's limit is reached, the third is a stream of the
+//! database with the most idle streams. If there is no candidate, the new stream is rejected.
 //!
-//! A stream that holds nothing, no stored text either, is not missed: where it is not (it has expired, it is another node's), its
-//! baton gives a new one. Clients in use keep a baton whatever it is answered with, and could do nothing any more.
+//! A stream without a connection costs about 200 bytes. At the limit for these, the longest idle stream
+//! without stored texts is evicted. If all have texts, one of the database with the most such streams is
+//! evicted.
 //!
-//! INVARIANT: a stale, replayed or forged baton changes nothing, as far as `spent` remembers those of streams that held nothing.
-//! Time comes in from outside. Streams that were idle for too long are found by `take` and by
-//! [`Streams::expire`]; time-outs of open transactions are the database's.
+//! A stream without a connection and without stored texts is replaceable: if it has expired or is on another
+//! node, its baton opens a new stream. Existing clients keep their baton after any error, and would otherwise
+//! be stuck.
+//!
+//! INVARIANT: a stale, replayed or forged baton changes nothing. For replaceable streams, this holds as long
+//! as [`UsedBatons`] remembers the baton.
+//!
+//! The caller supplies the time. `take` and [`Streams::expire`] end the streams that were idle for too long.
+//! The database layer enforces the timeouts of open transactions.
 
 use super::baton::Baton;
 use super::used_batons::UsedBatons;
@@ -30,16 +36,16 @@ use std::time::{Duration, Instant};
 
 /// What a stream keeps between two requests.
 pub trait Kept: Send {
-    /// How it rests.
+    /// Returns what the stream holds while it is idle.
     fn idle_state(&self) -> IdleState;
 }
 
-/// How a stream rests between two requests.
+/// What a stream holds between two requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum IdleState {
-    /// With nothing at all.
+    /// No state.
     Empty,
-    /// Without a connection.
+    /// Stored texts, but no connection.
     Unconnected,
     /// With a connection, outside of a transaction.
     Connected,
@@ -47,7 +53,7 @@ pub enum IdleState {
     Transaction,
 }
 
-/// How many streams, and for how long.
+/// The limits on the number of streams and on their idle time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct StreamLimits {
     /// Streams with a connection, on the node.
@@ -56,10 +62,10 @@ pub struct StreamLimits {
     pub connected_per_database: usize,
     /// Idle streams without a connection, on the node.
     pub unconnected_per_node: usize,
-    /// Idle time after which a stream goes.
+    /// The idle time after which a stream expires.
     pub idle: Duration,
-    /// The same of one within a transaction. The database has rolled it back long before; this is how long
-    /// its client can still learn why.
+    /// The idle time after which a stream in a transaction expires. The database rolls the transaction back
+    /// much earlier, so this is how long the client can still learn the reason.
     pub idle_transaction: Duration,
 }
 
@@ -69,9 +75,9 @@ impl Default for StreamLimits {
             // A connection costs 50 to 100 KiB as a rule: this many are some 200 MiB.
             connected_per_node: 2048,
             connected_per_database: 256,
-            // Clients that never close get one with each request.
+            // A client that never closes its streams creates one with each request.
             unconnected_per_node: 65536,
-            // ORMs keep a stream while their user thinks; 10 s, as others have it, breaks them.
+            // ORMs keep a stream open while their user thinks. The 10 s that other servers allow breaks them.
             idle: Duration::from_secs(300),
             idle_transaction: Duration::from_secs(60),
         }
@@ -97,7 +103,7 @@ pub enum StreamError {
     /// The stream is on another node.
     #[error("the stream of the baton is on node {0}, which cannot be reached now")]
     OnOtherNode(NodeId),
-    /// A baton that was used before.
+    /// The baton was already used.
     #[error("the baton was used before: each reply gives a new one")]
     Replayed,
     /// Closed, or idle for too long.
@@ -139,12 +145,14 @@ struct Table<S> {
     spent: UsedBatons,
 }
 
-/// A stream. INVARIANT: `sequence` is that of the last baton given, if it is idle; while a request has the
-/// stream it is one more already, so that no baton fits.
+/// A stream.
+///
+/// INVARIANT: while the stream is idle, `sequence` is that of the last baton. While a request holds the
+/// stream, `sequence` is already one higher, so that no baton matches.
 struct Entry<S> {
     sequence: u64,
     idle: Option<Idle<S>>,
-    /// The newest baton that another node, or this one without the stream, would take too.
+    /// The newest baton that could open a replacement stream. It is recorded as used when the stream ends.
     spends: Option<Baton>,
 }
 
@@ -160,7 +168,7 @@ impl<S: Kept> Streams<S> {
     /// An empty table.
     pub fn new(node: NodeId, limits: StreamLimits) -> Streams<S> {
         let table = Table {
-            // At random, so that batons of an earlier life of the process do not fit by chance.
+            // Start at a random number, so that batons from before a restart do not match by chance.
             next: rand::random::<u64>() >> 1,
             streams: HashMap::new(),
             empty: BTreeMap::new(),
@@ -178,7 +186,7 @@ impl<S: Kept> Streams<S> {
         }
     }
 
-    /// A new stream, lent to the caller; its batons are signed with the secret of the database's group.
+    /// Opens a stream and leases it. Its batons are signed with the secret of the database's group.
     pub fn open(&self, database: DatabaseId, secret: &Secret) -> Lease<S> {
         let mut table = self.table.lock();
         let stream = table.next;
@@ -194,7 +202,8 @@ impl<S: Kept> Streams<S> {
         self.lease(stream, database, secret)
     }
 
-    /// Lends out the stream of a baton, with its state; or a new one, without, in the place of one that held nothing and is not here.
+    /// Leases the baton's stream and returns its state. If the stream had no state and is not on this node,
+    /// this opens a replacement and returns no state.
     pub fn take(
         &self,
         baton: &str,
@@ -218,7 +227,7 @@ impl<S: Kept> Streams<S> {
         Ok((lease, state))
     }
 
-    /// Whether the stream of a baton rests within a transaction, or is another node's and holds something.
+    /// Whether the baton's stream is idle in a transaction, or has state on another node.
     pub fn may_be_in_transaction(&self, baton: &str, database: DatabaseId, secret: &Secret) -> bool {
         let Ok(baton) = Baton::verify(baton, database, secret) else {
             return false;
@@ -234,7 +243,7 @@ impl<S: Kept> Streams<S> {
         }
     }
 
-    /// The state of the baton's stream, which nobody else gets from now on.
+    /// Takes the state of the baton's stream, so that no other request can get it.
     fn find(&self, baton: Baton, now: Instant) -> Result<S, StreamError> {
         if baton.node != self.node {
             return Err(StreamError::OnOtherNode(baton.node));
@@ -243,14 +252,14 @@ impl<S: Kept> Streams<S> {
         let idle = table.take(baton)?;
         if self.limits.is_over(&idle, now) {
             table.end(baton.stream);
-            // Closing a connection is not for under the lock.
+            // Close the connection outside the lock.
             drop(table);
             return Err(StreamError::Expired);
         }
         Ok(idle.state)
     }
 
-    /// Ends the streams that were idle for too long, and those of databases that are dropped; answers how many.
+    /// Ends the streams that were idle for too long or whose database was dropped. Returns their number.
     pub fn expire(&self, now: Instant, is_dropped: impl Fn(DatabaseId) -> bool) -> usize {
         let over = |entry: &Entry<S>| {
             let idle = entry.idle.as_ref();
@@ -264,13 +273,13 @@ impl<S: Kept> Streams<S> {
             .map(|(stream, _)| *stream)
             .collect();
         let ended: Vec<_> = expired.iter().filter_map(|stream| table.end(*stream)).collect();
-        // Closing a connection is not for under the lock.
+        // Close the connections outside the lock.
         drop(table);
         ended.len()
     }
 
-    /// Ends the stream of this database that rests with its connection for longest, else one whose transaction the
-    /// database has rolled back since; whether there was one.
+    /// Ends the database's longest idle stream that has a connection but no transaction, or else one whose
+    /// transaction was rolled back. Returns whether a stream was ended.
     pub fn evict_idle(&self, database: DatabaseId) -> bool {
         let mut table = self.table.lock();
         let of_database = (database, 0)..=(database, u64::MAX);
@@ -284,7 +293,8 @@ impl<S: Kept> Streams<S> {
         ended.is_some()
     }
 
-    /// The same where the node is full: for a stream of the database that has the most of them at rest.
+    /// Like [`Streams::evict_idle`], for the database with the most evictable streams. Used at the node's
+    /// limit.
     pub fn evict_idle_on_node(&self) -> bool {
         let mut idle = Tally::default();
         let table = self.table.lock();
@@ -330,7 +340,7 @@ impl<S: Kept> Table<S> {
         Ok(idle)
     }
 
-    /// The sequence of the next baton, and how the stream rests.
+    /// Marks the stream as idle. Returns the sequence of the next baton and the idle state.
     fn give_back(
         &mut self,
         stream: u64,
@@ -365,7 +375,7 @@ impl<S: Kept> Table<S> {
         idle.is_some_and(|idle| idle.state.idle_state() != IdleState::Transaction)
     }
 
-    /// The stream without a connection that is missed least.
+    /// Returns the best stream to evict among those without a connection.
     fn least_missed(&self) -> Option<u64> {
         let of_most = || {
             Some(
@@ -392,7 +402,7 @@ impl<S: Kept> Table<S> {
         if let Some(idle) = &entry.idle {
             self.forget_place(idle.place);
         }
-        // Who got no reply may send the same again, and nothing else would tell that it was done.
+        // A client that got no reply may resend the request. Only this record shows that it already ran.
         if let Some(baton) = entry.spends {
             self.spent.insert(baton);
         }
@@ -400,7 +410,7 @@ impl<S: Kept> Table<S> {
     }
 }
 
-/// A stream while a request has it. Dropped, it ends the stream.
+/// A request's exclusive hold on a stream. Dropping it ends the stream.
 pub struct Lease<S: Kept> {
     table: Arc<Mutex<Table<S>>>,
     node: NodeId,
@@ -408,13 +418,13 @@ pub struct Lease<S: Kept> {
     unconnected_max: usize,
     stream: u64,
     database: DatabaseId,
-    /// The baton that it was taken with, if another node would take it too.
+    /// The baton that the stream was taken with, if that baton could open a replacement stream.
     spends: Option<Baton>,
     returned: bool,
 }
 
 impl<S: Kept> Lease<S> {
-    /// Puts the stream back and answers the baton for its next request.
+    /// Returns the stream to the table, and issues the baton for its next request.
     pub fn give_back(mut self, state: S, now: Instant) -> String {
         let mut table = self.table.lock();
         let (sequence, idle_state) = table
@@ -442,8 +452,8 @@ impl<S: Kept> Lease<S> {
         text
     }
 
-    /// Ends the stream. Nothing was done with it: of one that held nothing the same baton is still good, here and elsewhere.
-    /// Answers whether it is.
+    /// Ends a stream whose request was not applied. Returns whether the baton remains valid on all nodes,
+    /// which is the case if the stream had no state.
     pub fn evict(mut self) -> bool {
         let Some(baton) = self.spends.take() else {
             return false;

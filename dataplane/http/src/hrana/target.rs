@@ -1,4 +1,4 @@
-//! What Hrana needs of a database: the part of the database layer that tests replace.
+//! The traits through which Hrana uses the database layer, so that tests can replace that layer.
 
 use futures::future::BoxFuture;
 use orion_api::hrana::ReadPolicy;
@@ -9,24 +9,24 @@ use orion_engine::database::{self, Access, Error, ForwardTo, RequestOptions, Wor
 use std::future::Future;
 use std::sync::Arc;
 
-/// A database that can be asked.
+/// A database that runs requests.
 pub trait Target: Clone + Send + Sync + 'static {
     /// Its streams.
     type Stream: StreamTarget;
 
-    /// Which it is.
+    /// The database's id.
     fn id(&self) -> DatabaseId;
 
     /// The secret of its group.
     fn secret(&self) -> &Secret;
 
-    /// Keys of its own that sign its tokens; None: its group's do.
+    /// The database's own keys for tokens, or `None` if only the group's keys apply.
     fn token_keys(&self) -> Option<Arc<TokenKeys>>;
 
-    /// How fresh reads are that do not say it themselves.
+    /// The read policy for requests that specify none.
     fn read_policy(&self) -> ReadPolicy;
 
-    /// Who knows the newest of its keys, if that is not this node.
+    /// The database's leader, if that is another node. The leader knows the newest keys.
     fn leader_elsewhere(&self) -> Option<ForwardTo>;
 
     /// The newest version that this node has applied.
@@ -38,7 +38,7 @@ pub trait Target: Clone + Send + Sync + 'static {
     fn is_in_group(&self, _node: NodeId) -> bool {
         true
     }
-    /// Charges it for a body or for results of so many bytes, and waits if it has had more than its part.
+    /// Charges a body or a result of this size to the CPU quota, and waits if the database is over quota.
     fn pay_for(&self, bytes: u64) -> impl Future<Output = ()> + Send;
 
     /// Runs a unit on shared connections: to its end, or until it needs a connection of its own.
@@ -56,7 +56,7 @@ pub trait StreamTarget: Send + Sync + 'static {
     /// No transaction is open.
     fn is_autocommit(&self) -> bool;
 
-    /// The database's other writes wait for its transaction.
+    /// Whether the stream's transaction holds the database's write lock.
     fn holds_turn(&self) -> bool;
 }
 
@@ -78,19 +78,19 @@ pub trait Databases: Send + Sync + 'static {
         false
     }
 
-    /// An error until the node can know all databases and their keys.
+    /// Fails until the node has joined its groups, and so can know all databases and their keys.
     fn check_joined(&self) -> Result<(), Error>;
 
-    /// Every database is known here whose creation was acknowledged.
+    /// Whether this node knows every database whose creation was acknowledged.
     fn is_current(&self) -> bool {
         true
     }
 
-    /// Waits until that holds of those that were acknowledged before the call.
+    /// Waits until this node knows every database whose creation was acknowledged before the call.
     fn catch_up(&self) -> impl Future<Output = Result<(), Error>> + Send {
         std::future::ready(Ok(()))
     }
-    /// Ends when a move has taken a step, so that a held request may succeed now.
+    /// Completes when a move makes progress, so that a held request can be retried.
     fn placement_changed(&self) -> BoxFuture<'static, ()> {
         Box::pin(std::future::pending())
     }

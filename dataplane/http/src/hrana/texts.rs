@@ -1,7 +1,7 @@
-//! SQL texts that a client stored on a stream (`store_sql`), by the number that it gave them.
+//! The SQL texts that a client has stored on a stream with `store_sql`, by the id that the client chose.
 //!
-//! A stream lives for minutes and costs nothing but these while idle, and there may be 65,536 of them: so each is limited, and all of a
-//! node together.
+//! A stream lives for minutes, a node may have 65,536 of them, and their texts are almost all the memory that
+//! they use while idle. So there is a limit for each stream ([`Texts`]) and one for the node ([`Stored`]).
 
 use super::fault;
 use orion_api::hrana::Error;
@@ -15,10 +15,10 @@ use std::sync::Arc;
 #[derive(Debug, Default)]
 pub(super) struct Stored(Mutex<Tally>);
 
-/// LIMIT: what a node keeps of texts, of all its streams, and of those of one database.
+/// LIMIT: the bytes of stored texts on the node, and for one database.
 const NODE_BYTES_MAX: u64 = 64 << 20;
 const DATABASE_BYTES_MAX: u64 = NODE_BYTES_MAX / 2;
-/// What a text costs besides its bytes, so that empty ones are not for nothing.
+/// The fixed cost of a text, so that empty texts count too.
 const TEXT_OVERHEAD: usize = 64;
 
 impl Stored {
@@ -35,13 +35,14 @@ impl Stored {
     }
 }
 
-/// The texts of one stream. Those of the default are not counted for the node: they go with their request, whose body is counted.
+/// The texts of one stream. A `default()` instance does not count toward the node's limit: it ends with its
+/// request, whose body is already counted.
 #[derive(Debug, Default)]
 pub struct Texts {
-    /// No hash table, which would stay as large as it ever was when texts are closed and count no more.
+    /// Not a hash table, which would keep its capacity after texts are closed and no longer counted.
     by_id: BTreeMap<i32, Arc<str>>,
     bytes: usize,
-    /// Of texts that were closed while the request that runs still has them.
+    /// The bytes of closed texts that the running request still uses.
     closed_bytes: usize,
     counted: Option<(Arc<Stored>, DatabaseId)>,
 }
@@ -52,7 +53,7 @@ impl Texts {
     /// Bytes that they can have together.
     pub const BYTES_MAX: usize = 1 << 20;
 
-    /// None yet. They share a limit with all others of the node.
+    /// Creates an empty set that counts toward the node's limit.
     pub(super) fn of(node: &Arc<Stored>, database: DatabaseId) -> Texts {
         Texts {
             by_id: BTreeMap::new(),
@@ -96,7 +97,7 @@ impl Texts {
         }
     }
 
-    /// The request is over, and has let go of the texts that it closed.
+    /// Releases the bytes of the texts that were closed. Call this when the request has finished.
     pub(super) fn settle(&mut self) {
         let closed = std::mem::take(&mut self.closed_bytes);
         self.give_back(closed);
@@ -134,7 +135,7 @@ impl Drop for Texts {
     }
 }
 
-/// SQLite ends a text at its first NUL, within a literal too, and would ignore what follows without a word.
+/// Rejects a text with a NUL. SQLite would silently ignore everything after it, even inside a literal.
 fn whole(sql: String) -> Result<String, Error> {
     match memchr::memchr(0, sql.as_bytes()) {
         None => Ok(sql),
@@ -214,9 +215,9 @@ mod tests {
 
     #[test]
     fn one_database_leaves_room_for_the_texts_of_others() {
-        let (node, greedy) = (Stored::default(), DatabaseId::random());
-        node.take(greedy, DATABASE_BYTES_MAX).expect("its half");
-        assert!(node.take(greedy, 1).is_err());
+        let (node, heavy_user) = (Stored::default(), DatabaseId::random());
+        node.take(heavy_user, DATABASE_BYTES_MAX).expect("its half");
+        assert!(node.take(heavy_user, 1).is_err());
         node.take(DatabaseId::random(), DATABASE_BYTES_MAX)
             .expect("the other half");
     }

@@ -1,10 +1,11 @@
-//! Session tokens: a point in a database's history, signed, that a client shows to never read older data
-//! than it has seen.
+//! Session tokens: signed positions in a database's history. A client presents one so that it never reads
+//! older data than it has already seen.
 //!
-//! Format, version 1, url-safe base64 without padding of 65 bytes:
-//! `version (1) | database (16) | epoch (8, big-endian) | version of the database (8) | HMAC-SHA256 (32)`,
-//! the MAC over a domain word and the first 33 bytes. The epoch is in it because version numbers repeat
-//! after a promotion with loss.
+//! Format version 1 is 65 bytes in URL-safe base64 without padding:
+//! `version (1) | database (16) | epoch (8, big-endian) | version of the database (8) | HMAC-SHA256 (32)`.
+//!
+//! The MAC covers a domain separator and the first 33 bytes. The epoch is included because version numbers
+//! repeat after a promotion that lost data.
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -17,19 +18,19 @@ const BODY: usize = 33;
 const BYTES: usize = BODY + 32;
 const DOMAIN: &[u8] = b"orion session";
 
-/// Why a token is not taken.
+/// Why a session token is rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TokenError {
     /// Not base64, or not as long as a token.
     #[error("the session token is not in the form of one")]
     Malformed,
-    /// Of a later Orion.
+    /// The token has an unknown format version, probably from a later release.
     #[error("the session token has version {0}, which is not known here")]
     Version(u8),
     /// Signed with another key, or changed.
     #[error("the session token's signature does not match")]
     Forged,
-    /// Of another database than the request's.
+    /// The token belongs to a different database.
     #[error("the session token is of another database")]
     OtherDatabase,
 }

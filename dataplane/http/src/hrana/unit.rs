@@ -1,19 +1,21 @@
-//! A unit: one pipeline (or cursor) as work for the database layer.
+//! A [`Unit`] is one pipeline or cursor, packaged as [`Work`] for the database layer.
 //!
-//! It walks its plan and stops at a statement where the connection is not the right one:
+//! A unit runs its plan, and pauses before a statement that the current connection cannot run:
 //!
-//! - `NeedsTurn`: the statement writes and this connection has no turn. The database gives it one and
-//!   resumes, or restarts the unit on the writer.
-//! - `NeedsOwnConnection`: the unit belongs to a stream that the client did not close, runs on a shared
-//!   connection, and the next statement would leave something behind that the stream's later requests may
-//!   see: an open transaction, `changes()`, `last_insert_rowid()`, a pragma, a TEMP table. Until then a
-//!   stream is only a number. What ran before stays done: between two statements, outside a transaction, a
-//!   connection that only read is like any other.
+//! - `NeedsTurn`: the statement writes, and the connection does not hold the write lock. The database
+//!   acquires the lock and resumes the unit, or restarts it on the writer.
+//! - `NeedsPatience`: the statement cannot finish inline, and needs a thread that may block.
+//! - `NeedsOwnConnection`: the unit runs on a shared connection, its stream stays open, and the statement
+//!   would leave state that later requests could see: an open transaction, `changes()`,
+//!   `last_insert_rowid()`, a pragma or a TEMP table. Until then a stream is only a number. Earlier
+//!   statements do not run again, because connections that have only read are interchangeable outside a
+//!   transaction.
 //!
-//! INVARIANT: a statement is run at most once, unless `restart` was called in between.
+//! INVARIANT: a statement runs at most once, unless `restart` is called in between.
 //!
-//! All that is answered is taken from one budget: rows, names of columns, long texts of errors as SQL gives them, and a fixed amount for
-//! each result, however little it says. The latter before anything runs: a COMMIT that worked must have room to say so.
+//! One budget covers the whole reply: rows, column names, long SQL error messages, and a fixed amount for
+//! each result. The fixed amounts are reserved before anything runs, so that a successful COMMIT can always
+//! be reported.
 
 use super::plan::{BatchStep, Call, Plan, Task};
 use super::result;
@@ -28,11 +30,12 @@ use orion_sqlite::sql::{Budget, Connection, Role, reply_bytes};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// What a result costs besides what its statement gives: about its length as JSON, with a short error's text.
+/// The fixed cost of a result: about its size as JSON, with a short error message.
 pub(super) const RESULT_BYTES: u64 = 256;
-/// So many cost nothing: the number of requests bounds them, and the smallest limit of results must not forbid transactions.
+/// This many results are free. The request limit bounds their memory, and even the lowest limit on result
+/// size must allow transactions.
 const RESULTS_FREE: u64 = 64;
-/// Longer texts of errors have names or values of the statement in them.
+/// Longer error messages quote names or values of the statement, and are charged to the budget.
 pub(crate) const ERROR_TEXT_BYTES: u64 = 100;
 
 /// Whose connection a unit runs on.
@@ -50,33 +53,33 @@ pub struct Unit {
     access: Access,
     placement: Placement,
     budget: Option<Budget>,
-    /// While it waits to go on.
+    /// When the unit paused, if it is paused.
     stopped_at: Option<Instant>,
-    /// Of the tasks before the present one.
+    /// The outcomes of the finished tasks.
     outcomes: Vec<Outcome>,
-    /// Of the present task, if it is a batch.
+    /// The results so far, if the current task is a batch.
     batch: BatchResult,
-    /// Bytes of the present task that ran, if it is a script.
+    /// The bytes that have run, if the current task is a script.
     ran: usize,
     moves: bool,
-    /// What statements get that need the writer's turn.
+    /// The error for statements that need the write lock, once the unit cannot have it.
     without_write_lock: Option<Error>,
-    /// The bytes of its results are taken by one like this.
+    /// The template for the reservation of the results.
     reservation: Reservation,
-    /// Bytes that it was given in advance, and how many those are.
+    /// Memory that was reserved in advance. `given_bytes` is its size.
     given: Option<Reservation>,
     given_bytes: u64,
-    /// A reader found no room for a result; so many bytes it may have at most.
+    /// The most bytes that the unit may need, if it only read and the memory pool was exhausted.
     starved: Option<u64>,
-    /// Why nothing of it ran, where it has too many requests for each to be told.
+    /// Why nothing ran, if there are too many requests to give each its own error.
     refusal: Option<database::Error>,
 }
 
-/// Why the walk stops before the statement at hand.
+/// The reason why the unit pauses before the current statement.
 struct Stop(Progress);
 
 impl Unit {
-    /// A unit that has not begun, on a shared connection. Its results take their bytes where `share` does.
+    /// Creates a unit for a shared connection. Its results are charged like `reservation`.
     pub fn new(plan: Plan, access: Access, reservation: Reservation) -> Unit {
         let outcomes = Vec::with_capacity(plan.tasks.len());
         Unit {
@@ -98,18 +101,19 @@ impl Unit {
         }
     }
 
-    /// If all that it did was to read on a shared connection, and a result found no room: how many bytes it could
-    /// need. It may be run again then.
+    /// Returns the most bytes that the unit may need, if it only read on a shared connection and the memory
+    /// pool was exhausted. Such a unit can be run again.
     pub fn starved(&self) -> Option<u64> {
         self.starved
     }
 
-    /// The error of the whole, if there was no room for an outcome of each request. Nothing ran.
+    /// Returns the error for the whole pipeline, if there was no memory for an outcome of each request. In
+    /// that case nothing ran.
     pub fn refusal(&self) -> Option<database::Error> {
         self.refusal.clone()
     }
 
-    /// Gives one that has not begun bytes that are its own already.
+    /// Gives the unit `bytes` of reserved memory before it starts.
     pub fn feed(&mut self, reservation: Reservation, bytes: u64) {
         (self.given, self.given_bytes) = (Some(reservation), bytes);
     }
@@ -125,17 +129,17 @@ impl Unit {
         self.moves
     }
 
-    /// What came of it so far, one for each request.
+    /// Returns the outcomes so far, one for each request.
     pub fn outcomes(&self) -> &[Outcome] {
         &self.outcomes
     }
 
-    /// About how many bytes that is.
+    /// Returns the approximate size of the outcomes.
     pub fn result_bytes(&self) -> u64 {
         self.budget.as_ref().map_or(0, Budget::taken)
     }
 
-    /// What came of it, and what holds its bytes.
+    /// Returns the outcomes and their reservation.
     pub fn into_outcomes(self) -> (Vec<Outcome>, Option<Reservation>) {
         (self.outcomes, self.budget.and_then(Budget::into_reservation))
     }
@@ -246,10 +250,10 @@ impl Unit {
         Err(database::Error::new(Code::ResponseTooLarge, message))
     }
 
-    /// The statement was undone, because the node has no room for its result.
+    /// Returns the error for a statement that was undone because the memory pool cannot hold its result.
     fn starve(&mut self, connection: &Connection) -> database::Error {
         let options = connection.options();
-        // A shared connection that is not the writer has no turn, so nothing was written.
+        // A shared connection other than the writer never holds the write lock, so nothing was written.
         if self.placement == Placement::Shared && options.role != Role::Writer {
             self.starved = Some(options.limits.result_bytes);
         }
@@ -278,15 +282,15 @@ impl Unit {
             Err(error) if access == Access::Read && error.kind() == orion_sqlite::sql::Kind::ReadOnly => {
                 Err(read_only())
             }
-            // Where it stops it goes on.
+            // After a pause, the script resumes at `ran`.
             Err(error) => Err(self.write_lock_or(&error, connection)?),
         };
         self.ran = 0;
         Ok(outcome)
     }
 
-    /// Whether a statement may run here. SQLite says what it is; nothing is asked for the common case of a
-    /// unit that closes its stream and may write.
+    /// Checks whether a statement may run on this connection, using SQLite's classification. The common case,
+    /// a unit that closes its stream and may write, needs no classification.
     fn admit(&mut self, sql: &str, connection: &mut Connection) -> Result<Result<(), Error>, Stop> {
         if !self.stays_open() && self.access == Access::Write {
             return Ok(Ok(()));
@@ -341,7 +345,8 @@ impl Work for Unit {
         self.plan.texts(visit);
     }
 
-    /// INVARIANT: a wait for the writer's turn, or for a thread, is not of its statements' time. Tested by `a_wait_for_the_turn_takes_none_of_its_time`.
+    /// INVARIANT: waiting for the write lock or for a thread does not count toward the statements' time
+    /// limit. Tested by `a_wait_for_the_turn_takes_none_of_its_time`.
     fn resume(&mut self, connection: &mut Connection) -> Progress {
         if let (Some(stopped_at), Some(budget)) = (self.stopped_at.take(), &mut self.budget) {
             budget.postpone(stopped_at.elapsed());
@@ -368,7 +373,7 @@ impl Work for Unit {
             }
         }
         if self.plan.closes {
-            // Nobody can end what is still open.
+            // The stream is closing, so no later request could end an open transaction.
             connection.rollback();
         }
         Progress::Done
@@ -401,7 +406,7 @@ impl Work for Unit {
     }
 }
 
-/// What to tell whom the node has no room for.
+/// The error message for an exhausted memory pool for replies.
 pub(super) fn pool_exhausted(pool: &MemoryPool) -> String {
     format!(
         "this was not done: replies that clients have not read yet fill the {} bytes that this node has for them (limits.reply_bytes_total), or this database's half; ask for fewer rows at a time, or again later",
@@ -409,7 +414,7 @@ pub(super) fn pool_exhausted(pool: &MemoryPool) -> String {
     )
 }
 
-/// As the outcome of one request.
+/// Converts an error to the outcome of one request.
 fn told(error: database::Error) -> Error {
     Error::new(error.code, error.message)
 }
@@ -421,8 +426,8 @@ fn read_only() -> Error {
     )
 }
 
-/// As clients have it: one whose transaction was lost goes on within it until it hears so at its end. Told that it is over, libSQL's
-/// would send what follows by itself.
+/// The autocommit state as reported to clients. A lost transaction appears open until the client tries to end
+/// it. Otherwise libSQL's clients would send the remaining statements outside a transaction.
 fn is_autocommit(connection: &Connection) -> bool {
     connection.is_autocommit() && !connection.has_lost_transaction()
 }

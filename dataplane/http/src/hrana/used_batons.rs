@@ -1,8 +1,8 @@
-//! Batons that were used and whose streams are gone. Of a stream that held nothing any node may begin a new one, so the table of streams
-//! alone would not know a request that comes twice.
+//! Remembers used batons whose streams no longer exist. Any node may replace a stream without state, so the
+//! table of streams alone cannot recognize a repeated request.
 //!
-//! LIMIT: the newest ones of this node; a request that comes again later, or to a node that did not run it, is run again, as one
-//! without a baton would be. An idempotency key is for that.
+//! LIMIT: [`UsedBatons`] holds only this node's most recent batons. A request that is repeated later, or on
+//! another node, runs again like a request without a baton. Clients need an idempotency key to prevent that.
 
 use super::baton::Baton;
 use std::collections::{HashSet, VecDeque};
@@ -18,7 +18,7 @@ pub(super) struct UsedBatons {
 }
 
 impl UsedBatons {
-    /// This one is used now; false if it was before.
+    /// Marks a baton as used. Returns false if it was already used.
     pub(super) fn insert(&mut self, baton: Baton) -> bool {
         if !self.known.insert(baton) {
             return false;
@@ -32,7 +32,7 @@ impl UsedBatons {
         true
     }
 
-    /// Nothing was done for it: it may be used.
+    /// Makes a baton usable again, because its request was not applied.
     pub(super) fn remove(&mut self, baton: &Baton) {
         self.known.remove(baton);
     }

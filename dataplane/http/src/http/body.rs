@@ -1,4 +1,5 @@
-//! Reads a request's body within limits of size, speed and of what all bodies of the node may have together.
+//! Reads request bodies. [`Reading`] enforces a maximum size, a minimum rate and the node's memory pool for
+//! bodies. [`Arrival`] keeps a body that was read, in case the request must be forwarded.
 
 use super::pace::Pace;
 use super::replay::Replay;
@@ -14,53 +15,54 @@ use orion_core::memory_pool::{GRAIN, MemoryPool, Reservation};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// How many times the largest body is read and dropped, so that its client hears what is wrong.
+/// A rejected body is read and discarded up to this multiple of the maximum size, so that the client receives
+/// the error.
 const DISCARDED_BODIES: u64 = 4;
 
-/// What a request or a step takes in memory until it is answered, however short it is.
+/// The memory that a parsed request or batch step needs, however short its text is.
 const PART_BYTES: u64 = 512;
 
-/// So many of a small body are not counted: connections bound what they come to.
+/// A small body with at most this many parts needs no reservation. The connection limit bounds the total.
 const FREE_PARTS: u64 = 128;
 
-/// How bodies are read.
+/// The limits for reading a body.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Reading<'a> {
-    /// The largest body.
+    /// The maximum size.
     pub bytes_max: u64,
-    /// How fast it must come.
+    /// The minimum rate.
     pub pace: Pace,
-    /// Where its bytes are taken from.
+    /// The pool in which its memory is reserved.
     pub pool: &'a Arc<MemoryPool>,
-    /// Whom it is for.
+    /// The database that the memory is charged to.
     pub database: Option<DatabaseId>,
 }
 
-/// A body that is all there, and its share of the room; to be kept for as long as what was made of it.
+/// A complete body and its reservation. Keep the reservation for as long as the parsed request lives.
 pub(super) type Whole = (Bytes, Reservation);
 
-/// A request's body on its way to who answers.
+/// A request body on its way to the handler.
 pub(super) struct Arrival {
     body: Option<Body>,
     kept: Kept,
-    /// Its room, where it was not done here.
+    /// The body's reservation, handed back if the request failed locally.
     pub(super) reservation: Option<Reservation>,
 }
 
-/// Who keeps a body that was read, because another node may have to answer.
+/// Where a body is kept after it was read, in case the request must be forwarded.
 enum Kept {
-    /// There is no other node.
+    /// Nowhere: there is no other node.
     Not,
-    /// Its arrival, once it was read.
+    /// In the [`Arrival`] itself.
     Here(Option<Bytes>),
-    /// Who sent it to the router.
+    /// In the [`Replay`] of the caller that sent the request to the router.
     By(Replay),
-    /// It was read and counted before.
+    /// An earlier attempt has read the body and reserved its memory.
     Already,
 }
 
 impl Arrival {
-    /// Of a request that came by the router, or that no other node can answer.
+    /// Wraps the body of a request that came through the router, or that cannot be forwarded.
     pub(super) fn of(parts: &Parts, body: Body) -> Arrival {
         let kept = match parts.extensions.get::<Replay>() {
             Some(replay) if replay.is_reserved() => Kept::Already,
@@ -70,7 +72,7 @@ impl Arrival {
         Arrival::new(body, kept)
     }
 
-    /// Of one that came past the router, for this node or another one.
+    /// Wraps the body of a request that bypassed the router and may have to be forwarded.
     pub(super) fn anywhere(body: Body) -> Arrival {
         Arrival::new(body, Kept::Here(None))
     }
@@ -83,12 +85,12 @@ impl Arrival {
         }
     }
 
-    /// Whether it has its room already, also for what is made of it.
+    /// Whether memory is already reserved for the body and its parsed form.
     pub(super) fn is_reserved(&self) -> bool {
         matches!(self.kept, Kept::Already)
     }
 
-    /// To be read, and counted, by the caller.
+    /// Takes the body. The caller reads it and reserves its memory.
     pub(super) fn read(&mut self) -> Body {
         if let Kept::By(replay) = &self.kept {
             replay.leave_to_reader();
@@ -96,7 +98,8 @@ impl Arrival {
         self.body.take().unwrap_or_default()
     }
 
-    /// What was read, all of it. A keeper that outlives the caller takes its room along.
+    /// Keeps the complete body for forwarding. A [`Replay`] outlives the caller, so it takes over the
+    /// reservation.
     pub(super) fn was(&mut self, bytes: Bytes, reservation: &mut Reservation) {
         match &mut self.kept {
             Kept::Here(kept) => *kept = Some(bytes),
@@ -108,7 +111,7 @@ impl Arrival {
         }
     }
 
-    /// The whole body, for another node; none if it was begun to be read and not ended.
+    /// Returns the whole body for forwarding, or `None` if it was only partly read.
     pub(super) fn whole(self, pool: &Arc<MemoryPool>) -> Option<Replay> {
         match (self.kept, self.reservation) {
             (Kept::Here(Some(bytes)), Some(reservation)) => Some(Replay::of_whole(pool, bytes, reservation)),
@@ -117,17 +120,17 @@ impl Arrival {
     }
 }
 
-/// A body that arrives.
+/// A body that is being read.
 struct Arriving<'a> {
     body: Body,
     reading: Reading<'a>,
-    /// Bytes so far, and how long they were waited for.
+    /// The bytes received so far. `waited` is the time spent waiting for them.
     bytes: u64,
     waited: Duration,
 }
 
 impl Reading<'_> {
-    /// The whole body.
+    /// Reads the whole body.
     pub(super) async fn read(&self, headers: &HeaderMap, body: Body) -> Result<Whole, HttpError> {
         let announced = headers
             .get(header::CONTENT_LENGTH)
@@ -139,7 +142,7 @@ impl Reading<'_> {
             waited: Duration::ZERO,
         };
         if announced.is_some_and(|length| length > self.bytes_max) {
-            // A client that asks first need not send it.
+            // A client that sent `Expect` has not sent the body yet, and need not.
             if !headers.contains_key(header::EXPECT) {
                 arriving.discard().await;
             }
@@ -155,10 +158,11 @@ impl Reading<'_> {
         }
     }
 
-    /// What `make` makes of a body of so many bytes, with room for its parts.
+    /// Parses a body of `bytes` bytes with `make`, and reserves memory for its parts.
     ///
-    /// INVARIANT: what has no room is not kept. Many small parts are larger than their text, so they are let go, and made anew when there is. Tested by
-    /// `many_small_parts_wait_for_their_room`.
+    /// INVARIANT: a parsed body is not kept without a reservation. Many small parts need more memory than
+    /// their text. So if the pool is full, they are dropped and parsed again once memory is available. Tested
+    /// by `many_small_parts_wait_for_their_room`.
     pub(super) async fn make_parts<T>(
         &self,
         reservation: &mut Reservation,
@@ -171,7 +175,7 @@ impl Reading<'_> {
         if bytes <= GRAIN && all <= FREE_PARTS * PART_BYTES {
             return Ok(made);
         }
-        // No more than the largest body waits in line: the room has a reserve for that.
+        // Wait for no more than the maximum body size: the pool's reserve covers that much.
         let more = all.min(self.bytes_max).saturating_sub(bytes);
         if !reservation.try_take(more) {
             drop(made);
@@ -235,7 +239,7 @@ impl Arriving<'_> {
                 return Err(self.reading.too_large().into());
             }
             if needed > buffer.capacity() {
-                // As much again, so that bytes are moved once on the average, and never more than will come.
+                // Double the capacity, so that each byte is copied once on average, up to the expected size.
                 let most = announced.unwrap_or(self.reading.bytes_max) as usize;
                 let capacity = (2 * buffer.capacity()).min(most).max(needed);
                 self.reading
@@ -249,10 +253,10 @@ impl Arriving<'_> {
         Ok((Bytes::from(buffer), reservation))
     }
 
-    /// The next bytes; none at the end.
+    /// Returns the next chunk, or `None` at the end.
     async fn next(&mut self) -> Result<Option<Bytes>, HttpError> {
         loop {
-            // Mostly it is there already, and no timer is set.
+            // The chunk is usually ready, which saves setting a timer.
             let frame = match self.body.frame().now_or_never() {
                 Some(frame) => frame,
                 None => self.wait().await?,
@@ -273,7 +277,7 @@ impl Arriving<'_> {
         }
     }
 
-    /// Waits for the client, and only for it: what waits for room is not its fault.
+    /// Waits for the client. Only this time counts toward the minimum rate; waiting for memory does not.
     async fn wait(&mut self) -> Result<Option<Result<hyper::body::Frame<Bytes>, axum::Error>>, HttpError> {
         let pace = &self.reading.pace;
         let left = pace.time_allowed(self.bytes).saturating_sub(self.waited);
@@ -290,8 +294,8 @@ impl Arriving<'_> {
         })
     }
 
-    /// Reads and drops what comes. A connection that is closed while its client still sends is reset, and the
-    /// client sees that instead of the reply.
+    /// Reads and discards the rest of the body. Closing a connection while the client is still sending resets
+    /// it, and the client would see the reset instead of the reply.
     async fn discard(&mut self) {
         let most = self.bytes + self.reading.bytes_max.saturating_mul(DISCARDED_BODIES);
         while self.bytes < most

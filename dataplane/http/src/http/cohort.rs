@@ -1,11 +1,13 @@
-//! Requests that are ready together on an event loop go through each stage together: all are parsed, then all run their SQL, then all are
-//! answered (Larus and Parkes, "Using Cohort Scheduling to Enhance Server Performance", 2002).
+//! Cohort scheduling: requests that are ready together on an event loop pass through each stage together. All
+//! are parsed, then all run their SQL, then all replies are written (Larus and Parkes, "Using Cohort
+//! Scheduling to Enhance Server Performance", 2002).
 //!
-//! A short request passes through the kernel, hyper, serde and SQLite, which is far more code than a core's first caches hold. Run from end to
-//! end, each would push out what the next one needs (DESIGN.md has the figures).
+//! A short request passes through the kernel, hyper, serde and SQLite, which is far more code than a core's
+//! first-level caches hold. If each request ran from start to end, it would evict the code that the next one
+//! needs.
 //!
-//! INVARIANT: a request waits only for tasks that are ready, never for a timer or for a request to come or to end. Tested by
-//! `who_waits_for_something_else_holds_up_nobody`.
+//! INVARIANT: a request waits only for tasks that are ready, never for a timer or for another request to
+//! arrive or finish. Tested by `who_waits_for_something_else_holds_up_nobody`.
 
 use orion_core::contention;
 use std::cell::Cell;
@@ -22,9 +24,9 @@ pub(super) fn serve<T>(connection: impl Future<Output = T>) -> impl Future<Outpu
     BETWEEN_STAGES.scope(Cell::new(false), connection)
 }
 
-/// Does `work` as a stage of its own: the loop runs what else is ready before it, and after it.
+/// Runs `work` as a separate stage: the event loop runs the other ready tasks before and after it.
 ///
-/// It is pinned by the caller, because a future that is moved here would take its room in the request twice.
+/// The caller pins the future, because moving it here would store it twice in the request's state.
 pub(super) async fn stage<T>(mut work: Pin<&mut impl Future<Output = T>>) -> T {
     let_others_catch_up().await;
     let mut has_waited = false;
@@ -34,16 +36,18 @@ pub(super) async fn stage<T>(mut work: Pin<&mut impl Future<Output = T>>) -> T {
         done
     })
     .await;
-    // A write is woken with the others of its entry.
+    // A write that waited is woken together with the other writes of its log entry, so it need not yield.
     if !has_waited {
         let_others_catch_up().await;
     }
     done
 }
 
-/// Goes to the end of the line of ready tasks. `yield_now` would also wait for the loop's next look at the sockets, a system call.
+/// Moves this task to the back of the run queue. `yield_now` would also wait until the event loop has polled
+/// the sockets, which is a system call.
 async fn let_others_catch_up() {
-    // What a peer has passed on has no connection here. It runs on threads that take tasks from each other, and this would wake one.
+    // A forwarded request has no connection here. It runs on a work-stealing runtime, where yielding would
+    // wake another thread.
     if contention::is_uncontended() || BETWEEN_STAGES.try_with(|between| between.set(true)).is_err() {
         return;
     }
@@ -59,7 +63,7 @@ async fn let_others_catch_up() {
     take_between_stages();
 }
 
-/// Whether the present connection's request waits for its cohort. True at most once for each such wait.
+/// Whether the current connection's request is waiting for its cohort. True at most once for each wait.
 pub(super) fn take_between_stages() -> bool {
     BETWEEN_STAGES.try_with(Cell::take).unwrap_or(false)
 }
@@ -74,7 +78,8 @@ mod tests {
     use std::sync::Arc;
     use tokio::sync::watch;
 
-    /// What requests that are ready together do, in its order: `p`arse, `r`un, `a`nswer. The first `waiting` ones can run only after an answer.
+    /// Returns the order of the stages of requests that are ready together: `p`arse, `r`un, `a`nswer. The
+    /// first `waiting` requests can run only after another one has finished.
     fn order(requests: usize, waiting: usize) -> String {
         let (steps, answered) = (Arc::new(Mutex::new(String::new())), watch::Sender::new(false));
         let request = |number| {
@@ -92,7 +97,7 @@ mod tests {
             })
         };
         let requests: Vec<_> = (0..requests).map(request).collect();
-        // Of the kind that a loop has: tokio does not promise this order.
+        // Use the same kind of runtime as an event loop, because tokio does not guarantee this order.
         let runtime = cores::runtime("loop", 1).build().expect("a thread");
         let all = async { futures::future::try_join_all(requests.into_iter().map(tokio::spawn)).await };
         runtime

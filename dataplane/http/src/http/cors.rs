@@ -1,12 +1,15 @@
-//! Requests of browsers: which web pages may ask, and what a browser must hear so that the page gets the answer (CORS: Fetch standard,
-//! section 3.2).
+//! Requests from browsers: which web pages are allowed, and the CORS headers that let a page read the
+//! response (Fetch standard, section 3.2).
 //!
-//! Where tokens are needed any page may ask: one that has a token got it from somebody. Where none are, whoever reaches the address may
-//! do everything, and a browser lets every page that somebody opens reach it: blindly, or, if the page's own name leads here
-//! (DNS rebinding), with the answer. So only pages of this machine, its network and `public_url` are answered then.
+//! With authentication, any page is allowed, because it still needs a token. Without authentication, every
+//! client that reaches the address has full access, and a browser lets any open page reach it. Such a page
+//! can send requests without seeing the response. It can also read the response if its own host name resolves
+//! to this server (DNS rebinding). So without authentication, only pages from this machine, from its local
+//! network and from `public_url` are allowed.
 //!
-//! Browsers send `Origin` and `Sec-Fetch-Site` by themselves, no page can change that, and other programs have no reason to.
-//! A page that reads from its own host over plain HTTP sends neither: it is known by `Accept-Language` without any `Sec-Fetch-…`.
+//! Browsers set `Origin` and `Sec-Fetch-Site` themselves. A page cannot change them, and other clients have
+//! no reason to send them. A page that reads from its own host over plain HTTP sends neither header. Such a
+//! request is recognized by `Accept-Language` without any `Sec-Fetch-…` header.
 
 use super::status::HttpError;
 use axum::body::Body;
@@ -19,7 +22,7 @@ use std::net::IpAddr;
 pub(super) const SEC_FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
 const SEC_FETCH_MODE: HeaderName = HeaderName::from_static("sec-fetch-mode");
 
-/// Whether a browser sent it.
+/// Whether a browser sent the request.
 pub(super) fn is_browsers(method: &Method, headers: &HeaderMap) -> bool {
     headers.contains_key(header::ORIGIN)
         || headers.contains_key(SEC_FETCH_SITE)
@@ -28,22 +31,22 @@ pub(super) fn is_browsers(method: &Method, headers: &HeaderMap) -> bool {
             && !headers.contains_key(SEC_FETCH_MODE))
 }
 
-/// Refuses a browser's request for a page that comes neither from near nor from `public_host`.
+/// Rejects a browser's request unless the page comes from this machine, its local network or `public_host`.
 pub(super) fn check(headers: &HeaderMap, public_host: Option<&str>) -> Result<(), HttpError> {
     let host = headers.get(header::HOST).and_then(|host| host.to_str().ok());
     let host = host.map(without_port);
     let is_own = |page: &str| public_host.is_some_and(|own| own.eq_ignore_ascii_case(page));
     let (page, is_known) = match headers.get(header::ORIGIN) {
         Some(origin) => {
-            // A page without a host says "null", and any page can hold such a frame.
+            // A page without a host has the origin "null". Any page can embed such a frame, so reject it.
             let origin = origin.to_str().ok().and_then(|origin| origin.split_once("://"));
             let page = origin.map(|(_, authority)| without_port(authority));
-            // What an address far away serves is a stranger's, unless it is this one.
+            // A page from a public IP address is trusted only if that is this server's address.
             let is_here = |page: &str| is_address(page) && host == Some(page);
             let is_known = page.is_some_and(|page| is_near(page) || is_here(page) || is_own(page));
             (page, is_known)
         }
-        // Names can be made to lead here, addresses cannot.
+        // DNS rebinding can point a name at this server, but not an IP address.
         None => {
             let is_known = host.is_some_and(|host| is_near(host) || is_address(host) || is_own(host));
             (host, is_known)
@@ -71,7 +74,7 @@ fn is_address(host: &str) -> bool {
     host.parse::<IpAddr>().is_ok()
 }
 
-/// This machine, or one of its network.
+/// Whether the host is this machine or is on its local network.
 fn is_near(host: &str) -> bool {
     match host.parse::<IpAddr>().map(|address| address.to_canonical()) {
         Ok(IpAddr::V4(address)) => address.is_loopback() || address.is_private() || address.is_link_local(),
@@ -85,13 +88,13 @@ fn is_near(host: &str) -> bool {
     }
 }
 
-/// Whether pages may have the answers of this path: those of SQL. The admin API is no page's business, nor are the metrics, which need
-/// no token.
+/// Whether web pages may read the responses of this path. They may use the SQL routes, but not the admin API
+/// or the metrics, which need no token.
 pub(super) fn is_for_pages(path: &str) -> bool {
     !path.starts_with(ROOT) && path != "/metrics"
 }
 
-/// The answer to a preflight: what a page may send.
+/// Returns the response to a preflight request, which lists the allowed methods and headers.
 pub(super) fn preflight(asked: &HeaderMap) -> Response {
     let mut response = Response::new(Body::empty());
     *response.status_mut() = StatusCode::NO_CONTENT;
@@ -101,12 +104,12 @@ pub(super) fn preflight(asked: &HeaderMap) -> Response {
     if let Some(wanted) = asked.get(header::ACCESS_CONTROL_REQUEST_HEADERS) {
         headers.insert(header::ACCESS_CONTROL_ALLOW_HEADERS, wanted.clone());
     }
-    // Two hours; browsers remember it for no longer.
+    // Two hours. Browsers do not cache the result for longer.
     headers.insert(header::ACCESS_CONTROL_MAX_AGE, HeaderValue::from_static("7200"));
     response
 }
 
-/// Lets a page of this origin have the answer.
+/// Adds the headers that let a page from `origin` read the response.
 pub(super) fn show(response: &mut Response, origin: HeaderValue) {
     let headers = response.headers_mut();
     headers.insert(header::ACCESS_CONTROL_ALLOW_ORIGIN, origin);
@@ -130,7 +133,7 @@ mod tests {
         assert!(is(Method::POST, &[("origin", "http://a.example")]));
         assert!(is(Method::GET, &[("sec-fetch-site", "none")]));
         assert!(is(Method::GET, &[("accept-language", "de")]), "over plain HTTP");
-        // What Node's fetch sends.
+        // Node's fetch sends these headers.
         let node = [("accept-language", "*"), ("sec-fetch-mode", "cors")];
         assert!(!is(Method::GET, &node) && !is(Method::POST, &node));
         assert!(!is(Method::GET, &[("host", "db.example")]));
@@ -166,7 +169,7 @@ mod tests {
             check("http://203.0.113.7:80", "203.0.113.7:8091"),
             "the same machine"
         );
-        // Without an origin the name that was asked for counts.
+        // Without an origin, the requested host decides.
         for (host, is_known) in [
             ("127.0.0.1:8091", true),
             ("203.0.113.7", true),

@@ -1,7 +1,7 @@
-//! `POST /v3/cursor`: the results of a batch as lines of JSON.
+//! `POST /v3/cursor`: the results of a batch as newline-delimited JSON.
 //!
-//! All of them are known before the first line goes out: nothing may be shown of what is not yet durable,
-//! and a unit's results are limited in bytes.
+//! All results are complete before the first line is sent, because a client must not see data that is not yet
+//! durable. The limit on a unit's result size bounds the memory.
 
 use super::body::Arrival;
 use super::cohort;

@@ -1,8 +1,8 @@
-//! What connections are served with: pipelines by the shortest way, everything else by the router, and what web pages ask with the
-//! headers that browsers need.
+//! The entry point for requests. [`Dispatcher`] sends pipelines directly to their handler and everything else
+//! to the router. It also adds the CORS headers for web pages.
 //!
-//! Nearly all requests are pipelines. The router would match the path, keep what it matched, and box handler and bodies, which
-//! is a good part of what a point query costs (DESIGN.md has the figures).
+//! Nearly all requests are pipelines. The router would match the path, store the match, and box the handler
+//! and the bodies, which is a significant part of the cost of a point query.
 
 use super::body::Arrival;
 use super::connections::Routes;
@@ -18,17 +18,17 @@ use http::{HeaderValue, Method, Request, header};
 use std::sync::Arc;
 use tokio::sync::Semaphore;
 
-/// Answers the requests of connections.
+/// Dispatches the requests of all connections.
 pub struct Dispatcher<D: Databases> {
     http: Arc<Http<D>>,
     /// All routes, pipelines too.
     here: Here,
-    /// The other nodes, for what only they can do.
+    /// Locates the other nodes for forwarding.
     leaders: Option<Arc<dyn Leaders>>,
 }
 
 impl<D: Databases> Dispatcher<D> {
-    /// `router` are all routes of `http`.
+    /// Creates a dispatcher. `router` must have all routes of `http`.
     pub fn new(http: Arc<Http<D>>, router: Router, leaders: Option<Arc<dyn Leaders>>) -> Arc<Dispatcher<D>> {
         let shared = Arc::clone(&http);
         let here = Here {
@@ -42,7 +42,8 @@ impl<D: Databases> Dispatcher<D> {
         Arc::new(Dispatcher { http, here, leaders })
     }
 
-    /// What is not answered here, and is known not to be done here, goes on as any other request would.
+    /// Handles a plain pipeline without the router, and forwards it if necessary. Any other request is handed
+    /// back as `Err`.
     async fn pipeline(&self, request: Request<Body>) -> Result<Response, Request<Body>> {
         if request.headers().contains_key(header::ORIGIN) {
             return Err(request);
@@ -50,7 +51,7 @@ impl<D: Databases> Dispatcher<D> {
         let Some(name) = pipeline::path_of(request.method(), request.uri().path()) else {
             return Err(request);
         };
-        // The name lies in what `into_parts` moves.
+        // The name borrows from the request, which `into_parts` moves.
         let name = name.map(str::to_owned);
         let (parts, body) = request.into_parts();
         let mut body = Arrival::anywhere(body);
@@ -61,18 +62,18 @@ impl<D: Databases> Dispatcher<D> {
             return Ok(response);
         }
         Ok(match body.whole(&self.here.bodies) {
-            // Rare, and large: every connection has room for what is not boxed here.
+            // Box this rare and large future, which would otherwise enlarge the state of every connection.
             Some(replay) => Box::pin(forward::go_on(&self.here, leaders, &parts, &replay, response)).await,
             None => response,
         })
     }
 
-    /// By the router, here or on another node.
+    /// Handles a request through the router, and forwards it if necessary.
     async fn route(&self, request: Request<Body>) -> Response {
         Box::pin(forward::answer(&self.here, self.leaders.as_ref(), request)).await
     }
 
-    /// What is no plain pipeline.
+    /// Handles any request that is not a plain pipeline.
     async fn other(&self, request: Request<Body>) -> Response {
         let origin = match cors::is_for_pages(request.uri().path()) {
             true => request.headers().get(header::ORIGIN).cloned(),
@@ -84,7 +85,7 @@ impl<D: Databases> Dispatcher<D> {
         }
     }
 
-    /// What a web page of this origin asked.
+    /// Handles a request from a web page of `origin`.
     async fn page(&self, request: Request<Body>, origin: HeaderValue) -> Response {
         let (parts, body) = request.into_parts();
         if let Err(error) = self.http.check_page(&parts) {

@@ -1,7 +1,7 @@
-//! `GET /dump`: a database as SQL text. Each parameter `table` is a LIKE pattern for the tables to dump.
+//! `GET /dump`: a database as SQL text. Each `table` parameter is a LIKE pattern for the tables to dump.
 //!
-//! All of it comes from one read transaction and is held in memory until it is sent, so it is limited;
-//! past the limit the answer is an error, never half a dump.
+//! The dump comes from one read transaction and is held in memory until it is sent, so its size is limited. A
+//! dump that exceeds the limit returns an error, never partial output.
 
 use super::fair_queue;
 use super::path::InPath;

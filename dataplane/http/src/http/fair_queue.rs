@@ -1,11 +1,15 @@
-//! Databases take turns on an event loop, however many connections each has (deficit round robin: Shreedhar and Varghese, 1996).
+//! Fair scheduling of databases on an event loop, regardless of how many connections each has (deficit round
+//! robin: Shreedhar and Varghese, 1996).
 //!
-//! A loop runs its tasks in the order in which they became ready, so a database with a hundred connections would have a hundred short
-//! requests before each step of another one's. In a *round*, from one look at the sockets to the next, it has as many as fit into
-//! [`QUANTUM`] by what its last ones cost. The others wait for the next round, which begins at once if there is nothing else to do: no
-//! core is left idle. What is not short is charged to the database's CPU quota (`database/throttle.rs`).
+//! An event loop runs its tasks in the order in which they became ready. So a database with a hundred
+//! connections would run a hundred short requests before each step of another database's request. The
+//! [`Scheduler`] divides time into *rounds*, from one poll of the sockets to the next. In each round, a
+//! database runs as many requests as fit into [`QUANTUM`], estimated from the cost of its recent requests.
+//! The others wait for the next round, which begins at once if the loop is otherwise idle. Longer requests
+//! are charged to the database's CPU quota instead (`database/throttle.rs` in `orion-engine`).
 //!
-//! LIMIT: a flow for each database that asked lately; a connection has one request in them. What a peer has passed on was in line there.
+//! LIMIT: there is one [`Flow`] for each recently active database, and each connection queues at most one
+//! request. A forwarded request is not queued, because the forwarding node has queued it.
 
 use orion_api::DatabaseId;
 use orion_core::contention;
@@ -18,19 +22,20 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
 
-/// Of a loop's time, for one database in one round. A round costs a system call.
+/// The time that one database gets in one round. Each round costs a system call.
 const QUANTUM: Duration = Duration::from_micros(250);
 
-/// What a request is taken to cost until that is known: about a point query's.
+/// The initial estimate of a request's cost: about that of a point query.
 const COST_FIRST: Duration = Duration::from_micros(25);
 
-/// A database that did not ask for so long begins a new round.
+/// A database that was idle for this long starts with a full quantum.
 const PAUSE: Duration = Duration::from_millis(1);
 
-/// Nobody waits where one database was alone for so long: each who waits is run once more.
+/// Queueing stops once a database has been alone on the loop for this long, because it costs an extra poll
+/// for each queued request.
 const SHARED_FOR: Duration = Duration::from_secs(10);
 
-/// The flow of a database that did not ask for so long is let go.
+/// The flow of a database that was idle for this long is removed.
 const KEPT_FOR: Duration = Duration::from_secs(1);
 
 tokio::task_local! {
@@ -44,7 +49,7 @@ pub(super) struct Scheduler(Arc<Mutex<State>>);
 #[derive(Debug, Default)]
 struct State {
     flows: HashMap<DatabaseId, Flow, foldhash::fast::RandomState>,
-    /// Whose request came last, and until when the loop counts as shared.
+    /// The database of the last request, and the time until which the loop counts as shared.
     last: Option<(DatabaseId, Instant)>,
     swept_at: Option<Instant>,
 }
@@ -52,19 +57,20 @@ struct State {
 /// The requests of one database.
 #[derive(Debug)]
 struct Flow {
-    /// Of a request, as a moving average.
+    /// The moving average of a request's cost.
     cost: Duration,
-    /// In this round, with what it had too much in the one before.
+    /// The time used in this round, including the excess from the previous round.
     used: Duration,
     asked_at: Instant,
-    /// While there is anybody, [`Scheduler::usher`] runs.
+    /// The queued requests. [`Scheduler::usher`] runs while there are any.
     waiting: VecDeque<oneshot::Sender<()>>,
 }
 
-/// A request costs what its connection's task takes of the loop until the next one: the socket's work too, and in however many parts.
+/// Measures the cost of requests: all the time that the connection's task runs until its next request,
+/// including socket I/O.
 struct Connection {
     scheduler: Scheduler,
-    /// The last one, if the loop was shared then.
+    /// The last request, if the loop was shared when it arrived.
     request: Cell<Option<Request>>,
 }
 
@@ -72,28 +78,28 @@ struct Connection {
 struct Request {
     database: DatabaseId,
     took: Duration,
-    /// Of the task's present run.
+    /// The start of the task's current poll.
     since: Instant,
 }
 
-/// What a request is to do.
+/// The scheduler's decision for a request.
 enum Admission {
-    /// Go on: its database has the loop to itself.
+    /// Proceed: the database has the loop to itself.
     Uncontended,
     GoOn,
     Wait(oneshot::Receiver<()>),
 }
 
-/// Waits until the present connection's request may go on.
+/// Waits until the current connection's request may proceed.
 pub(super) async fn line_up(database: DatabaseId) {
     if let Ok(Admission::Wait(call)) = CONNECTION.try_with(|connection| connection.begin(database)) {
-        // Without an answer the loop stops.
+        // The sender is dropped only when the loop stops.
         let _ = call.await;
     }
 }
 
 impl Scheduler {
-    /// Runs a connection whose requests take their turns here.
+    /// Runs a connection whose requests this scheduler admits.
     pub(super) async fn serve(self, mut serving: Pin<&mut impl Future<Output = ()>>) {
         let timed = poll_fn(|context| {
             CONNECTION.with(|connection| {
@@ -132,10 +138,10 @@ impl Scheduler {
         Admission::Wait(call)
     }
 
-    /// Calls those who wait, round by round.
+    /// Wakes the queued requests of a database, round by round.
     ///
-    /// INVARIANT: it waits for none of them: a connection whose client does not read may not be run for long. Tested by
-    /// `who_is_called_and_does_not_come_holds_up_nobody`.
+    /// INVARIANT: it never waits for a woken request, because a connection whose client does not read may not
+    /// be polled for a long time. Tested by `who_is_called_and_does_not_come_holds_up_nobody`.
     async fn usher(self, database: DatabaseId) {
         loop {
             // Goes on after the runtime has polled for events.
@@ -154,14 +160,14 @@ impl Scheduler {
 
     fn note_cost(&self, database: DatabaseId, took: Duration) {
         if let Some(flow) = self.0.lock().flows.get_mut(&database) {
-            // A thread that loses its core makes any request look long.
+            // Cap the sample, because preemption of the thread makes any request look long.
             flow.cost = (flow.cost * 7 + took.min(QUANTUM * 2)) / 8;
         }
     }
 }
 
 impl State {
-    /// A request of this database comes.
+    /// Records a request of this database, and returns whether the loop is shared.
     fn is_shared(&mut self, database: DatabaseId, now: Instant) -> bool {
         let (last, shared_until) = self.last.get_or_insert((database, now));
         if *last != database {
@@ -189,13 +195,13 @@ impl Flow {
         }
     }
 
-    /// Calls as many as fit into it. True if others still wait.
+    /// Wakes as many requests as fit into a new round. Returns whether others are still waiting.
     fn begin_round(&mut self) -> bool {
         self.used = self.used.saturating_sub(QUANTUM);
         while self.used < QUANTUM
             && let Some(calls) = self.waiting.pop_front()
         {
-            // Who has left costs nothing.
+            // A cancelled request costs nothing.
             if calls.send(()).is_ok() {
                 self.used += self.cost;
             }
@@ -246,7 +252,7 @@ mod tests {
     use super::*;
     use std::pin::pin;
 
-    /// A database on a loop that it shares, whose requests cost so much.
+    /// A database on a shared loop, whose requests have this cost.
     fn sharing(cost: Duration, now: Instant) -> (Scheduler, DatabaseId) {
         let (scheduler, database) = (Scheduler::default(), DatabaseId::random());
         let mut state = scheduler.0.lock();
@@ -262,7 +268,7 @@ mod tests {
         (scheduler, database)
     }
 
-    /// So many requests of this cost come at once. Answers those that wait.
+    /// Admits `count` simultaneous requests of this cost, and returns the queued ones.
     fn arrive(count: usize, cost: Duration) -> Vec<oneshot::Receiver<()>> {
         let now = Instant::now();
         let (scheduler, database) = sharing(cost, now);
@@ -340,7 +346,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_request_costs_all_runs_of_its_task_up_to_a_bound() {
-        // The last request of a connection, or one before another; with less than the bound, or far more.
+        // Cases: a connection's last request or an earlier one, with a cost below the cap or far above it.
         for (requests, work) in [(1, QUANTUM), (2, QUANTUM), (1, QUANTUM * 100)] {
             let (scheduler, database) = sharing(Duration::ZERO, Instant::now());
             let serving = async {

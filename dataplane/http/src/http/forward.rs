@@ -1,15 +1,15 @@
-//! Requests that another node must answer: they are passed on to it, and the client does not notice.
+//! Transparent forwarding of requests that another node must handle.
 //!
-//! A request is tried here first. Where nothing was done because somebody else leads, it goes there, and where
-//! nobody leads right now, it waits: an election is over in well under a second. One hop: whoever gets a
-//! request that was passed on answers it or says that it did nothing.
+//! Every request is tried locally first. If it was not applied because another node is the leader, it is
+//! forwarded to that node. If there is no leader, it waits, because an election takes well under a second.
+//! There is only one hop: the receiving node either handles the request or reports that it applied nothing.
 //!
-//! INVARIANT: a request is tried again only while it is certain that nothing of it was done, or where doing it twice is the
-//! same as once (an idempotency key, a read).
+//! INVARIANT: a request is retried only if it was certainly not applied, or if it is idempotent (it has an
+//! idempotency key, or it only reads).
 //!
-//! A reply that got lost: this node looks at the request ([`Here::after_loss`]). Nobody knows any more which of its statements
-//! ran, but SQLite knows of each whether it could change anything. If none could, nothing was done, and the request goes on
-//! as if it had never been sent; the stream that it was in is lost. What may have been done is `ORION_COMMIT_UNKNOWN`.
+//! If the reply is lost, this node does a dry run of the request ([`Here::after_loss`]). It cannot know which
+//! statements ran, but SQLite can tell whether each one could write. If none could, the request continues as
+//! if it had never been sent, although its stream is lost. Otherwise the client gets `ORION_COMMIT_UNKNOWN`.
 
 use super::admin::deletes_by_name;
 use super::headers::IDEMPOTENCY_KEY;
@@ -34,72 +34,74 @@ use std::time::{Duration, Instant};
 use tokio::sync::Semaphore;
 use tower::ServiceExt;
 
-/// How long a request waits for somebody who leads.
+/// How long a request waits for a leader.
 const TIMEOUT: Duration = Duration::from_secs(3);
 
-/// How often it looks, besides when this node hears of a change.
+/// How often a waiting request is retried if no change of leader is reported.
 const POLL_INTERVAL: Duration = Duration::from_millis(25);
 
-/// LIMIT: requests that are passed on at a time although this node knows no database or no key for them. Their bodies count for nobody's
-/// half of the room, and are read until the refusal is back.
+/// LIMIT: the number of requests that are forwarded concurrently although this node does not know their
+/// database or signing key. Their bodies count toward no database's half of the memory pool, and are read
+/// until the rejection arrives.
 pub(super) const UNAUTHENTICATED_MAX: usize = 16;
 
-/// A refusal is back by then. Who has none is no stranger there, and must not hold up others: it may wait for their COMMIT.
+/// The leader rejects an unauthenticated request within this time. A request that takes longer was accepted
+/// there, and gives up its permit: it may be waiting for the COMMIT of a request that is queued behind it.
 pub(super) const REFUSED_WITHIN: Duration = Duration::from_millis(250);
 
-/// Who can answer what only the leader can.
+/// The location of a group's leader.
 pub enum Leader {
-    /// This node.
+    /// This node is the leader.
     Here,
-    /// The one behind this link.
+    /// The node behind this link is the leader.
     There(Arc<Link>),
-    /// Nobody, as far as is known here.
+    /// This node knows of no leader.
     Nobody,
 }
 
-/// Where the other nodes are.
+/// Locates leaders and other nodes for forwarding.
 #[async_trait]
 pub trait Leaders: Send + Sync {
-    /// The groups that this node is a member of.
+    /// Returns the groups that this node is a member of.
     fn groups(&self) -> Vec<GroupName>;
-    /// Who leads a group now.
+    /// Returns the current leader of a group.
     fn leader(&self, group: &GroupName) -> Leader;
-    /// The way to a node.
+    /// Returns the link to a node.
     fn node(&self, node: NodeId) -> Option<Arc<Link>>;
-    /// Waits until somebody else leads a group.
+    /// Waits until the leader of a group changes.
     async fn changed(&self, group: &GroupName);
-    /// A request that was another node's has ended with an error of the service. For metrics.
+    /// Records for the metrics that a request which needed forwarding ended with a server error.
     fn count_failure(&self) {}
 }
 
-/// This node's routes.
+/// This node's routes, and the resources that forwarding needs.
 pub(super) struct Here {
-    /// All of them.
+    /// All routes.
     pub(super) routes: Router,
-    /// Those that only say whether a request could change anything: 200 if not.
+    /// The dry-run routes. They return 200 if a request cannot change anything.
     pub(super) dry_runs: Router,
-    /// Room of bodies.
+    /// The memory pool for request bodies.
     pub(super) bodies: Arc<MemoryPool>,
-    /// [`UNAUTHENTICATED_MAX`] permits.
+    /// A semaphore with [`UNAUTHENTICATED_MAX`] permits.
     pub(super) unauthenticated: Semaphore,
     /// Connections to the groups that databases have moved to.
     pub(super) relays: Relays,
-    /// Ends when a move has taken a step.
+    /// Returns a future that completes when a move makes progress.
     pub(super) placement_changed: Box<dyn Fn() -> BoxFuture<'static, ()> + Send + Sync>,
 }
 
-/// What became of a request that was passed on.
+/// What is known about the effect of a forwarded request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum ForwardOutcome {
-    /// Nothing of it was done.
+    /// The request was not applied.
     NotDone,
-    /// It may have been done, and may be done again.
+    /// The request may have been applied, and is safe to repeat.
     Repeatable,
-    /// It may have been done.
+    /// The request may have been applied, and is not safe to repeat.
     Unknown,
 }
 
-/// Until when a request waits for somebody who leads.
+/// The deadline until which a request waits for a leader.
 struct LeaderDeadline {
     until: Instant,
     excused: Duration,
@@ -113,9 +115,11 @@ impl LeaderDeadline {
         }
     }
 
-    /// The request was elsewhere for so long: in line behind a transaction, say, until that node led no more.
+    /// Extends the deadline by the time that the request spent on another node. For example, it may have been
+    /// queued behind a transaction until that node lost its leadership.
     ///
-    /// INVARIANT: it then waits for the next leader as long as one that was sent there itself; but not again and again. Tested by
+    /// INVARIANT: the request then waits for the next leader as long as a request that was sent to that node
+    /// directly, but the extensions are bounded. Tested by
     /// `time_at_the_leader_is_no_wait_for_one_and_patience_ends_nevertheless`.
     fn excuse(&mut self, time: Duration) {
         if self.excused < TIMEOUT {
@@ -125,7 +129,7 @@ impl LeaderDeadline {
     }
 }
 
-/// Answers a request, here or there.
+/// Handles a request locally, and forwards it if necessary.
 pub(super) async fn answer(
     here: &Here,
     leaders: Option<&Arc<dyn Leaders>>,
@@ -140,7 +144,7 @@ pub(super) async fn answer(
     }
 }
 
-/// None: its body was not kept.
+/// Runs a request on the local `routes`. Returns `None` if its body was not kept.
 pub(super) async fn run(routes: &Router, parts: &Parts, replay: &Replay) -> Option<Response> {
     let mut request = again(parts, replay.body()?);
     request.extensions_mut().insert(replay.clone());
@@ -149,7 +153,7 @@ pub(super) async fn run(routes: &Router, parts: &Parts, replay: &Replay) -> Opti
 }
 
 impl Here {
-    /// Passes a request on when it is its turn among strangers. None: that was not until then.
+    /// Forwards an unauthenticated request once a permit is free. Returns `None` if none is free by `until`.
     async fn forward_unauthenticated<T>(
         &self,
         passing: impl Future<Output = T>,
@@ -166,10 +170,10 @@ impl Here {
         Some(passing.await)
     }
 
-    /// What became of a request whose reply got lost.
+    /// Determines the outcome of a request whose reply was lost.
     ///
-    /// INVARIANT: one that may be repeated is not looked at first: that may take pages from the object store. Tested by
-    /// `a_write_under_a_key_is_run_again_without_a_look`.
+    /// INVARIANT: a repeatable request is retried without a dry run, which may need pages from the object
+    /// store. Tested by `a_write_under_a_key_is_run_again_without_a_look`.
     pub(super) async fn after_loss(&self, parts: &Parts, replay: &Replay) -> ForwardOutcome {
         match !parts.method.is_safe() && may_be_repeated(parts) {
             true => ForwardOutcome::Repeatable,
@@ -177,7 +181,7 @@ impl Here {
         }
     }
 
-    /// The same for one that is not to be done twice.
+    /// Determines by a dry run whether the request may have changed anything.
     async fn dry_run(&self, parts: &Parts, replay: &Replay) -> ForwardOutcome {
         if parts.method.is_safe() {
             return ForwardOutcome::NotDone;
@@ -189,15 +193,16 @@ impl Here {
     }
 }
 
-/// Whether a request that was tried here, and came to this, is another node's.
+/// Whether the local `response` means that the request must be forwarded or retried.
 pub(super) fn is_wanted(response: &Response, leaders: Option<&Arc<dyn Leaders>>) -> bool {
     moved::is_relocated(response) || leaders.is_some_and(|leaders| wants(response, &**leaders, &[]).is_some())
 }
 
-/// The answer to a request that was tried here, and came to this.
+/// Forwards or retries a request whose local attempt returned `response`, and returns the final response.
 ///
-/// INVARIANT: who is told that nothing was done, nothing was done for: also where a first attempt with a key may have been, and the
-/// second was refused before anybody looked for the key. Tested by `a_refusal_after_a_lost_reply_says_that_nothing_is_known`.
+/// INVARIANT: a client is told that nothing was done only if that is true. This also holds if a first attempt
+/// with an idempotency key may have been applied, and the retry was rejected before the key was looked up.
+/// Tested by `a_refusal_after_a_lost_reply_says_that_nothing_is_known`.
 pub(super) async fn go_on(
     here: &Here,
     leaders: Option<&Arc<dyn Leaders>>,
@@ -260,9 +265,9 @@ async fn find(
                 Leader::There(link) => Some(link),
                 Leader::Here | Leader::Nobody => None,
             },
-            // `wants` has chosen a group for it.
+            // `wants` has already replaced this with a specific group.
             ForwardTo::AnyLeader => None,
-            // `wants` leaves these to `moved`.
+            // `wants` leaves these cases to the `moved` module.
             ForwardTo::Moving | ForwardTo::Moved(_) => None,
         };
         if let Some(link) = link {
@@ -283,12 +288,13 @@ async fn find(
                     return pool_exhausted();
                 }
                 Ok(reply) if reply.extensions().get::<NotDone>().is_none() => {
-                    // INVARIANT: a stranger does not see that it was passed on, which is for databases that are there. Tested by
+                    // INVARIANT: an unauthenticated client cannot tell that its request was forwarded, which
+                    // would reveal that the database exists. Tested by
                     // `a_stranger_hears_the_same_whoever_refuses`.
                     if [&response, &reply].map(|it| it.status()) == [StatusCode::UNAUTHORIZED; 2] {
                         return response;
                     }
-                    // Who leads another group may know the database.
+                    // The leader of another group may know the database.
                     asked.push(link);
                     if wants(&reply, &**leaders, &asked).is_none() {
                         return reply;
@@ -298,10 +304,10 @@ async fn find(
                 }
                 Ok(reply) if moved::is_relocated(&reply) => return reply,
                 Ok(reply) => {
-                    // It knows more, and leads another group: who leads the database's is asked next.
+                    // That node knows the database but leads another group. Try the right leader next.
                     if is_unknown(&response) {
                         asked.push(link);
-                        // Or it knows no more of who may ask.
+                        // Or that node could not authorize the request either.
                         if matches!(reply.status(), StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN) {
                             continue;
                         }
@@ -332,7 +338,7 @@ async fn find(
                 ForwardOutcome::Repeatable | ForwardOutcome::Unknown => unknown(),
             };
         }
-        // Whichever comes first: news, or the next look.
+        // Wait for a change of leader or for the poll interval, whichever comes first.
         let _ = tokio::time::timeout(POLL_INTERVAL, leaders.changed(&group)).await;
         match run(&here.routes, parts, replay).await {
             Some(tried) => response = tried,
@@ -342,8 +348,8 @@ async fn find(
     response
 }
 
-/// Who else might answer, if this is no answer. A database that is not known here may be one that was made a moment ago in a
-/// group whose leader was not asked yet.
+/// Returns where to forward the request, or `None` if `response` is final. A database that is unknown here
+/// may have just been created in a group whose leader has not been asked yet.
 fn wants(response: &Response, leaders: &dyn Leaders, asked: &[Arc<Link>]) -> Option<ForwardTo> {
     let elsewhere = response.extensions().get::<ForwardTo>();
     if let Some(ForwardTo::Leader(_) | ForwardTo::Node(_)) = elsewhere {
@@ -356,7 +362,8 @@ fn wants(response: &Response, leaders: &dyn Leaders, asked: &[Arc<Link>]) -> Opt
     let groups = leaders.groups();
     let mut led = groups.iter();
     let led = led.find(|group| matches!(leaders.leader(group), Leader::There(link) if is_new(&link)));
-    // A stranger waits for an election as long as where the database is known, and so learns nothing of it.
+    // An unauthenticated request waits for an election just as it would for a known database, so the delay
+    // does not reveal whether the database exists.
     let is_unauthenticated = response.status() == StatusCode::UNAUTHORIZED;
     let mut others = groups.iter().filter(|_| is_unauthenticated);
     let group = led.or_else(|| others.find(|group| matches!(leaders.leader(group), Leader::Nobody)))?;
@@ -372,9 +379,9 @@ fn is_unknown(response: &Response) -> bool {
         && code.is_some_and(|code| code == Code::DatabaseNotFound.as_str())
 }
 
-/// By its method (RFC 9110, 9.2.2) or by its key.
+/// Whether a request is idempotent by its method (RFC 9110, 9.2.2) or has an idempotency key.
 ///
-/// INVARIANT: one request drops one database at most. Tested by `what_deletes_by_name_is_not_done_again`.
+/// INVARIANT: one request drops at most one database. Tested by `what_deletes_by_name_is_not_done_again`.
 fn may_be_repeated(parts: &Parts) -> bool {
     let is_idempotent = parts.method.is_idempotent() || parts.headers.contains_key(IDEMPOTENCY_KEY);
     is_idempotent && !deletes_by_name(&parts.method, &parts.uri)
@@ -385,7 +392,7 @@ fn unknown() -> Response {
     HttpError::new(Code::CommitUnknown, message).into_response()
 }
 
-/// What was read of a request could not be kept until somebody else takes it.
+/// The error for a request whose body could not be kept in memory for forwarding.
 pub(super) fn pool_exhausted() -> Response {
     let message =
         "this node has no room to keep the request until the node that leads takes it; nothing was done";

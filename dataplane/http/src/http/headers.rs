@@ -1,4 +1,4 @@
-//! The `x-orion-…` headers of a request.
+//! Parses the `x-orion-…` headers of a request into [`RequestOptions`].
 
 use super::status::HttpError;
 use crate::hrana::token::{self, TokenError};
@@ -17,22 +17,22 @@ const READ_TIMEOUT: HeaderName = HeaderName::from_static("x-orion-read-timeout-m
 const MAX_STALENESS: HeaderName = HeaderName::from_static("x-orion-max-staleness-ms");
 pub(super) const IDEMPOTENCY_KEY: HeaderName = HeaderName::from_static("x-orion-idempotency-key");
 
-/// The longest time that a read may be told to wait.
+/// The maximum read timeout that a request can set.
 const READ_TIMEOUT_MAX: Duration = Duration::from_secs(60);
 
-/// What the headers say. The idempotency key is apart: its other half is a hash of the body.
+/// The parsed headers. The idempotency key is separate, because it must be combined with a hash of the body.
 #[derive(Debug)]
 pub struct Asked {
-    /// Everything but the key.
+    /// All options except the idempotency key.
     pub options: RequestOptions,
-    /// The key.
+    /// The idempotency key.
     pub idempotency_key: Option<String>,
-    /// The node that passed the request on.
+    /// The node that forwarded the request.
     pub forwarded_from: Option<NodeId>,
 }
 
 impl Asked {
-    /// For requests that cannot be known again.
+    /// Rejects an idempotency key, for routes that cannot recognize a repeated request.
     pub(super) fn refuse_key(&self) -> Result<(), HttpError> {
         match self.idempotency_key {
             None => Ok(()),
@@ -41,15 +41,15 @@ impl Asked {
     }
 }
 
-/// What all headers of this file begin with.
+/// The common prefix of these headers.
 const OURS: &str = "x-orion-";
 
-/// What headers do not say, or not always.
+/// The options that do not come from headers, or that headers may omit.
 #[derive(Clone, Copy, Debug)]
 pub struct Unsaid {
     /// What the token allows.
     pub access: Access,
-    /// The database's own.
+    /// The database's default read policy.
     pub read_policy: ReadPolicy,
 }
 
@@ -74,7 +74,7 @@ pub fn parse(
     leader: impl FnOnce() -> Option<ForwardTo>,
 ) -> Result<Asked, HttpError> {
     if !headers.keys().any(|name| name.as_str().starts_with(OURS)) {
-        // As most requests are.
+        // The fast path: most requests have none of these headers.
         return Ok(Asked {
             options: unsaid.options(),
             idempotency_key: None,
@@ -105,8 +105,8 @@ pub fn parse(
     })
 }
 
-/// INVARIANT: only a leader refuses for good what may be the token of a newer database of this name. Tested by
-/// `a_member_that_lags_refuses_no_token_of_a_newer_database`.
+/// INVARIANT: the session token may belong to a newer database with this name, so only the leader's rejection
+/// is final. Tested by `a_member_that_lags_refuses_no_token_of_a_newer_database`.
 fn refuse_token(error: TokenError, leader: Option<ForwardTo>) -> HttpError {
     let may_be_newer = matches!(error, TokenError::OtherDatabase | TokenError::Forged);
     HttpError {
@@ -115,7 +115,8 @@ fn refuse_token(error: TokenError, leader: Option<ForwardTo>) -> HttpError {
     }
 }
 
-/// Of a request to a database with the policy `unsaid`. A bound or a token says which one is meant; a token counts under all.
+/// Returns the request's read policy; `unsaid` is the database's default. A staleness bound or a session
+/// token implies a policy. A session token is honored under every policy.
 pub(super) fn read_policy(headers: &HeaderMap, unsaid: ReadPolicy) -> Result<ReadPolicy, HttpError> {
     Ok(match named_policy(headers)? {
         Some(named) => named,
@@ -134,7 +135,8 @@ fn named_policy(headers: &HeaderMap) -> Result<Option<ReadPolicy>, HttpError> {
     text(headers, &READ_POLICY)?.map(parse).transpose()
 }
 
-/// Who names a policy says what it needs. A database's own policy is good without: a session that has no token yet has seen nothing.
+/// Checks that a request which names a policy has the headers that the policy needs. The database's default
+/// policy does not need them: a session without a token has not seen any data yet.
 fn check(policy: Option<ReadPolicy>, has_session: bool, has_bound: bool) -> Result<(), HttpError> {
     match policy {
         Some(ReadPolicy::Session) if !has_session => {
@@ -213,7 +215,7 @@ mod tests {
             (ReadPolicy::Session, None),
             (ReadPolicy::BoundedStaleness, Some(bound)),
         ] {
-            // A header that says something else takes another way.
+            // An unrelated header bypasses the fast path.
             for headers in [&[][..], &[("x-orion-read-timeout-ms", "1000")]] {
                 let options = read_on(policy, headers).expect("valid").options;
                 assert_eq!((options.read_policy, options.max_staleness), (policy, expected));

@@ -1,4 +1,4 @@
-//! Probes and the version.
+//! The health probes and the version route.
 
 use super::state::Http;
 use super::status::HttpError;
@@ -10,7 +10,7 @@ use orion_api::Code;
 use serde::Serialize;
 use std::sync::Arc;
 
-/// Answers whether this node can serve, and if not why. Asked with each probe, so it must not wait.
+/// A probe's check: returns the reason if this node cannot serve. It runs for every probe and must not block.
 pub type Readiness = Arc<dyn Fn() -> Result<(), String> + Send + Sync>;
 
 #[derive(Serialize)]

@@ -1,10 +1,12 @@
-//! HTTPS: the certificate that clients see, and connections that begin with a handshake.
+//! HTTPS: the reloadable server [`Certificate`], and the [`Encrypted`] listener.
 //!
-//! The handshake belongs to the connection's first read, on its event loop. Until a request has come the connection is one that never sent
-//! anything: it ends after the idle time, and first of all when another one needs its place.
+//! The TLS handshake runs in the connection's first read, on its event loop. Until a request arrives, the
+//! connection counts as one that never sent anything. So it is closed after the idle timeout, and it is
+//! evicted first when the connection limit is reached.
 //!
-//! INVARIANT: what does not serve does not take the place of what does: a file that is written in part, a key of another
-//! certificate, or one that is over or not good yet. Tested by `files_that_do_not_serve_change_nothing`.
+//! INVARIANT: unusable files never replace a working certificate. This covers a partly written file, a key
+//! that belongs to another certificate, and a certificate that has expired or is not yet valid. Tested by
+//! `files_that_do_not_serve_change_nothing`.
 
 use super::connections::Accept;
 use arc_swap::ArcSwap;
@@ -21,21 +23,21 @@ use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 use tokio_util::sync::CancellationToken;
 
-/// What is spoken over it.
+/// The only protocol offered through ALPN.
 const HTTP1: &[u8] = b"http/1.1";
 
-/// Why a certificate does not serve.
+/// Why a certificate cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum CertificateError {
-    /// A file.
+    /// A file is unreadable or invalid.
     #[error(transparent)]
     File(#[from] FileError),
-    /// The certificate and the key do not serve.
+    /// rustls rejected the certificate or the key.
     #[error("the certificate or the key is not usable")]
     Unusable(#[from] rustls::Error),
 }
 
-/// The server's certificate, as its files have it now.
+/// The server's certificate, which is reloaded when its files change.
 #[derive(Clone)]
 pub struct Certificate(Arc<Shared>);
 
@@ -57,7 +59,7 @@ impl std::fmt::Debug for Certificate {
 }
 
 impl Certificate {
-    /// Reads the files, which are PEM: the certificate with those between it and its authority, and the key.
+    /// Reads the PEM files of the certificate chain and of the key.
     pub fn read(certificate: &Path, key: &Path) -> Result<Certificate, CertificateError> {
         let pems = [certificates::read(certificate)?, certificates::read(key)?];
         let current = Current::new(certificate, key, pems)?;
@@ -68,12 +70,12 @@ impl Certificate {
         })))
     }
 
-    /// Reads the files again and again, until `stop`. What they say counts for the connections that come from then on.
+    /// Reloads the files periodically until `stop`. A new certificate applies to new connections only.
     pub async fn follow(self, stop: CancellationToken) {
         certificates::follow("clients", move || self.reload(), stop).await;
     }
 
-    /// Takes what the files say now; true if it is something else than before.
+    /// Reloads the files. Returns whether they changed.
     fn reload(&self) -> Result<bool, CertificateError> {
         let Shared {
             certificate,
@@ -81,7 +83,7 @@ impl Certificate {
             current,
         } = &*self.0;
         let pems = [certificates::read(certificate)?, certificates::read(key)?];
-        // Also of the one that is served: nothing else says that it has ended.
+        // Check an unchanged certificate too, because nothing else reports that it has expired.
         certificates::check_time(certificate, &pems[0])?;
         if pems == current.load().pems {
             return Ok(false);
@@ -109,9 +111,9 @@ impl Current {
 
 /// A listener whose connections are encrypted.
 pub struct Encrypted {
-    /// Where they come from.
+    /// The underlying TCP listener.
     pub listener: TcpListener,
-    /// What their clients see.
+    /// The certificate that is presented to clients.
     pub certificate: Certificate,
 }
 
@@ -132,19 +134,19 @@ impl Accept for Encrypted {
 
 /// An encrypted connection.
 pub enum Stream {
-    /// Its handshake is not done.
+    /// The handshake is in progress.
     Greets(Box<tokio_rustls::Accept<TcpStream>>),
-    /// It is.
+    /// The handshake has completed.
     Open(Box<TlsStream<TcpStream>>),
-    /// It failed.
+    /// The handshake has failed.
     Over,
 }
 
 impl Stream {
-    /// Goes on with the handshake, and answers what comes after it.
+    /// Drives the handshake, and returns the TLS stream once it has completed.
     fn poll_open(&mut self, context: &mut Context<'_>) -> Poll<io::Result<Pin<&mut TlsStream<TcpStream>>>> {
         if let Stream::Greets(accepted) = self {
-            // One that has ended must not be polled again.
+            // A completed future must not be polled again, so leave this state even on failure.
             let accepted = ready!(Pin::new(accepted).poll(context));
             *self = Stream::Over;
             *self = Stream::Open(Box::new(accepted?));
@@ -190,7 +192,7 @@ impl AsyncWrite for Stream {
 
     fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         match &mut *self {
-            // hyper flushes before it reads, and there is nothing yet.
+            // hyper flushes before it reads, when nothing has been written yet.
             Stream::Greets(_) | Stream::Over => Poll::Ready(Ok(())),
             Stream::Open(open) => Pin::new(open).poll_flush(context),
         }
@@ -199,7 +201,7 @@ impl AsyncWrite for Stream {
     fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         match &mut *self {
             Stream::Greets(_) | Stream::Over => Poll::Ready(Ok(())),
-            // All of the reply is flushed. Who does not read now gets no farewell either: nobody waits for that.
+            // The whole reply is flushed. Do not wait to send `close_notify` to a client that is not reading.
             Stream::Open(open) => match Pin::new(open).poll_shutdown(context) {
                 Poll::Pending => Poll::Ready(Ok(())),
                 done => done,

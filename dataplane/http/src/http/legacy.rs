@@ -1,9 +1,10 @@
-//! `POST /` and `POST /{database}`: the batch of the oldest clients, before Hrana.
+//! `POST /` and `POST /{database}`: the batch API of the oldest clients, which predates Hrana.
 //!
-//! `{"statements": ["SELECT 1", {"q": "SELECT ?", "params": [1]}]}` is answered by an array with one
-//! `{"results": {"columns", "rows"}}` or `{"error": {"message"}}` for each statement. Several statements are
-//! one transaction; if that could not begin or commit, each has its error, and if one of them ends it, the rest is not run. Values are plain JSON (integers too: this form cannot say
-//! more), blobs are `{"base64": …}`.
+//! The request is `{"statements": ["SELECT 1", {"q": "SELECT ?", "params":
+//! [1]}]}`. The reply is an array with one `{"results": {"columns", "rows"}}` or `{"error": {"message"}}` for
+//! each statement. Several statements run in one transaction. If it cannot begin or commit, every statement
+//! gets that error. If a statement ends the transaction, the remaining ones do not run. Values are plain
+//! JSON, including integers, because this format has no typed values. Blobs are `{"base64": …}`.
 
 use super::body::Arrival;
 use super::cohort;
@@ -31,10 +32,10 @@ use std::iter::{once, repeat};
 use std::pin::pin;
 use std::sync::Arc;
 
-/// What the body is to be.
+/// The description of the expected body, for error messages.
 const BODY: &str = "a batch of statements";
 
-/// Body, statements, a statement, its parameters, a blob.
+/// The deepest valid nesting: body, statement list, statement, parameters, blob.
 const DEPTH_MAX: usize = 5;
 
 #[derive(Deserialize)]
@@ -129,10 +130,10 @@ pub(super) async fn batch<D: Databases>(
     })
 }
 
-/// The statements of a body, and about how many values it has.
+/// Parses a body into its statements and the approximate number of its values.
 ///
-/// Each is a few bytes of text and some hundred in memory, where serde must look at it before it knows what it is: so they are
-/// counted in the text.
+/// The values are counted before parsing. Each can be a few bytes of text but needs hundreds in memory,
+/// because serde buffers an untagged value to determine its type.
 fn read(text: &str) -> Result<(Vec<Statement>, usize), HttpError> {
     let Some(values) = commas(text) else {
         let message = format!("the body is not {BODY}: it is nested more than {DEPTH_MAX} deep");
@@ -149,14 +150,15 @@ fn read(text: &str) -> Result<(Vec<Statement>, usize), HttpError> {
     Ok((statements.collect::<Result<_, _>>()?, values))
 }
 
-/// Commas outside of strings: of a list there is one less than it has values. None if it is too deep: a list of one list has none.
+/// Counts the commas outside strings, which approximates the number of values. Returns `None` if the nesting
+/// is too deep, because nested lists need no commas.
 fn commas(text: &str) -> Option<usize> {
     let (mut commas, mut depth, mut is_string) = (0, 0usize, false);
     let mut bytes = text.bytes();
     while let Some(byte) = bytes.next() {
         match byte {
             b'"' => is_string = !is_string,
-            // Only strings have it, and what follows does not end them.
+            // A backslash occurs only in strings, and the byte after it never ends the string.
             b'\\' => {
                 bytes.next();
             }
@@ -216,10 +218,11 @@ fn single(statements: Vec<Statement>) -> Batch {
     }
 }
 
-/// BEGIN, each statement if the one before worked and left the transaction open, COMMIT or else ROLLBACK.
+/// Wraps the statements in BEGIN and COMMIT, or ROLLBACK on failure. Each statement runs only if the previous
+/// one succeeded and left the transaction open.
 ///
-/// INVARIANT: the COMMIT here is of all statements or is not run, so that its error is true of each. Tested by
-/// `a_legacy_batch_that_ends_its_transaction_is_told_what_was_done`.
+/// INVARIANT: the added COMMIT either covers all statements or does not run, so its error applies to each of
+/// them. Tested by `a_legacy_batch_that_ends_its_transaction_is_told_what_was_done`.
 fn in_transaction(statements: Vec<Statement>) -> Batch {
     let mut steps = vec![Step {
         condition: None,
@@ -241,11 +244,11 @@ fn in_transaction(statements: Vec<Statement>) -> Batch {
     Batch { steps }
 }
 
-/// One for each of `count` statements; if there are several, [`in_transaction`] has put them between steps of its own.
+/// Returns one reply for each of `count` statements, skipping the steps that [`in_transaction`] added.
 fn replies(mut batch: BatchResult, count: usize) -> Vec<LegacyReply> {
     let (mut skip, own) = (0, [0, count + 1]);
     if count > 1 {
-        // Without BEGIN or COMMIT nothing of it was done, whatever the statements say.
+        // If BEGIN or COMMIT failed, nothing was applied, whatever the statements returned.
         let mut errors = own
             .iter()
             .filter_map(|step| batch.step_errors.get_mut(*step)?.take());
@@ -270,9 +273,9 @@ fn replies(mut batch: BatchResult, count: usize) -> Vec<LegacyReply> {
         .collect()
 }
 
-/// None of them was done, and why.
+/// Returns `error` for all `count` statements, none of which was applied.
 ///
-/// LIMIT: a long text is said once, as it was taken from the room for replies once.
+/// LIMIT: a long message appears only once, because its memory was reserved only once.
 fn failed(error: &hrana::Error, count: usize) -> Vec<LegacyReply> {
     let others = match reply_bytes(&error.message) <= ERROR_TEXT_BYTES {
         true => &error.message,

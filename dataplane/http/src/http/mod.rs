@@ -1,12 +1,19 @@
-//! The HTTP transport: routes of libSQL's clients, of people with curl, and of probes.
+//! The HTTP transport: the routes for libSQL's clients, for curl users and for probes.
 //!
-//! Life of a request: database (`resolve` knows its name, `state` finds it) → token, which its keys check → what that allows there →
-//! headers (`headers`) → body, within its limits → `hrana::Service`, with the others that are ready (`cohort`) → one buffer of JSON. No middleware, and
-//! pipelines do not go through the router (`front`), unless a web page sent them (`browsers`): at 60,000 requests a second each layer would be seen.
+//! A request passes through these steps:
 //!
-//! The admin API (`admin`) and the metrics are routers of their own; [`router`] takes them. A route of this file also
-//! exists under `/{database}`, where the table of the surface says so. Some clients join `base_url` and
-//! path with two slashes: those are routes too.
+//! 1. `resolve` determines the database name, and `state` looks it up.
+//! 2. The token is verified with the database's keys, and its access is checked.
+//! 3. `headers` parses the options, and `body` reads the body within its limits.
+//! 4. `hrana::Service` runs the request, together with the others that are ready (`cohort`).
+//! 5. The reply is written into one JSON buffer.
+//!
+//! There is no middleware, because every layer adds a measurable cost to a short request. For the same
+//! reason, pipelines bypass the router (`dispatch`) unless a web page sent them (`cors`).
+//!
+//! The admin API (`admin`) and the metrics are separate routers, which [`router`] merges. Most routes of this
+//! file also exist under `/{database}`. Some clients join `base_url` and the path with two slashes, so those
+//! paths are routes too.
 
 pub mod admin;
 mod body;
@@ -66,20 +73,20 @@ fn statements<D: Databases>() -> Router<Arc<Http<D>>> {
         .route("/{database}//v3/cursor", post(cursor::run::<D>))
 }
 
-/// The same paths for the question whether a request could change anything: 200 if not. Nothing is run, and no other
-/// path is found.
+/// The SQL routes as dry runs, which return 200 if a request cannot change anything. No statement runs, and
+/// no other path matches.
 fn dry_runs<D: Databases>(http: Arc<Http<D>>) -> Router {
     statements().layer(Extension(Purpose::Look)).with_state(http)
 }
 
-/// Everything that is served. `others` are routes beside these: `admin::router`, behind
-/// [`Http::guard_admin`], and the metrics.
+/// Returns all routes. `others` has the additional ones: `admin::router`, behind [`Http::guard_admin`], and
+/// the metrics.
 pub fn router<D: Databases>(http: Arc<Http<D>>, others: Router) -> Router {
     statements()
         .route("/v1", get(health::alive))
         .route("/v2", get(health::alive))
         .route("/v3", get(health::alive))
-        // Named, so that it is not taken for a database: clients that ask get a 404 and use JSON.
+        // Listed so that it is not mistaken for a database name. Clients get a 404 and fall back to JSON.
         .route("/v3-protobuf", any(no_such_path))
         .route("/{database}/v1", get(health::alive))
         .route("/{database}/v2", get(health::alive))
@@ -90,7 +97,8 @@ pub fn router<D: Databases>(http: Arc<Http<D>>, others: Router) -> Router {
         .route("/livez", get(health::live::<D>))
         .route("/readyz", get(health::ready::<D>))
         .route("/version", get(health::version::<D>))
-        // For who has a database's URL only. They are about the node, and do not tell whether the name is there.
+        // For clients that only have a database's URL. These routes describe the node, and do not reveal
+        // whether the database exists.
         .route("/{database}/health", get(health::alive))
         .route("/{database}/livez", get(health::live::<D>))
         .route("/{database}/readyz", get(health::ready::<D>))

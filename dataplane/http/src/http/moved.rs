@@ -4,8 +4,8 @@
 //! move to other servers the request is forwarded to the target's client port. A redirect would not do,
 //! because clients drop `Authorization` when the host changes. The target checks the client's token.
 //!
-//! INVARIANT: as in `elsewhere`, a request is repeated only if nothing of it was done, or if it has an
-//! idempotency key.
+//! INVARIANT: as in `forward`, a request is repeated only if it was not applied, or if it has an idempotency
+//! key.
 
 use super::forward::{self, ForwardOutcome, Here};
 use super::replay::Replay;
@@ -79,7 +79,7 @@ fn says_fenced(response: &Response) -> bool {
     code.is_some_and(|code| code == Code::Fenced.as_str())
 }
 
-/// One request on its way after a database.
+/// A request that follows its database to another group.
 pub(super) struct Follower<'a> {
     pub(super) here: &'a Here,
     pub(super) parts: &'a Parts,
@@ -97,12 +97,12 @@ impl Follower<'_> {
         if !is_relocated(&response) {
             return ControlFlow::Break(response);
         }
-        let (last, patience) = match response.extensions().get() {
+        let (last, timeout) = match response.extensions().get() {
             Some(ForwardTo::Moved(redirect)) => self.forward(&redirect.clone(), fate).await?,
             _ => (response, HOLD),
         };
         let waited = self.since.elapsed();
-        if waited >= patience {
+        if waited >= timeout {
             return ControlFlow::Break(last);
         }
         let pause = (waited / 8).clamp(RETRY[0], RETRY[1]);

@@ -1,21 +1,21 @@
-//! The least speed at which the other side must take or give bytes. One rule for bodies that arrive and replies
-//! that are read: both hold memory for as long as they last.
+//! The minimum transfer rate of a client. The same rule ([`Pace`]) applies to sending a request body and to
+//! reading a reply, because both hold memory until they finish.
 
 use std::time::Duration;
 
-/// The least speed.
+/// A minimum transfer rate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Pace {
-    /// Longest time without a byte. As long, what was moved is not measured yet.
+    /// The longest time without a byte. It is also the grace period before the rate is enforced.
     pub stall: Duration,
-    /// Mean since the beginning, from then on.
+    /// The minimum average rate since the start of the transfer.
     pub bytes_per_second: u64,
 }
 
 impl Default for Pace {
     fn default() -> Pace {
         Pace {
-            // TCP repeats a lost packet after some seconds; a phone between two cells needs several such turns.
+            // TCP retransmits after some seconds, and a phone that changes cells needs several attempts.
             stall: Duration::from_secs(20),
             // One Mbit/s: the largest body takes less than five minutes.
             bytes_per_second: 128 << 10,
@@ -24,18 +24,18 @@ impl Default for Pace {
 }
 
 impl Pace {
-    /// How long moving `bytes` may have taken, by the mean alone.
+    /// How long the transfer of `bytes` may take, including the grace period.
     pub(super) fn time_allowed(&self, bytes: u64) -> Duration {
         let millis = bytes.saturating_mul(1000) / self.bytes_per_second.max(1);
         self.stall.saturating_add(Duration::from_millis(millis))
     }
 
-    /// Whether `bytes` in `elapsed` are below the mean, though that may not be too slow yet.
+    /// Whether `bytes` in `elapsed` is below the minimum rate, ignoring the grace period.
     pub(super) fn is_behind(&self, bytes: u64, elapsed: Duration) -> bool {
         elapsed.saturating_add(self.stall) > self.time_allowed(bytes)
     }
 
-    /// Whether `bytes` in `elapsed`, the last of them `quiet` ago, are too few.
+    /// Whether a transfer of `bytes` in `elapsed` is too slow. `quiet` is the time since its last byte.
     pub(super) fn is_too_slow(&self, bytes: u64, elapsed: Duration, quiet: Duration) -> bool {
         quiet > self.stall || elapsed > self.time_allowed(bytes)
     }

@@ -1,4 +1,5 @@
-//! The name in a path. Not axum's extractor: that answers what is not UTF-8 without a code.
+//! Extractors for the names in a path. They replace axum's, which rejects invalid UTF-8 without an error
+//! code.
 
 use super::status::HttpError;
 use axum::extract::rejection::RawPathParamsRejection;

@@ -1,4 +1,4 @@
-//! `POST /v2/pipeline` and `/v3/pipeline`.
+//! The handler of `POST /v2/pipeline` and `POST /v3/pipeline`.
 
 use super::body::Arrival;
 use super::cohort;
@@ -20,11 +20,11 @@ use serde_json::value::RawValue;
 use std::pin::pin;
 use std::sync::Arc;
 
-/// What a reply has at least: a small select fits without growing.
+/// The initial capacity of a reply buffer. The result of a small SELECT fits without growing it.
 const REPLY_BYTES: usize = 1024;
 
-/// The name in the path of a pipeline's request, or none in a path without. What is escaped or written otherwise is left to
-/// the router, and comes to [`run`].
+/// Matches a plain pipeline path, and returns the database name if the path has one. Returns `None` for any
+/// other path. An escaped or unusual pipeline path reaches [`run`] through the router.
 pub(super) fn path_of<'a>(method: &Method, path: &'a str) -> Option<Option<&'a str>> {
     let before = ["/v2/pipeline", "/v3/pipeline"]
         .iter()
@@ -101,7 +101,7 @@ fn understand(asked: &mut Asked, body: &[u8]) -> Result<PipelineRequest, HttpErr
     Ok(request)
 }
 
-/// Requests, and steps of batches.
+/// Counts the requests and batch steps of a pipeline.
 fn parts_of(pipeline: &PipelineRequest) -> usize {
     let of = |request: &HranaRequest| match request {
         HranaRequest::Batch(batch) => batch.steps.len().max(1),
@@ -110,7 +110,7 @@ fn parts_of(pipeline: &PipelineRequest) -> usize {
     pipeline.requests.iter().map(of).sum()
 }
 
-/// A body that has a share of the room for replies, until hyper has written all of it.
+/// A reply body that holds its reservation until hyper has written all of it.
 struct Held {
     bytes: Vec<u8>,
     _reservation: Reservation,
@@ -122,21 +122,22 @@ impl AsRef<[u8]> for Held {
     }
 }
 
-/// A 200 with what `write` makes of results that have this share of the room.
+/// Builds a 200 reply from the output of `write`. `reservation` covers the results.
 pub(super) fn write_reply(
     reservation: Reservation,
     content_type: &'static str,
     write: impl FnOnce(&mut Vec<u8>) -> Result<(), HttpError>,
 ) -> Result<Response, HttpError> {
     let mut buffer = Vec::with_capacity(REPLY_BYTES);
-    // What has a share of the room is large.
+    // Only large results have a reservation.
     contention::block_in_place_if(!reservation.is_free(), || write(&mut buffer))?;
     Ok(reply_of(buffer, reservation, content_type))
 }
 
-/// A 200 with this body.
+/// Builds a 200 reply with this body.
 ///
-/// LIMIT: the text is counted once it is there; it is up to twice as long as what was taken for its values.
+/// LIMIT: the text is counted only after it is built. It can be twice as large as the reservation for its
+/// values.
 pub(super) fn reply_of(
     buffer: Vec<u8>,
     mut reservation: Reservation,

@@ -1,4 +1,4 @@
-//! A request's body that can be had again, for another try here or on another node.
+//! Records a request body as it is read ([`Replay`]), so that the request can be retried or forwarded.
 
 use axum::body::{Body, BodyDataStream, Bytes};
 use bytes::BytesMut;
@@ -9,21 +9,21 @@ use parking_lot::Mutex;
 use std::sync::Arc;
 use std::task::Poll;
 
-/// Bytes of a body that are kept to be sent again: more than one that is taken has.
+/// The most bytes of a body that are recorded. This exceeds the size of any body that is accepted.
 const KEPT_BYTES_MAX: u64 = 40 << 20;
 
-/// Pieces below this are kept together: each by itself is larger than it looks.
+/// Smaller chunks are merged, because each separate chunk has a memory overhead.
 const SMALL_BYTES: usize = 4 << 10;
 
-/// A body as far as it was read, and the rest of it.
+/// The part of a body that has been read, and the unread rest.
 struct Recording {
     read: Vec<Bytes>,
-    /// The small pieces that came last.
+    /// The most recent small chunks, merged.
     small: BytesMut,
     rest: Fuse<BodyDataStream>,
-    /// How often it was begun to be read.
+    /// The number of readers that were started. Only the latest may read from the client.
     readings: u64,
-    /// LIMIT: what is kept has its part of the room for bodies, and is forgotten where there is none.
+    /// LIMIT: the recording is reserved in the memory pool for bodies, and is discarded if the pool is full.
     reservation: Reservation,
     kept: u64,
     is_forgotten: bool,
@@ -60,7 +60,7 @@ impl Recording {
     }
 }
 
-/// The same body once more.
+/// A request body that can be read more than once.
 #[derive(Clone)]
 pub(super) struct Replay(Arc<Mutex<Recording>>);
 
@@ -78,27 +78,30 @@ impl Replay {
         })))
     }
 
-    /// Of a body that was read whole, with the share that it has waited for, also for what is made of it.
+    /// Wraps a complete body with its reservation, which also covers the parsed request.
     ///
-    /// INVARIANT: it does not ask for room again: it would wait behind others, or for itself where it is the room's elder. Tested by
-    /// `a_body_that_had_room_keeps_it` and `a_request_that_is_tried_here_again_needs_no_more_room`.
+    /// INVARIANT: the body does not reserve memory again. It would wait behind other requests, or for itself
+    /// if it already holds the pool's reserve. Tested by `a_body_that_had_room_keeps_it` and
+    /// `a_request_that_is_tried_here_again_needs_no_more_room`.
     ///
-    /// LIMIT: two nodes whose rooms are full of bodies for groups that the other one leads wait for each other, until those are refused.
+    /// LIMIT: if the pools of two nodes are full of bodies for groups that the other node leads, the nodes
+    /// wait for each other until those requests are rejected.
     pub(super) fn of_whole(pool: &Arc<MemoryPool>, bytes: Bytes, reservation: Reservation) -> Replay {
         let replay = Replay::new(pool, Body::empty());
         replay.set_whole(bytes, reservation);
         replay
     }
 
-    /// Who reads it now counts it, and [gives it back](Replay::set_whole): until then it is forgotten.
+    /// Discards the recording. The current reader reserves the memory itself, and then [hands the body
+    /// back](Replay::set_whole).
     ///
-    /// INVARIANT: a body is not counted twice, which would wait for its own room. Tested by `what_its_reader_counts_is_not_kept`
-    /// and `a_request_that_is_tried_here_again_needs_no_more_room`.
+    /// INVARIANT: a body is not counted twice, which could make it wait for its own reservation. Tested by
+    /// `what_its_reader_counts_is_not_kept` and `a_request_that_is_tried_here_again_needs_no_more_room`.
     pub(super) fn leave_to_reader(&self) {
         self.0.lock().forget();
     }
 
-    /// It becomes [one that was read whole](Replay::of_whole).
+    /// Stores the complete body and its reservation, like [`Replay::of_whole`].
     pub(super) fn set_whole(&self, bytes: Bytes, reservation: Reservation) {
         let recording = &mut *self.0.lock();
         (recording.kept, recording.reservation) = (bytes.len() as u64, reservation);
@@ -106,17 +109,18 @@ impl Replay {
         (recording.is_reserved, recording.is_forgotten) = (true, false);
     }
 
-    /// Whether it is [one that was read whole](Replay::of_whole).
+    /// Whether the body is [complete and reserved](Replay::of_whole).
     pub(super) fn is_reserved(&self) -> bool {
         self.0.lock().is_reserved
     }
 
-    /// Whether there was no room to keep it.
+    /// Whether the recording was discarded.
     pub(super) fn is_forgotten(&self) -> bool {
         self.0.lock().is_forgotten
     }
 
-    /// From its beginning. Whoever read it before gets nothing more of the client's. None: it is forgotten.
+    /// Returns the body from its start, or `None` if the recording was discarded. Earlier readers get no more
+    /// data from the client.
     pub(super) fn body(&self) -> Option<Body> {
         let recording = &mut *self.0.lock();
         if recording.is_forgotten {
@@ -140,10 +144,10 @@ impl Replay {
         Some(Body::from_stream(read.chain(rest)))
     }
 
-    /// The same, which breaks off where there is no room to keep it.
+    /// Like [`Replay::body`], but the body ends early if the recording is discarded.
     ///
-    /// INVARIANT: what another node has of a body before it has room for it is counted here. Tested by
-    /// `what_is_not_counted_is_not_passed_on`.
+    /// INVARIANT: bytes that another node receives before it has reserved memory for them are counted on this
+    /// node. Tested by `what_is_not_counted_is_not_passed_on`.
     pub(super) fn while_kept(&self) -> Option<Body> {
         let (pieces, replay) = (self.body()?.into_data_stream(), self.clone());
         Some(Body::from_stream(

@@ -1,15 +1,16 @@
-//! Which database a request means: the first of these that names one decides.
+//! Determines which database a request is for. The first of these sources that names one decides:
 //!
-//! 1. header `x-namespace-bin` (base64, padding optional)
-//! 2. header `x-namespace`
-//! 3. the first segment of the path, on the routes that have one
-//! 4. the first labels of `Host`, where a database of that name exists: `app.team.svc` is `team.app`, as one is called whose group is in
-//!    another namespace, else `app`. So is `app.team`; with any third label but `svc` only the first counts
-//! 5. the database of the request's token, if that is for exactly one
-//! 6. the configured default
+//! 1. The header `x-namespace-bin` (base64, padding optional).
+//! 2. The header `x-namespace`.
+//! 3. The first path segment, on routes that have one.
+//! 4. The first labels of `Host`, if such a database exists. For `app.team.svc` and `app.team`, the
+//!    candidates are `team.app` (the name of a database whose group is in another namespace) and then `app`.
+//!    With any third label other than `svc`, only the first label is used.
+//! 5. The database of the request's token, if the token is for exactly one.
+//! 6. The configured default.
 //!
-//! Pure but for the question whether a database exists. In 1 to 3 and 5, a name that does not exist is an
-//! error. 4 and 6 are guesses: a host may be any name for this machine.
+//! This module is pure: it returns the candidates ([`Meant`]), and `state` looks them up. A name from sources
+//! 1 to 3 or 5 must exist. Sources 4 and 6 are guesses, because the host may be any name for this machine.
 
 use super::status::HttpError;
 use base64::Engine;
@@ -26,21 +27,21 @@ const BASE64: GeneralPurpose = GeneralPurpose::new(
     GeneralPurposeConfig::new().with_decode_padding_mode(DecodePaddingMode::Indifferent),
 );
 
-/// What a request says of the database that it means.
+/// The candidate names for a request's database.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Meant {
-    /// This one, and no other.
+    /// Exactly this database.
     Named(String),
-    /// The first that there is of these, else the default.
+    /// The first of these names that exists, or else the default database.
     Host(Vec<String>),
-    /// The first that exists of the host's names and, last, that of the token's database. Never the default.
+    /// The first of these names that exists: the host's names, then the token's database. Never the default.
     Token(Vec<String>),
-    /// Nothing.
+    /// The request names no database.
     Unsaid,
 }
 
 impl Meant {
-    /// Puts the database of the request's token in the place of the default.
+    /// Uses the database of the request's token instead of the default database.
     pub fn or_token(self, database: impl FnOnce() -> Option<String>) -> Meant {
         match self {
             Meant::Host(_) | Meant::Unsaid => match database() {
@@ -51,7 +52,7 @@ impl Meant {
         }
     }
 
-    /// The names to look for, in their order; without the default.
+    /// Returns the names to look up, in order, without the default database.
     pub fn names(&self) -> &[String] {
         match self {
             Meant::Named(name) => std::slice::from_ref(name),
@@ -61,7 +62,7 @@ impl Meant {
     }
 }
 
-/// Reads headers and path.
+/// Extracts the candidate names from the headers and the path.
 pub fn meant(headers: &HeaderMap, uri: &Uri, path: Option<&str>) -> Result<Meant, HttpError> {
     if let Some(value) = headers.get(NAMESPACE_BIN) {
         let name = BASE64.decode(value.as_bytes()).ok();
@@ -84,7 +85,7 @@ pub fn meant(headers: &HeaderMap, uri: &Uri, path: Option<&str>) -> Result<Meant
         .map_or(Meant::Unsaid, Meant::Host))
 }
 
-/// The URI without doubled slashes and without one at the end of its path. None if it has neither.
+/// Removes doubled slashes and a trailing slash from the path. Returns `None` if it has neither.
 pub(super) fn without_stray_slashes(uri: &Uri) -> Option<Uri> {
     let path = uri.path();
     if !path.contains("//") && (path.len() <= 1 || !path.ends_with('/')) {
@@ -97,14 +98,14 @@ pub(super) fn without_stray_slashes(uri: &Uri) -> Option<Uri> {
     Uri::from_parts(parts).ok()
 }
 
-/// Whether the `Host` of a request stands for this database.
+/// Whether the request's `Host` header names this database.
 pub(super) fn host_names(headers: &HeaderMap, database: &str) -> bool {
     let host = headers.get(header::HOST).and_then(|host| host.to_str().ok());
     host.and_then(names_of)
         .is_some_and(|names| names.iter().any(|name| name == database))
 }
 
-/// Databases that a host may stand for; an address stands for none, nor does `localhost`.
+/// Returns the database names that a host may stand for. IP addresses and `localhost` stand for none.
 fn names_of(host: &str) -> Option<Vec<String>> {
     if host.starts_with('[') {
         return None;
@@ -113,7 +114,7 @@ fn names_of(host: &str) -> Option<Vec<String>> {
     if name.eq_ignore_ascii_case("localhost") || name.parse::<IpAddr>().is_ok() {
         return None;
     }
-    // Hosts have no case (RFC 3986, 3.2.2), and names no capitals.
+    // Hosts are case-insensitive (RFC 3986, 3.2.2), and database names are lowercase.
     let name = name.to_ascii_lowercase();
     let mut labels = name.split('.').filter(|label| !label.is_empty());
     let first = labels.next()?;
@@ -125,7 +126,7 @@ fn names_of(host: &str) -> Option<Vec<String>> {
     Some(elsewhere.into_iter().chain([first.to_owned()]).collect())
 }
 
-/// No database has the name that the request gives.
+/// The error for a name that matches no database.
 pub fn not_found(name: &str) -> HttpError {
     HttpError::new(
         Code::DatabaseNotFound,
@@ -133,7 +134,7 @@ pub fn not_found(name: &str) -> HttpError {
     )
 }
 
-/// The request gives no name, and there is no default.
+/// The error for a request that names no database when there is no default.
 pub fn unnamed() -> HttpError {
     HttpError::new(
         Code::NamespaceNotFound,

@@ -1,4 +1,5 @@
-//! What all handlers share, and the steps that they have in common.
+//! The state that all handlers share ([`Http`]), and their common steps: finding the database, authorizing
+//! the request, reading its body and building the reply's envelope.
 
 use super::body::{Arrival, Reading};
 use super::cors;
@@ -29,24 +30,24 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// A body that takes long to parse: others on the thread would wait for a tenth of a millisecond and more.
+/// A larger body takes 100 µs or more to parse, which would delay the other requests on the thread.
 const LARGE_BYTES: usize = 64 << 10;
 
-/// Settings of the transport.
+/// The settings of the HTTP transport.
 #[derive(Clone, Debug)]
 pub struct HttpSettings {
-    /// This node's name, for the `orion` object.
+    /// This node's name, for the `orion` object in replies.
     pub node: String,
-    /// Whom a request means that names no database.
+    /// The database for requests that name none.
     pub default_database: Option<String>,
-    /// Where other machines reach this very node, to pin streams to it; without a slash at the end. None if
-    /// clients reach no other node by the address that they have.
+    /// The URL of this particular node, without a trailing slash. It pins streams to the node. `None` if the
+    /// address that clients use never leads to another node.
     pub base_url: Option<String>,
-    /// The host of the address that clients are told to connect to, if there is one: web pages of it may ask.
+    /// The host of the public URL, if one is configured. Web pages from this host may send requests.
     pub public_host: Option<String>,
-    /// The largest body.
+    /// The maximum size of a request body.
     pub body_bytes_max: usize,
-    /// How fast a body must arrive.
+    /// The minimum rate at which a request body must arrive.
     pub body_pace: Pace,
 }
 
@@ -57,59 +58,59 @@ impl Default for HttpSettings {
             default_database: None,
             base_url: None,
             public_host: None,
-            // 1,000 rows of 32 KiB in one batch.
+            // Enough for 1,000 rows of 32 KiB in one batch.
             body_bytes_max: 32 << 20,
             body_pace: Pace::default(),
         }
     }
 }
 
-/// What all handlers share.
+/// The state that all handlers share.
 pub struct Http<D: Databases> {
-    /// Finds databases.
+    /// Finds databases by name.
     pub databases: D,
-    /// Runs pipelines; its `expire` is to be called every few seconds.
+    /// Runs pipelines. The owner must call its `expire` every few seconds.
     pub service: Service<D::Database>,
-    /// Checks tokens.
+    /// Verifies tokens.
     pub auth: SharedAuth,
-    /// Answers `/livez`.
+    /// The check behind `/livez`.
     pub liveness: Readiness,
-    /// Answers `/readyz`.
+    /// The check behind `/readyz`.
     pub readiness: Readiness,
-    /// Room of the bodies that arrive and of what was made of them.
+    /// The memory pool for request bodies and their parsed form.
     pub bodies: Arc<MemoryPool>,
-    /// Requests that are under way.
+    /// Limits the number of requests in progress.
     pub requests: ConnectionPermits,
-    /// What its clients were refused.
+    /// Counts the error replies by code.
     pub errors: super::status::Errors,
-    /// Whether the log has warned of a write that reached the default database for lack of a name.
+    /// Whether the warning about a write to the default database has been logged. See `warn_of_default`.
     pub has_warned_of_default: AtomicBool,
-    /// Settings.
+    /// The transport's settings.
     pub settings: HttpSettings,
 }
 
-/// A database, and the name by which it was found.
+/// The result of a lookup: the name that matched, and the database.
 type Found<D> = Result<(String, <D as Databases>::Database), HttpError>;
 
-/// A request whose database is found and which may ask it.
+/// A request that is authorized for its database.
 pub(super) struct Admitted<T> {
     pub database: T,
-    /// The name by which it was found.
+    /// The name by which the database was found.
     pub name: String,
     pub asked: Asked,
     /// The default database's version, if the request named no database and no warning was logged yet.
     default_version: Option<Version>,
-    /// What its body has of the room: what was made of it takes as much, until it is answered.
+    /// The memory reserved for the body. It also covers the parsed request, until the reply is ready.
     pub(super) body_reservation: Reservation,
 }
 
 impl<D: Databases> Http<D> {
-    /// What the request's token allows. The admin API asks it too.
+    /// Verifies the request's token and returns its permissions. The admin API uses this too.
     pub fn authorize(&self, headers: &HeaderMap) -> Result<Grant, HttpError> {
         self.auth.verify(bearer(headers)).map_err(refused)
     }
 
-    /// Lets only requests through to `routes` whose token allows the admin API.
+    /// Wraps `routes` so that they accept only requests whose token allows the admin API.
     pub fn guard_admin(self: &Arc<Self>, routes: Router) -> Router {
         let http = Arc::clone(self);
         routes.layer(from_fn(move |request: Request, next: Next| {
@@ -131,7 +132,8 @@ impl<D: Databases> Http<D> {
         }))
     }
 
-    /// Refuses web pages of strangers, where nobody needs a token. The node that a request came to has done so.
+    /// Rejects requests from untrusted web pages if authentication is disabled. A forwarded request was
+    /// already checked by the node that received it.
     pub(super) fn check_page(&self, parts: &Parts) -> Result<(), HttpError> {
         if !cors::is_browsers(&parts.method, &parts.headers)
             || self.auth.needs_tokens()
@@ -142,10 +144,11 @@ impl<D: Databases> Http<D> {
         cors::check(&parts.headers, self.settings.public_host.as_deref())
     }
 
-    /// Database, token, access, headers.
+    /// Finds the request's database, verifies the token, checks its access and parses the headers.
     ///
-    /// INVARIANT: who has no good token learns nothing of a database, not even whether it is there, and who has one for single
-    /// databases learns nothing of others. Tested by `without_a_good_token_no_database_is_there` and
+    /// INVARIANT: a client without a valid token learns nothing about a database, not even whether it exists.
+    /// A client with a token for single databases learns nothing about the others. Tested by
+    /// `without_a_good_token_no_database_is_there` and
     /// `a_token_for_one_database_does_not_tell_which_others_there_are`.
     pub(super) async fn admit(
         &self,
@@ -157,12 +160,12 @@ impl<D: Databases> Http<D> {
         let meant = meant.map(|meant| meant.or_token(|| self.database_of_token(&parts.headers)));
         let purpose = parts.extensions.get().copied().unwrap_or_default();
         let found = match &meant {
-            // Its first attempt has caught up, with a leader that may be dead by now.
+            // A dry run does not catch up: the first attempt did, and the leader may be down by now.
             Ok(meant) if purpose == Purpose::Look => self.find_here(meant).await,
             Ok(meant) => self.find(meant, &parts.headers).await,
             Err(error) => Err(error.clone()),
         };
-        // Only the next owner knows the keys that the token must be checked with.
+        // Only the database's next owner knows the keys to verify the token with.
         if let Err(error) = &found
             && matches!(error.elsewhere, Some(ForwardTo::Moving | ForwardTo::Moved(_)))
         {
@@ -211,8 +214,8 @@ impl<D: Databases> Http<D> {
         Some(by_id.unwrap_or(database))
     }
 
-    /// Warns, once, when a request without a name writes to the default database beside other databases.
-    /// `@libsql/client` drops the name from a URL that does not end with a slash.
+    /// Warns once when a request that names no database writes to the default one while others exist. The
+    /// usual cause is that `@libsql/client` drops the name from a URL that does not end with a slash.
     pub(super) fn warn_of_default(&self, admitted: &Admitted<D::Database>, answer: &Answer) {
         let has_written = admitted
             .default_version
@@ -229,10 +232,12 @@ impl<D: Databases> Http<D> {
         }
     }
 
-    /// Counts a request that goes on with the stream of `baton` as under way.
+    /// Takes a permit for a request in progress. `baton` identifies the request's stream, if it has one.
     ///
-    /// INVARIANT: those of one database leave connections to the others, and to probes: one that waits is not closed for a new one. But an open
-    /// transaction goes on, for which they all may be waiting. Tested by `requests_that_wait_leave_connections_to_other_databases`.
+    /// INVARIANT: the requests of one database leave connections free for other databases and for probes.
+    /// This needs a limit, because a connection with a waiting request is never evicted. A request in an open
+    /// transaction is exempt, because all others may be waiting for that transaction. Tested by
+    /// `requests_that_wait_leave_connections_to_other_databases`.
     pub(super) fn permit(
         &self,
         database: &D::Database,
@@ -250,8 +255,10 @@ impl<D: Databases> Http<D> {
         }
     }
 
-    /// INVARIANT: a token counts as it does when the body is there: a client can hold that back for minutes. Tested by
-    /// `a_token_that_ends_while_its_body_is_held_back_is_refused`.
+    /// Verifies the token again after the body has arrived.
+    ///
+    /// INVARIANT: the token must be valid when the body is complete, because a client can delay the body for
+    /// minutes. Tested by `a_token_that_ends_while_its_body_is_held_back_is_refused`.
     fn admit_again(
         &self,
         admitted: &mut Admitted<D::Database>,
@@ -265,7 +272,7 @@ impl<D: Databases> Http<D> {
         Ok(())
     }
 
-    /// How the token is asked again, after a wait that its client can make long.
+    /// Returns a callback that verifies the token again, for use after a wait that the client can prolong.
     fn recheck(&self, headers: &HeaderMap, database: DatabaseId, name: &str) -> Recheck {
         let (auth, token, name) = (
             self.auth.clone(),
@@ -279,7 +286,8 @@ impl<D: Databases> Http<D> {
         })
     }
 
-    /// Who is a stranger here may be none to a node that knows the database, or newer keys of it.
+    /// Builds the reply to a rejected token. If the signing key is unknown, the request is marked for
+    /// forwarding: another node may know the database, or newer keys for it.
     fn refused_on(
         &self,
         known: Option<&(String, D::Database)>,
@@ -289,7 +297,8 @@ impl<D: Databases> Http<D> {
         if !matches!(error, AuthError::Stranger(_)) {
             return refused(error);
         }
-        // Only by keys of the database's own is one a stranger who may ask others: that would tell that it is there.
+        // If only the database's own keys reject a token for other databases, return "forbidden", as for a
+        // missing database. A different error would reveal that the database exists.
         if let (Some((name, database)), Ok(grant)) = (known, self.auth.verify(token))
             && let Err(forbidden) = grant.access(database.id(), name)
         {
@@ -307,10 +316,12 @@ impl<D: Databases> Http<D> {
         }
     }
 
-    /// Whom a request is from and for, and what `understand` makes of its body, which is read only if the request may ask at all.
+    /// Authorizes a request, then reads its body and parses it with `understand`. The body of an unauthorized
+    /// request is not read.
     ///
-    /// All that can refuse a body belongs into `understand`: what it refuses is paid for here, and the rest where its stream is known.
-    /// `parts_of` counts the requests and steps that it made.
+    /// Every check that can reject a body belongs in `understand`. A rejected body is charged to the
+    /// database's CPU quota here, and an accepted one later, when its stream is known. `parts_of` counts the
+    /// requests and steps of the parsed body.
     pub(super) async fn receive<T>(
         &self,
         path: Option<&str>,
@@ -337,7 +348,7 @@ impl<D: Databases> Http<D> {
             }
         };
         (admitted.body_reservation, admitted.asked.options.body_bytes) = (reservation, bytes.len() as u64);
-        // Only now: of those whose body comes later all would go on at once.
+        // Queue only after the body has arrived. Otherwise requests with late bodies would all run at once.
         fair_queue::line_up(admitted.database.id()).await;
         let understand = || {
             contention::block_in_place_if(bytes.len() > LARGE_BYTES, || {
@@ -360,11 +371,15 @@ impl<D: Databases> Http<D> {
         }
     }
 
-    /// INVARIANT: a name is taken for missing only by a node that has caught up: else one that lags would say that a database is not there, or
-    /// answer from the next that the request may mean. Who takes older data takes older names, and who may not hear of a name does not wait
-    /// for it. Tested by `a_member_that_lags_takes_no_name_for_missing`.
+    /// Finds the database, and catches up with the leader first if the local result may be stale.
     ///
-    /// LIMIT: any of the node's groups may have the name, so one without a leader fails such requests for the databases of all.
+    /// INVARIANT: a node treats a name as missing only after it has caught up. Otherwise a lagging node would
+    /// report an existing database as missing, or serve the request from the next candidate name. A request
+    /// that accepts stale data also accepts a stale list of names. A client that may not learn about a name
+    /// does not wait for it. Tested by `a_member_that_lags_takes_no_name_for_missing`.
+    ///
+    /// LIMIT: the name may belong to any of the node's groups. So one group without a leader fails such
+    /// requests for the databases of all groups.
     async fn find(&self, meant: &Meant, headers: &HeaderMap) -> Found<D> {
         let was_current = self.databases.is_current();
         let found = self.find_here(meant).await;
@@ -375,7 +390,7 @@ impl<D: Databases> Http<D> {
         self.find_here(meant).await
     }
 
-    /// Whether a name was passed over that the request would wait for.
+    /// Whether the lookup missed a name that justifies catching up for this request.
     fn is_in_doubt(&self, meant: &Meant, found: &Found<D>, headers: &HeaderMap) -> bool {
         let needs_newest = |database: &D::Database| {
             let policy = headers::read_policy(headers, database.read_policy());
@@ -401,7 +416,7 @@ impl<D: Databases> Http<D> {
             },
             Meant::Host(names) | Meant::Token(names) => {
                 for name in names {
-                    // A guess: what cannot be found now is not this database.
+                    // These names are guesses, so skip one that cannot be resolved now.
                     match self.databases.find(name).await {
                         Ok(Some(database)) => return Ok((name.clone(), database)),
                         Err(error) if error.code != Code::Unavailable => return Err(error.into()),
@@ -422,18 +437,18 @@ impl<D: Databases> Http<D> {
         }
     }
 
-    /// Where a stream of this database lives. Ends in a slash: JavaScript's `new URL("v2/pipeline", url)`
-    /// would drop the name otherwise.
+    /// Returns the URL for the stream's next request. It ends with a slash, because JavaScript's
+    /// `new URL("v2/pipeline", url)` would otherwise drop the database name.
     pub(super) fn base_url(&self, answer: &Answer, name: &str) -> Option<String> {
         answer.baton.as_ref()?;
         let base = self.settings.base_url.as_ref()?;
         Some(format!("{base}/{name}/"))
     }
 
-    /// The `orion` object of a reply.
+    /// Builds the `orion` object of a reply.
     ///
-    /// INVARIANT: its token is not older than the request's, though an open transaction may have read what is. Tested by
-    /// `a_transaction_gives_no_older_token_than_it_was_shown`.
+    /// INVARIANT: the session token in the reply is never older than the one in the request, even if an open
+    /// transaction read an older version. Tested by `a_transaction_gives_no_older_token_than_it_was_shown`.
     pub(super) fn envelope(&self, answer: &Answer, admitted: &Admitted<D::Database>) -> Envelope {
         let (asked, seen) = (&admitted.asked, answer.seen);
         let is_newer = |shown: &Position| shown.epoch == seen.epoch && shown.version > seen.version;
@@ -482,8 +497,10 @@ fn refused(error: AuthError) -> HttpError {
     HttpError::new(error.code(), error.to_string())
 }
 
-/// Also said to whom there is none to. Who leads may know the name as that of another database; and if only missing names were passed on,
-/// time would tell which are there.
+/// Returns the same "forbidden" error whether or not the database exists.
+///
+/// Both cases are forwarded. The leader may map the name to another database. Also, if only missing names
+/// were forwarded, the response time would reveal which databases exist.
 fn not_this_one(error: AuthError) -> HttpError {
     let message = format!(
         "{error}; a request names its database in the path (/name/…), the host (name.host), or the header x-namespace"
@@ -494,7 +511,7 @@ fn not_this_one(error: AuthError) -> HttpError {
     }
 }
 
-/// That there is no such database, as the owner of the token may hear it.
+/// Replaces an error that reveals a missing database with "forbidden", unless the token may learn of it.
 fn hidden(error: HttpError, grant: &Grant, names: &[String]) -> HttpError {
     if error.code.kind() != Kind::NotFound && error.code != Code::NotLeader {
         return error;
@@ -505,7 +522,7 @@ fn hidden(error: HttpError, grant: &Grant, names: &[String]) -> HttpError {
     }
 }
 
-/// The token behind `Authorization: Bearer`.
+/// Returns the token from `Authorization: Bearer`.
 fn bearer(headers: &HeaderMap) -> Option<&str> {
     let value = headers.get(header::AUTHORIZATION)?.to_str().ok()?;
     let (scheme, token) = value.split_once(' ')?;
@@ -513,12 +530,12 @@ fn bearer(headers: &HeaderMap) -> Option<&str> {
     (scheme.eq_ignore_ascii_case("bearer") && !token.is_empty()).then_some(token)
 }
 
-/// The body under `what`'s type, or an error that says where it is wrong.
+/// Parses a JSON body. The error names the expected type (`what`) and the position of the problem.
 pub(super) fn parse<T: DeserializeOwned>(body: &[u8], what: &str) -> Result<T, HttpError> {
     orion_api::json::from_str(text_of(body, what)?).map_err(|error| malformed(what, &error))
 }
 
-/// The body as text. One check of the whole is cheaper than one of each key and string.
+/// Returns the body as text. Validating UTF-8 once is cheaper than validating each key and string.
 pub(super) fn text_of<'a>(body: &'a [u8], what: &str) -> Result<&'a str, HttpError> {
     std::str::from_utf8(body).map_err(|error| malformed(what, &error))
 }
@@ -527,7 +544,7 @@ pub(super) fn malformed(what: &str, why: &dyn std::fmt::Display) -> HttpError {
     HttpError::new(Code::HranaProtoError, format!("the body is not {what}: {why}"))
 }
 
-/// A value as JSON, or a fault of ours.
+/// Appends a value as JSON. A failure is an internal error.
 pub(super) fn json<T: serde::Serialize>(buffer: &mut Vec<u8>, value: &T) -> Result<(), HttpError> {
     serde_json::to_writer(buffer, value)
         .map_err(|error| HttpError::from(Error::new(Code::Internal, error.to_string())))

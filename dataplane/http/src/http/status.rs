@@ -1,6 +1,6 @@
-//! Errors as HTTP replies: the one place where a kind becomes a status.
+//! Converts errors to HTTP replies. This is the only place that maps an error's [`Kind`] to a status.
 //!
-//! Errors of statements are not here: they are inside a 200.
+//! Statement errors do not pass through here: they are part of a 200 reply.
 
 use axum::response::{IntoResponse, Response};
 use http::{HeaderName, HeaderValue, StatusCode, header};
@@ -12,7 +12,7 @@ use orion_engine::node::LifecycleError;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 
-/// The code of an error, for whoever does not read bodies: other nodes, proxies.
+/// The header with the error code, for nodes and proxies that do not parse the body.
 pub(crate) const CODE: HeaderName = HeaderName::from_static("x-orion-code");
 
 /// The status of a kind of error.
@@ -29,7 +29,7 @@ pub fn status(kind: Kind) -> StatusCode {
         Kind::Retry | Kind::NotLeader | Kind::Fenced | Kind::Overloaded | Kind::Unavailable => {
             StatusCode::SERVICE_UNAVAILABLE
         }
-        // Never 503: proxies and clients repeat those by themselves, and this may have been done.
+        // Never 503: proxies and clients retry that automatically, and the request may have been applied.
         Kind::CommitUnknown | Kind::Corrupt | Kind::Internal => StatusCode::INTERNAL_SERVER_ERROR,
     }
 }
@@ -38,11 +38,11 @@ pub fn status(kind: Kind) -> StatusCode {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
 pub struct HttpError {
-    /// Names it, and gives the status.
+    /// The error code, which determines the status.
     pub code: Code,
-    /// Explains it.
+    /// The message for the client.
     pub message: String,
-    /// Nothing was done here, and another node may do it.
+    /// Where to forward the request. If this is set, nothing was applied on this node.
     pub elsewhere: Option<ForwardTo>,
 }
 
@@ -61,7 +61,7 @@ impl HttpError {
         database::Error::moving().into()
     }
 
-    /// An error of a request to one group, with where else the request can succeed.
+    /// Converts the error of a request to `group`, and marks the request for forwarding where that can help.
     pub fn in_group(group: &GroupName, error: LifecycleError) -> HttpError {
         if error.is_moving() {
             return HttpError::moving();
@@ -91,9 +91,10 @@ impl From<database::Error> for HttpError {
     }
 }
 
-/// The beginning of a text, and its end, which may say where a fault is.
+/// Shortens a long message to its beginning and its end, which may give the position of the problem.
 ///
-/// INVARIANT: an error is short: it has no share of the room for replies, and may quote a whole body. Tested by `an_error_quotes_little`.
+/// INVARIANT: an error reply is short. It has no memory reservation, and its message could otherwise quote a
+/// whole body. Tested by `an_error_quotes_little`.
 fn shortened(text: &str) -> String {
     const KEPT_BYTES: usize = 2 << 10;
     if text.len() <= 2 * KEPT_BYTES + " … ".len() {
@@ -134,7 +135,9 @@ impl IntoResponse for HttpError {
 pub struct Errors(pub Family<CodeLabel, Counter>);
 
 impl Errors {
-    /// By its header, which a reply from another node has too. LIMIT: only codes that this release knows.
+    /// Counts an error reply by its code header, which forwarded replies have too.
+    ///
+    /// LIMIT: only the codes that this release knows are counted.
     pub(super) fn count(&self, response: &Response) {
         if response.status().is_success() {
             return;

@@ -1,4 +1,4 @@
-//! The routes over a real TCP connection, on databases in memory.
+//! Tests of the routes over real TCP connections, with in-memory databases.
 
 mod bad_input;
 mod bodies;

@@ -1,4 +1,4 @@
-//! Batons, limits and expiry of the table of streams.
+//! Tests of batons, limits and expiry in the table of streams.
 
 use super::*;
 

@@ -1,4 +1,4 @@
-//! Units on real connections: conditions, turns, moves, closing.
+//! Tests of units on real connections: conditions, the write lock, changing connections, and closing.
 
 use super::*;
 use crate::hrana::Texts;

@@ -15,7 +15,7 @@ use orion_api::error::ErrorBody;
 use orion_api::{Code, DatabaseId, GroupName};
 use std::sync::Arc;
 
-/// What these routes ask of the server.
+/// The server's side of the import routes.
 #[async_trait]
 pub trait ImportAdmin: Send + Sync {
     /// Starts an import, which then waits for its parts.
@@ -28,7 +28,7 @@ pub trait ImportAdmin: Send + Sync {
         offset: u64,
         part: Bytes,
     ) -> Result<Import, Error>;
-    /// The import, after a short wait for its end.
+    /// Returns the import, after waiting briefly for it to finish.
     async fn get(&self, group: GroupName, id: DatabaseId) -> Result<Import, Error>;
     /// Asks the import to stop.
     async fn cancel(&self, group: GroupName, id: DatabaseId) -> Result<Import, Error>;
@@ -70,7 +70,8 @@ async fn start_import(
     Ok((StatusCode::CREATED, Json(imports(&*admin)?.start(start).await?)))
 }
 
-/// Upload 1 MiB of the file, or its rest. Parts may come in any order. With the last one the check begins.
+/// Upload a 1 MiB part of the file; the final part may be shorter. Parts may arrive in any order. The file is
+/// checked once all have arrived.
 #[utoipa::path(put, path = "/_orion/v1/groups/{name}/imports/{id}/parts", tag = "databases",
     params(("name" = String, Path), ("id" = String, Path), ImportPart),
     request_body(content_type = "application/octet-stream"),
@@ -90,7 +91,7 @@ async fn put_import_part(
     Ok(Json(imports(&*admin)?.put_part(group, id, offset, part).await?))
 }
 
-/// One import, until two minutes after its end. The reply waits up to a quarter of a second for that end.
+/// Show an import, until two minutes after it has finished. The request waits up to 250 ms for it to finish.
 #[utoipa::path(get, path = "/_orion/v1/groups/{name}/imports/{id}", tag = "databases",
     params(("name" = String, Path), ("id" = String, Path)),
     responses(
@@ -102,7 +103,7 @@ async fn get_import(State(admin): Server, path: NamePair) -> Result<Json<Import>
     Ok(Json(imports(&*admin)?.get(group, id).await?))
 }
 
-/// Cancel an import. One that has stored all its pages may still complete.
+/// Cancel an import. An import that has stored all its pages may still complete.
 #[utoipa::path(delete, path = "/_orion/v1/groups/{name}/imports/{id}", tag = "databases",
     params(("name" = String, Path), ("id" = String, Path)),
     responses(

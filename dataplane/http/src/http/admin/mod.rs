@@ -1,6 +1,8 @@
-//! The admin API's routes, `/_orion/v1/…`: JSON in and out, described by an OpenAPI document that is made from
-//! these handlers and kept as `dataplane/api/openapi.json`. It decides nothing: [`Admin`] does, and the server
-//! implements it. Authentication is a layer around these routes, not part of them.
+//! The routes of the admin API, `/_orion/v1/…`.
+//!
+//! Requests and replies are JSON. The handlers make no decisions: they call [`Admin`], which the server
+//! implements. Authentication is a layer around these routes. The OpenAPI document is generated from the
+//! handlers and checked in as `dataplane/api/openapi.json`.
 
 mod imports;
 mod openapi;
@@ -36,65 +38,69 @@ pub use openapi::document;
 pub use placement::PlacementAdmin;
 use reply::{Json, body, invalid, no_such_path, query};
 
-/// Why an admin request was not done.
+/// The error of an admin request.
 pub use crate::http::HttpError as Error;
 
-/// No body of this API comes near this.
+/// The maximum size of a JSON body. Valid bodies are far smaller.
 const BODY_BYTES_MAX: u64 = 64 * 1024;
 
-/// What the routes ask of the server. Every change is idempotent and answers with the object.
+/// The server's side of the admin routes. Every change is idempotent and returns the affected object.
 #[async_trait]
 pub trait Admin: Send + Sync + 'static {
-    /// Databases by name, one page.
+    /// Returns one page of databases, ordered by name.
     async fn list_databases(&self, query: ListDatabases) -> Result<DatabaseList, Error>;
-    /// Creates a database; `Existing` if it was there with the same wishes, `DATABASE_EXISTS` if with others.
-    async fn create_database(&self, wish: CreateDatabase) -> Result<Created, Error>;
-    /// The database of this name that is not dropped, else the one dropped last.
+    /// Creates a database. If it already exists, returns `Existing` for the same settings and
+    /// `DATABASE_EXISTS` for different ones.
+    async fn create_database(&self, request: CreateDatabase) -> Result<Created, Error>;
+    /// Returns the live database with this name, or else the one that was dropped last.
     async fn get_database(&self, name: DatabaseName) -> Result<Database, Error>;
     /// The checksum of the pages that this node has.
     async fn checksum(&self, name: DatabaseName) -> Result<DatabaseChecksum, Error>;
-    /// All of it at one version, as a file of SQLite's. From the group's leader.
+    /// Returns a snapshot of the database as an SQLite file. The group's leader provides it.
     async fn copy_database(&self, name: DatabaseName) -> Result<Copy, Error>;
-    /// Changes it as far as said, if it has this `id` or none is given; answers with it.
+    /// Applies `change` and returns the database. If `id` is given, the database must have that id.
     async fn change_database(
         &self,
         name: DatabaseName,
         id: Option<DatabaseId>,
         change: ChangeDatabase,
     ) -> Result<Database, Error>;
-    /// Drops it, if it has this `id` or none is given; answers with the tombstone, also if it was dropped before.
+    /// Drops the database and returns its tombstone, also if it was already dropped. If `id` is given, the
+    /// database must have that id.
     async fn drop_database(&self, name: DatabaseName, id: Option<DatabaseId>) -> Result<Database, Error>;
-    /// Groups with a member here.
+    /// Returns the groups that have a member on this node.
     async fn list_groups(&self) -> Result<GroupList, Error>;
-    /// One of them.
+    /// Returns one group.
     async fn get_group(&self, name: GroupName) -> Result<Group, Error>;
-    /// Ends it, and deletes what it has in the object store; answers with it. `CONFLICT` as long as it holds databases.
+    /// Deletes the group's data in the object store, ends the group and returns it. Fails with `CONFLICT`
+    /// while the group holds databases.
     async fn end_group(&self, name: GroupName) -> Result<Group, Error>;
-    /// Changes what its members are; answers with it. `CONFLICT` with a reason if that cannot be now.
+    /// Changes the members' roles and returns the group. Fails with `CONFLICT` if that is not possible now.
     async fn change_members(&self, name: GroupName, change: ChangeMembers) -> Result<Group, Error>;
-    /// A member leaves; answers with the group, also if it was not there.
+    /// Removes a member and returns the group, also if the node was not a member.
     async fn remove_member(&self, name: GroupName, member: NodeId) -> Result<Group, Error>;
-    /// Lets another member lead; answers with the group.
+    /// Transfers the leadership to another member and returns the group.
     async fn change_leader(&self, name: GroupName, change: ChangeLeader) -> Result<Group, Error>;
-    /// Raises the format level; answers with the group, also if it was so. `CONFLICT` if a member does not read it.
+    /// Raises the format level and returns the group, also if it already had that level. Fails with
+    /// `CONFLICT` if a member cannot read the level.
     async fn change_format_level(&self, name: GroupName, change: ChangeFormatLevel) -> Result<Group, Error>;
-    /// Objects of a kind, by any of its names.
+    /// Returns the objects of a kind. `kind` may be any of the kind's names.
     async fn list_objects(&self, kind: &str) -> Result<ObjectList, Error>;
-    /// One of them.
+    /// Returns one object.
     async fn get_object(&self, kind: &str, name: &str) -> Result<Value, Error>;
-    /// Takes a manifest, and answers with the object that it makes; carrying it out begins then.
+    /// Stores a manifest and returns the resulting object. Reconciliation starts afterwards.
     async fn apply_object(&self, kind: &str, name: &str, object: Value) -> Result<AppliedObject, Error>;
-    /// Deletes an object; answers with what is left of it while its end is carried out.
+    /// Deletes an object and returns its state while the deletion is in progress.
     async fn delete_object(&self, kind: &str, name: &str) -> Result<Value, Error>;
-    /// Nodes known here.
+    /// Returns the nodes that this node knows.
     async fn list_nodes(&self) -> Result<NodeList, Error>;
-    /// This node's numbers.
+    /// Returns this node's metrics.
     async fn metrics(&self) -> Result<Metrics, Error>;
-    /// The part that imports files. Without it, the import routes answer 404.
+    /// The import operations. Without them, the import routes return 404.
     fn imports(&self) -> Option<&dyn ImportAdmin> {
         None
     }
-    /// The part that moves databases. Without it, the placement routes answer 404.
+    /// The placement operations. Without them, the placement routes return 404.
     fn placement(&self) -> Option<&dyn PlacementAdmin> {
         None
     }
@@ -102,24 +108,24 @@ pub trait Admin: Send + Sync + 'static {
 
 /// A database as a file.
 pub struct Copy {
-    /// Its size.
+    /// The size of the file.
     pub bytes: u64,
-    /// Its pages, some at a time. An error ends it before its end.
+    /// The pages, in chunks. An error ends the stream early.
     pub pages: BoxStream<'static, std::io::Result<Bytes>>,
 }
 
-/// What creating found.
+/// The outcome of creating a database.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Created {
-    /// It is new.
+    /// The database was created.
     New(Database),
-    /// It was there.
+    /// The database already existed.
     Existing(Database),
 }
 
 type Server = State<Arc<dyn Admin>>;
 
-/// The routes.
+/// Returns the router of the admin API.
 pub fn router(admin: Arc<dyn Admin>) -> Router {
     let routes = Router::new()
         .route("/databases", get(list_databases).post(create_database))
@@ -151,7 +157,7 @@ pub fn router(admin: Arc<dyn Admin>) -> Router {
     Router::new().nest(ROOT, routes)
 }
 
-/// Databases by name, in pages.
+/// List databases, ordered by name and paginated.
 #[utoipa::path(get, path = "/_orion/v1/databases", tag = "databases", params(ListDatabases), responses(
     (status = 200, body = DatabaseList, description = "a page of them"),
     (status = 400, body = ErrorBody, description = "a parameter is wrong")
@@ -160,7 +166,7 @@ async fn list_databases(State(admin): Server, uri: Uri) -> Result<Json<DatabaseL
     Ok(Json(admin.list_databases(query(&uri)?).await?))
 }
 
-/// Create a database. The same wish again answers with the database as it is.
+/// Create a database. Repeating the same request returns the existing database.
 #[utoipa::path(post, path = "/_orion/v1/databases", tag = "databases", request_body = CreateDatabase, responses(
     (status = 201, body = Database, description = "created"),
     (status = 200, body = Database, description = "was there, with the same wishes or made with the same key"),
@@ -174,20 +180,20 @@ async fn create_database(
     headers: HeaderMap,
     sent: Body,
 ) -> Result<(StatusCode, Json<Database>), Error> {
-    let wish: CreateDatabase = body(&headers, sent).await?;
-    let key_bytes = wish.idempotency_key.as_ref().map_or(1, String::len);
+    let request: CreateDatabase = body(&headers, sent).await?;
+    let key_bytes = request.idempotency_key.as_ref().map_or(1, String::len);
     if !(1..=IDEMPOTENCY_KEY_BYTES_MAX).contains(&key_bytes) {
         let message =
             format!("idempotency_key must have 1 to {IDEMPOTENCY_KEY_BYTES_MAX} bytes, not {key_bytes}");
         return Err(Error::new(Code::InvalidRequest, message));
     }
-    Ok(match admin.create_database(wish).await? {
+    Ok(match admin.create_database(request).await? {
         Created::New(database) => (StatusCode::CREATED, Json(database)),
         Created::Existing(database) => (StatusCode::OK, Json(database)),
     })
 }
 
-/// One database; a dropped one until a week after its data is purged.
+/// Show a database. A dropped database is shown until a week after its data is purged.
 #[utoipa::path(get, path = "/_orion/v1/databases/{name}", tag = "databases", params(("name" = String, Path)), responses(
     (status = 200, body = Database, description = "the database"),
     (status = 404, body = ErrorBody, description = "no such database")
@@ -196,7 +202,7 @@ async fn get_database(State(admin): Server, NamePath(name): NamePath) -> Result<
     Ok(Json(admin.get_database(parse_name(&name)?).await?))
 }
 
-/// A checksum over all pages of a database as this very node has them, to compare members. It reads them all.
+/// Compute a checksum of this node's copy of a database, to compare members. This reads every page.
 #[utoipa::path(get, path = "/_orion/v1/databases/{name}/checksum", tag = "databases", params(("name" = String, Path)), responses(
     (status = 200, body = DatabaseChecksum, description = "the checksum, and of which version it is"),
     (status = 404, body = ErrorBody, description = "no such database"),
@@ -206,7 +212,8 @@ async fn checksum(State(admin): Server, NamePath(name): NamePath) -> Result<Json
     Ok(Json(admin.checksum(parse_name(&name)?).await?))
 }
 
-/// The database as a file that SQLite opens: all of one version, while others write. Of any size, as long as it is read within 15 minutes.
+/// Download a consistent snapshot of a database as an SQLite file. Writes continue meanwhile. There is no
+/// size limit, but the download must finish within 15 minutes.
 #[utoipa::path(get, path = "/_orion/v1/databases/{name}/file", tag = "databases", params(("name" = String, Path)), responses(
     (status = 200, content_type = "application/vnd.sqlite3", description = "the file"),
     (status = 404, body = ErrorBody, description = "no such database")
@@ -225,7 +232,8 @@ async fn copy_database(State(admin): Server, NamePath(name): NamePath) -> Result
     Ok((headers, Body::from_stream(copy.pages)).into_response())
 }
 
-/// Change a database's limits (those that are named, `null` for the node's default), or whose signature counts under its tokens.
+/// Change a database's limits, or the keys that sign its tokens. Only the limits in the request change, and
+/// `null` resets a limit to the node's default.
 #[utoipa::path(patch, path = "/_orion/v1/databases/{name}", tag = "databases", params(("name" = String, Path), Precondition), request_body = ChangeDatabase, responses(
     (status = 200, body = Database, description = "the database as it is now"),
     (status = 400, body = ErrorBody, description = "the change is wrong"),
@@ -244,7 +252,7 @@ async fn change_database(
     Ok(Json(admin.change_database(parse_name(&name)?, id, change).await?))
 }
 
-/// Drop a database. Its data is kept until the retention is over; its name is free at once.
+/// Drop a database. Its name can be reused at once. Its data is kept until the retention period ends.
 #[utoipa::path(delete, path = "/_orion/v1/databases/{name}", tag = "databases", params(("name" = String, Path), Precondition), responses(
     (status = 200, body = Database, description = "the tombstone, also if it was dropped before"),
     (status = 404, body = ErrorBody, description = "no such database")
@@ -258,7 +266,8 @@ async fn drop_database(
     Ok(Json(admin.drop_database(parse_name(&name)?, id).await?))
 }
 
-/// Whether a request deletes whatever has a name at that moment: done twice, it may delete what somebody has made in between.
+/// Whether a request deletes by name rather than by id. Repeating such a request could delete an object that
+/// another client has created in between.
 pub(super) fn deletes_by_name(method: &Method, uri: &Uri) -> bool {
     let Some(path) = uri.path().strip_prefix(ROOT).filter(|_| method == Method::DELETE) else {
         return false;
@@ -267,7 +276,7 @@ pub(super) fn deletes_by_name(method: &Method, uri: &Uri) -> bool {
     path.starts_with("/objects/") || (path.starts_with("/databases/") && !has_id())
 }
 
-/// Groups with a member on this node.
+/// List the groups that have a member on this node.
 #[utoipa::path(get, path = "/_orion/v1/groups", tag = "groups", responses(
     (status = 200, body = GroupList, description = "the groups")
 ))]
@@ -275,7 +284,7 @@ async fn list_groups(State(admin): Server) -> Result<Json<GroupList>, Error> {
     Ok(Json(admin.list_groups().await?))
 }
 
-/// One group.
+/// Show a group.
 #[utoipa::path(get, path = "/_orion/v1/groups/{name}", tag = "groups", params(("name" = String, Path)), responses(
     (status = 200, body = Group, description = "the group"),
     (status = 404, body = ErrorBody, description = "no such group here")
@@ -285,7 +294,8 @@ async fn get_group(State(admin): Server, NamePath(name): NamePath) -> Result<Jso
     Ok(Json(admin.get_group(name).await?))
 }
 
-/// Change what members of a group are: who votes, who only learns. All at once; who is to vote must have caught up.
+/// Change which members of a group are voters and which are learners. All changes apply at once. A new voter
+/// must have caught up.
 #[utoipa::path(put, path = "/_orion/v1/groups/{name}/members", tag = "groups", params(("name" = String, Path)), request_body = ChangeMembers, responses(
     (status = 200, body = Group, description = "the group as it is now"),
     (status = 404, body = ErrorBody, description = "no such group here"),
@@ -302,8 +312,8 @@ async fn change_members(
     Ok(Json(admin.change_members(name, change).await?))
 }
 
-/// End a group that holds no databases, and delete all that it has in the object store, whatever retention says. It gets no databases
-/// any more. To be repeated until the answer says `ended`.
+/// End a group that holds no databases, and delete all its data in the object store regardless of retention.
+/// The group accepts no new databases. Repeat the request until the response says `ended`.
 #[utoipa::path(delete, path = "/_orion/v1/groups/{name}", tag = "groups", params(("name" = String, Path)), responses(
     (status = 200, body = Group, description = "the group; `ended` once nothing of it is left in the object store"),
     (status = 404, body = ErrorBody, description = "no such group here"),
@@ -314,7 +324,7 @@ async fn end_group(State(admin): Server, NamePath(name): NamePath) -> Result<Jso
     Ok(Json(admin.end_group(name).await?))
 }
 
-/// Remove a member from a group, for good: its id never comes back.
+/// Remove a member from a group permanently. Its node id cannot join again.
 #[utoipa::path(delete, path = "/_orion/v1/groups/{name}/members/{node}", tag = "groups", params(("name" = String, Path), ("node" = String, Path)), responses(
     (status = 200, body = Group, description = "the group without it, also if it was not in it"),
     (status = 404, body = ErrorBody, description = "no such group here"),
@@ -326,7 +336,7 @@ async fn remove_member(State(admin): Server, NamePair(name, node): NamePair) -> 
     Ok(Json(admin.remove_member(name, node).await?))
 }
 
-/// Let another member lead a group.
+/// Transfer the leadership of a group to another member.
 #[utoipa::path(put, path = "/_orion/v1/groups/{name}/leader", tag = "groups", params(("name" = String, Path)), request_body = ChangeLeader, responses(
     (status = 200, body = Group, description = "the group, with that leader"),
     (status = 404, body = ErrorBody, description = "no such group here"),
@@ -344,7 +354,7 @@ async fn change_leader(
     Ok(Json(admin.change_leader(name, change).await?))
 }
 
-/// Let a group write newer formats. A release that does not read them cannot be started again in it.
+/// Raise the format level of a group. Releases that cannot read the new formats can no longer run in it.
 #[utoipa::path(put, path = "/_orion/v1/groups/{name}/format-level", tag = "groups", params(("name" = String, Path)), request_body = ChangeFormatLevel, responses(
     (status = 200, body = Group, description = "the group, at that level or a newer one"),
     (status = 404, body = ErrorBody, description = "no such group here"),
@@ -361,7 +371,7 @@ async fn change_format_level(
     Ok(Json(admin.change_format_level(name, change).await?))
 }
 
-/// Objects of manifests, of one kind.
+/// List the objects of one kind.
 #[utoipa::path(get, path = "/_orion/v1/objects/{kind}", tag = "objects", params(("kind" = String, Path, description = "such as `databases` or `db`")), responses(
     (status = 200, body = ObjectList, description = "the objects"),
     (status = 404, body = ErrorBody, description = "no such kind")
@@ -370,7 +380,7 @@ async fn list_objects(State(admin): Server, NamePath(kind): NamePath) -> Result<
     Ok(Json(admin.list_objects(&kind).await?))
 }
 
-/// One object.
+/// Show an object.
 #[utoipa::path(get, path = "/_orion/v1/objects/{kind}/{name}", tag = "objects", params(("kind" = String, Path), ("name" = String, Path)), responses(
     (status = 200, body = Object, description = "the object"),
     (status = 404, body = ErrorBody, description = "no such kind or object")
@@ -379,7 +389,7 @@ async fn get_object(State(admin): Server, NamePair(kind, name): NamePair) -> Res
     Ok(Json(admin.get_object(&kind, &name).await?))
 }
 
-/// Apply a manifest: the object becomes what it says, with defaults for what it leaves out.
+/// Create or update an object from a manifest. Omitted fields get their defaults.
 #[utoipa::path(put, path = "/_orion/v1/objects/{kind}/{name}", tag = "objects", params(("kind" = String, Path), ("name" = String, Path)), request_body = Object, responses(
     (status = 201, body = AppliedObject, description = "there was none"),
     (status = 200, body = AppliedObject, description = "there was one"),
@@ -402,7 +412,7 @@ async fn apply_object(
     Ok((status, Json(applied)))
 }
 
-/// Delete an object. A Database's data stays, unless its deletionPolicy is Delete.
+/// Delete an object. The data of a Database is kept unless its deletionPolicy is Delete.
 #[utoipa::path(delete, path = "/_orion/v1/objects/{kind}/{name}", tag = "objects", params(("kind" = String, Path), ("name" = String, Path)), responses(
     (status = 200, body = Object, description = "as it was, or as it is until its end is carried out"),
     (status = 404, body = ErrorBody, description = "no such kind or object"),
@@ -412,7 +422,7 @@ async fn delete_object(State(admin): Server, NamePair(kind, name): NamePair) -> 
     Ok(Json(admin.delete_object(&kind, &name).await?))
 }
 
-/// Nodes known here.
+/// List the nodes that this node knows.
 #[utoipa::path(get, path = "/_orion/v1/nodes", tag = "nodes", responses(
     (status = 200, body = NodeList, description = "the nodes")
 ))]
@@ -420,7 +430,7 @@ async fn list_nodes(State(admin): Server) -> Result<Json<NodeList>, Error> {
     Ok(Json(admin.list_nodes().await?))
 }
 
-/// This node's numbers.
+/// Show this node's metrics.
 #[utoipa::path(get, path = "/_orion/v1/metrics", tag = "nodes", responses(
     (status = 200, body = Metrics, description = "the numbers")
 ))]

@@ -1,4 +1,4 @@
-//! The OpenAPI document, made from the handlers and types.
+//! The OpenAPI document, generated from the handlers and types.
 
 use utoipa::openapi::security::{Http, HttpAuthScheme, SecurityScheme};
 use utoipa::{Modify, OpenApi};
@@ -100,7 +100,8 @@ mod tests {
         }
     }
 
-    /// The file is part of the API's review. `ORION_UPDATE_GOLDEN=1 cargo test` writes it anew.
+    /// The file is checked in so that API changes are reviewed. `ORION_UPDATE_GOLDEN=1 cargo test` updates
+    /// it.
     #[test]
     fn the_checked_in_document_is_what_the_handlers_say() {
         let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../api/openapi.json");

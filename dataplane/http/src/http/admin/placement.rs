@@ -17,10 +17,10 @@ use orion_api::error::ErrorBody;
 use orion_api::{Code, DatabaseName, GroupName, NodeId};
 use std::sync::Arc;
 
-/// What the placement routes ask of the server. Every change is idempotent.
+/// The server's side of the placement routes. Every change is idempotent.
 #[async_trait]
 pub trait PlacementAdmin: Send + Sync {
-    /// What a move would do, or why it cannot start.
+    /// Returns what a move would do, or why it cannot start.
     async fn plan_move(&self, name: DatabaseName, request: StartMove) -> Result<MovePlan, Error>;
     /// Starts a move at its source.
     async fn start_move(
@@ -31,7 +31,7 @@ pub trait PlacementAdmin: Send + Sync {
     ) -> Result<Operation, Error>;
     /// The recorded moves of a database.
     async fn list_operations(&self, name: DatabaseName) -> Result<OperationList, Error>;
-    /// One of them.
+    /// Returns one recorded move.
     async fn get_operation(&self, name: DatabaseName, id: OperationId) -> Result<Operation, Error>;
     /// Cancels a move.
     async fn cancel_operation(
@@ -49,7 +49,7 @@ pub trait PlacementAdmin: Send + Sync {
     ) -> Result<Operation, Error>;
     /// Resumes all moves and drains at once, and returns the running moves.
     async fn reconcile(&self) -> Result<OperationList, Error>;
-    /// Why a group cannot take a database.
+    /// Returns the reasons why a group cannot accept a database, if there are any.
     async fn check_arrival(&self, group: GroupName, arrival: Arrival) -> Result<ArrivalCheck, Error>;
     /// Records a move at its target.
     async fn expect_arrival(
@@ -95,7 +95,7 @@ pub(super) fn routes() -> Router<Arc<dyn Admin>> {
         .route("/groups/{name}/arrivals/{operation}", put(expect_arrival))
 }
 
-/// Say what a move would do, or why it cannot start. Nothing is changed.
+/// Plan a move: show what it would do, or why it cannot start. Nothing is changed.
 #[utoipa::path(post, path = "/_orion/v1/databases/{name}/plan", tag = "placement",
     params(("name" = String, Path)), request_body = StartMove, responses(
     (status = 200, body = MovePlan, description = "the plan; the move can start if it has no refusals"),
@@ -114,8 +114,8 @@ async fn plan_move(
     ))
 }
 
-/// Start a move under an operation id (a UUID) of your choice. A target on other servers must be told first,
-/// through its `arrivals` route.
+/// Start a move with an operation id (a UUID) of your choice. If the target group is on other servers,
+/// announce the move through its `arrivals` route first.
 #[utoipa::path(put, path = "/_orion/v1/databases/{name}/operations/{operation}", tag = "placement",
     params(("name" = String, Path), ("operation" = String, Path)), request_body = StartMove, responses(
     (status = 200, body = Operation, description = "the move, also if it was started before"),
@@ -196,7 +196,7 @@ async fn repair_operation(
     ))
 }
 
-/// Resume all moves and drains of the groups that this node leads. They also go on without this call.
+/// Resume all moves and drains of the groups that this node leads. They also continue without this call.
 #[utoipa::path(post, path = "/_orion/v1/reconcile", tag = "placement", responses(
     (status = 200, body = OperationList, description = "the running moves")
 ))]
@@ -204,7 +204,7 @@ async fn reconcile(State(admin): Server) -> Result<Json<OperationList>, Error> {
     Ok(Json(placement(&admin)?.reconcile().await?))
 }
 
-/// Say why this group could not take a database from a group on other servers. Nothing is changed.
+/// Check whether this group can accept a database from a group on other servers. Nothing is changed.
 #[utoipa::path(post, path = "/_orion/v1/groups/{name}/arrivals/check", tag = "placement",
     params(("name" = String, Path)), request_body = Arrival, responses(
     (status = 200, body = ArrivalCheck, description = "the refusals, if there are any")
@@ -219,8 +219,8 @@ async fn check_arrival(
     Ok(Json(placement(&admin)?.check_arrival(name, arrival).await?))
 }
 
-/// Tell this group that a database is coming from a group on other servers. The body is the `arrival` of the
-/// source's plan.
+/// Announce a database that is moving to this group from a group on other servers. The body is the `arrival`
+/// of the source's plan.
 #[utoipa::path(put, path = "/_orion/v1/groups/{name}/arrivals/{operation}", tag = "placement",
     params(("name" = String, Path), ("operation" = String, Path)), request_body = Arrival, responses(
     (status = 200, body = Operation, description = "the target's record of the move"),

@@ -1,4 +1,4 @@
-//! Bodies and queries of the admin routes: always JSON, always with a code, whatever was wrong.
+//! Bodies and queries of the admin routes. Every error is returned as JSON with an error code.
 
 use axum::body::Body;
 use axum::response::{IntoResponse, Response};
@@ -18,7 +18,7 @@ pub(super) fn invalid(reason: impl ToString) -> HttpError {
     HttpError::new(Code::InvalidRequest, reason.to_string())
 }
 
-/// A body as JSON. Not axum's: that answers a value that cannot be serialized as plain text.
+/// A JSON reply. It replaces axum's `Json`, which reports a serialization failure as plain text.
 pub(super) struct Json<T>(pub(super) T);
 
 impl<T: Serialize> IntoResponse for Json<T> {
@@ -32,15 +32,15 @@ impl<T: Serialize> IntoResponse for Json<T> {
     }
 }
 
-/// The JSON body, whatever its content type says: people use curl.
+/// Parses the body as JSON regardless of its content type, which curl users often do not set.
 pub(super) async fn body<T: DeserializeOwned>(headers: &HeaderMap, body: Body) -> Result<T, HttpError> {
     let bytes = bytes(headers, body, BODY_BYTES_MAX).await?;
     serde_json::from_slice(&bytes).map_err(|error| invalid(format!("the body is not as it must be: {error}")))
 }
 
-/// The whole body, if it has no more than `bytes_max`.
+/// Reads the whole body, up to `bytes_max`.
 pub(super) async fn bytes(headers: &HeaderMap, body: Body, bytes_max: u64) -> Result<Bytes, HttpError> {
-    // The number of connections bounds such bodies well enough.
+    // The connection limit bounds the memory of these bodies well enough.
     let pool = MemoryPool::unlimited();
     let reading = Reading {
         database: None,

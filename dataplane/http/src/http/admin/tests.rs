@@ -1,4 +1,4 @@
-//! The routes over a server that is only a map.
+//! Tests of the admin routes against a fake server that is backed by a map.
 
 use std::collections::BTreeMap;
 

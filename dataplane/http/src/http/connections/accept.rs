@@ -1,4 +1,4 @@
-//! Lets connections in, and looks after them until the server stops.
+//! The accept loop. It admits connections and enforces their timeouts until the server stops.
 
 use super::busy_poll::BusyPoll;
 use super::load_shedding::LoadShedder;
@@ -16,22 +16,22 @@ use tokio::time::{MissedTickBehavior, interval, sleep_until};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-/// How long idle connections stay open at a stop. A request that crosses the close is lost, and its client cannot know that it was not
-/// run (RFC 9112, 9.5): who is busy sends one more within this, and its reply asks to close. Tested by
-/// `a_request_that_crosses_a_stop_is_answered`.
+/// How long idle connections stay open during shutdown. A request that races with the close is lost, and its
+/// client cannot know that it did not run (RFC 9112, 9.5). A busy client sends another request within this
+/// time, and the reply asks it to close. Tested by `a_request_that_crosses_a_stop_is_answered`.
 const GRACE: Duration = Duration::from_millis(500);
 
 /// Where connections come from.
 pub trait Accept: Send + 'static {
-    /// A connection that no event loop knows yet.
+    /// A connection that is not yet registered with an event loop.
     type New: Send + 'static;
     /// A connection.
     type Io: AsyncRead + AsyncWrite + Send + Unpin + 'static;
 
-    /// The next one. Dropping the future loses none.
+    /// Accepts the next connection. This is cancel-safe.
     fn accept(&mut self) -> impl Future<Output = io::Result<Self::New>> + Send;
 
-    /// Makes it known to the event loop that this is called on.
+    /// Registers the connection with the current event loop.
     fn settle(new: Self::New) -> io::Result<Self::Io>;
 }
 
@@ -53,7 +53,8 @@ impl Accept for TcpListener {
     }
 }
 
-/// Serves `routes` on `loops` until `stop`; then lets the requests in flight end, and ends with the last connection.
+/// Serves `routes` on `loops` until `stop`. Then lets the requests in progress finish, and returns when the
+/// last connection has closed.
 pub async fn serve<A: Accept, R: Routes>(
     mut listener: A,
     routes: R,
@@ -90,7 +91,7 @@ pub async fn serve<A: Accept, R: Routes>(
     acceptor.connections.drain();
     drop(listener);
     acceptor.tasks.close();
-    // Those that are left then are ended.
+    // Connections that remain after the grace period are closed.
     let _ = tokio::time::timeout(GRACE, acceptor.tasks.wait()).await;
     acceptor.close(checks).await;
 }
@@ -129,14 +130,15 @@ impl<R: Routes> Acceptor<R> {
     fn failed(&self, error: &io::Error) {
         let failed = &self.connections.counters().failed;
         count(failed);
-        // Once, and again each minute that it lasts.
+        // Log the first failure, and then once a minute while the failures continue.
         if failed.load(std::sync::atomic::Ordering::Relaxed) % 600 == 1 {
             tracing::error!(%error, "no connection can be accepted; idle ones are closed to make room");
         }
         self.connections.evict_idle(Instant::now());
     }
 
-    /// Waits for the last connection, and goes on looking: one that is slow must not hold up the end.
+    /// Waits for the last connection. Timeouts are still enforced, so that a slow client cannot delay the
+    /// shutdown.
     async fn close(self, mut checks: tokio::time::Interval) {
         self.connections.stop();
         let mut all = std::pin::pin!(self.tasks.wait());

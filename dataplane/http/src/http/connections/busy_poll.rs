@@ -1,12 +1,13 @@
-//! A lone client that asks again at once is waited for awake.
+//! Busy polling for a single client that sends requests back to back.
 //!
-//! A core without work halts, and on virtual machines it takes 25 to 100 µs until it runs again, which is as long as a short
-//! request. So a connection that was asked again quickly, while nobody else asked anything, does not go to sleep after its
-//! reply: its task is run again and again for a moment, and between two runs the runtime asks the system for what has come.
-//! It is what a kernel's adaptive halt polling does, where that is switched on.
+//! An idle core halts. On a virtual machine it needs 25 to 100 µs to resume, which is as long as a short
+//! request takes. So if a connection's last request came quickly and no other connection was active, its task
+//! does not sleep after the reply. [`BusyPoll`] reschedules the task for a moment, and the runtime polls the
+//! sockets between two runs. This resembles the kernel's adaptive halt polling.
 //!
-//! LIMIT: one that is alone on the server. Where several ask, the cores are awake, and a wait like this would take them from
-//! others. A guess that was wrong costs [`AWAKE`] of one core; after several in a row more and more requests pass without one.
+//! LIMIT: only a client that is alone on the server gets this. With several clients the cores stay awake, and
+//! polling would take CPU time from the others. A poll that finds no request costs [`AWAKE`] on one core.
+//! After several such misses in a row, polling backs off for a growing number of requests.
 
 use super::slot::{Phase, PhaseStamp};
 use orion_core::backoff::Backoff;
@@ -16,31 +17,31 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::task::Context;
 use std::time::{Duration, Instant};
 
-/// The most that is waited so.
+/// The longest time that a connection busy-polls.
 const AWAKE: Duration = Duration::from_micros(100);
 
-/// A client that needed longer than this, with its core's and ours waking up, is not quick.
+/// A client that takes longer than this between requests, including the wake-up of both cores, is not polled.
 const QUICK: Duration = Duration::from_micros(250);
 
-/// The most requests that pass without a guess.
+/// The longest backoff, in requests.
 const PAUSE_MAX: u32 = 1024;
 
-/// One connection's waits.
+/// The busy-polling state of one connection.
 pub(super) struct BusyPoll {
-    /// Requests that all connections have answered.
+    /// The number of requests that all connections have completed.
     answered: Arc<AtomicU64>,
-    /// The same when this one answered last.
+    /// The value of `answered` at this connection's last reply.
     answered_then: u64,
     stamp: Option<PhaseStamp>,
     since: Instant,
-    /// From the last reply until the task was run, which found a request or did not.
+    /// The time from the last reply to the task's latest wake-up.
     waited: Duration,
     goes_on: bool,
-    /// Nobody else was answered between the last two requests.
+    /// Whether no other connection completed a request between this one's last two.
     was_uncontended: bool,
-    /// This stay began awake.
+    /// Whether the current idle phase began with busy polling.
     guesses: bool,
-    /// Of guesses that were wrong, in requests.
+    /// The backoff after polls that found no request, counted in requests.
     backoff: Backoff<2, PAUSE_MAX>,
 }
 
@@ -59,19 +60,19 @@ impl BusyPoll {
         }
     }
 
-    /// The task is run.
+    /// Records that the task was woken.
     pub(super) fn on_wake(&mut self, stamp: PhaseStamp) {
         if self.stamp == Some(stamp) {
             self.waited = self.since.elapsed();
         }
     }
 
-    /// Nobody else asks anything, as far as can be seen.
+    /// Whether this connection appears to be the only active one.
     pub(super) fn is_uncontended(&self) -> bool {
         self.was_uncontended && self.answered.load(Relaxed) == self.answered_then
     }
 
-    /// The task has nothing to do. If it is to be run again soon, it will be.
+    /// Called when the task has nothing to do. Reschedules it if it should busy-poll.
     pub(super) fn spin_before_sleep(&mut self, stamp: PhaseStamp, context: &mut Context<'_>) {
         if stamp.phase() == Phase::Idle && stamp.has_served() && self.should_poll(stamp) {
             // Wakes the task after the runtime has polled for events.
@@ -92,7 +93,7 @@ impl BusyPoll {
             (self.answered_then, self.stamp) = (answered, Some(stamp));
             (self.since, self.waited) = (now, Duration::ZERO);
         }
-        // Not again in this stay.
+        // Once polling has stopped, it does not resume in the same idle phase.
         self.goes_on &= self.waited < AWAKE && self.answered.load(Relaxed) == self.answered_then;
         self.goes_on
     }
@@ -117,7 +118,7 @@ mod tests {
             }
         }
 
-        /// A request after so long, and whether the next is waited for awake.
+        /// Simulates a request after `waited`, and returns whether the connection then busy-polls.
         fn asks_after(&mut self, waited: Duration) -> bool {
             self.busy_poll.waited = waited;
             for phase in [Phase::Head, Phase::Request, Phase::Reply, Phase::Idle] {

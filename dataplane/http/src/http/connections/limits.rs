@@ -1,4 +1,4 @@
-//! How many connections, and for how long.
+//! The limits on the number of connections, their timeouts and their buffers.
 
 use crate::http::Pace;
 use std::time::Duration;
@@ -14,20 +14,21 @@ pub struct Limits {
     pub head: Duration,
     /// How fast a reply must be read.
     pub reply: Pace,
-    /// Bytes of a head; hyper takes at most 100 header lines. More is answered with 431.
+    /// The maximum size of a request head. A larger head, or one with over 100 header lines, gets a 431.
     pub head_bytes: usize,
     /// Bytes that are read ahead of what handlers took, and held while a head is not complete.
     pub read_ahead_bytes: usize,
 }
 
 impl Limits {
-    /// Connections above the most that were told to make room and are not gone yet; and as many more that hear that
-    /// there is no place. Each lasts a moment.
+    /// How many evicted connections may exceed `most` while they close. The same number of rejected
+    /// connections may be receiving their error. Both are short-lived.
     pub(super) fn leaving(&self) -> usize {
         (self.most / 8).clamp(1, 64)
     }
 
-    /// The most that fit into so many descriptors, with those that leave.
+    /// Returns the highest limit that fits into `descriptors`, with a margin for connections that are
+    /// closing.
     pub fn most_within(descriptors: u64) -> usize {
         let most = descriptors - (descriptors / 5).min(128);
         usize::try_from(most).unwrap_or(usize::MAX)
@@ -37,10 +38,11 @@ impl Limits {
 impl Default for Limits {
     fn default() -> Limits {
         Limits {
-            // With what each reads ahead and an idle one's 16 KiB: 64 MiB, at worst 256.
+            // An idle connection needs 16 KiB, so 64 MiB in total. With full read-ahead buffers it is 256
+            // MiB.
             most: 4096,
-            // Longer than what clients and proxies keep theirs (5 to 90 s), so that they close first and no request
-            // meets a connection that is being closed.
+            // Longer than the idle timeouts of clients and proxies (5 to 90 s), so that they close first and
+            // no request races with a close.
             idle: Duration::from_secs(120),
             head: Duration::from_secs(10),
             reply: Pace::default(),

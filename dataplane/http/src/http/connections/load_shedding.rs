@@ -1,10 +1,11 @@
-//! Tells a client that there is no place for its connection.
+//! Load shedding: [`LoadShedder`] sends an overload error on connections that exceed the limit.
 //!
-//! The request's head is read first: many clients take a reply that comes before their request for a fault of the
-//! connection. What the client still sends is read and dropped for a moment, because a socket that is closed with
-//! bytes unread resets the connection, and the reply with it.
+//! It reads the request head first, because many clients treat a reply that precedes their request as a
+//! connection failure. It then briefly discards what the client still sends, because closing a socket with
+//! unread bytes resets the connection and loses the reply.
 //!
-//! LIMIT: so many at a time, for so long; past that connections are closed without a word.
+//! LIMIT: the number and the duration of these rejections are bounded. Further connections are closed without
+//! a reply.
 
 use super::limits::Limits;
 use super::served::builder;
@@ -23,12 +24,12 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::sync::Semaphore;
 use tokio_util::task::TaskTracker;
 
-/// From the connection to its end.
+/// The time limit for rejecting one connection.
 const TIME: Duration = Duration::from_secs(2);
 /// Bytes that are read after the reply.
 const DROPPED_BYTES: u64 = 1 << 20;
 
-/// Says farewell.
+/// Rejects connections that exceed the limit.
 pub(super) struct LoadShedder {
     places: Arc<Semaphore>,
     builder: Builder,
@@ -56,7 +57,7 @@ impl LoadShedder {
         let (builder, most) = (self.builder.clone(), self.most);
         tasks.spawn(async move {
             let _place = place;
-            // What the client does not take in time it does not want.
+            // A client that is too slow does not get the reply.
             let _ = tokio::time::timeout(TIME, refuse(io, builder, most)).await;
         });
     }

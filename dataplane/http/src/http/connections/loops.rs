@@ -1,9 +1,10 @@
-//! Where connections live: event loops, each on a thread of its own.
+//! The event loops that run connections, each on its own thread.
 //!
-//! A connection stays on the loop that it was given to. On threads that take tasks from each other, a request of a lone client
-//! begins on one core and ends on another, because each event wakes a thread that looks for work, and a core that sleeps takes longer to
-//! wake than a short request lasts. What is not brief leaves these threads anyway (`database`), so none of them holds up the connections
-//! beside it, and there is nothing to take over.
+//! A connection stays on the loop that [`Loops`] assigns it to. On a work-stealing runtime, each event wakes
+//! a thread that searches for work, so a single client's request would start on one core and end on another.
+//! Waking a sleeping core takes longer than a short request. Work that cannot run inline leaves these threads
+//! anyway (see `orion_engine::database`). So no request blocks the other connections of its loop, and work
+//! stealing would gain nothing.
 
 use crate::http::fair_queue::Scheduler;
 use orion_core::cores;
@@ -22,7 +23,8 @@ pub struct Loops(Vec<Loop>);
 
 #[derive(Debug, Default)]
 struct Loop {
-    /// With one thread. tokio's runtime for one thread alone makes a system call for each wake-up from elsewhere, also while it is awake.
+    /// A multi-thread runtime with one worker. tokio's current-thread runtime makes a system call for every
+    /// wake-up from another thread, even while it is awake.
     runtime: Option<Runtime>,
     connections: Arc<AtomicUsize>,
     scheduler: Scheduler,
@@ -50,7 +52,7 @@ impl Loops {
         Loops::per_core()
     }
 
-    /// No thread of their own: connections live on the runtime that lets them in.
+    /// Starts no threads. Connections run on the runtime that accepts them.
     pub fn none() -> Loops {
         Loops(vec![Loop::default()])
     }
@@ -85,7 +87,7 @@ impl Loop {
 
 impl Drop for Loop {
     fn drop(&mut self) {
-        // Nobody waits: this is dropped on a runtime, which must not block.
+        // Do not wait for the shutdown: this is dropped on a runtime, which must not block.
         if let Some(runtime) = self.runtime.take() {
             runtime.shutdown_background();
         }

@@ -1,4 +1,4 @@
-//! Connections: counted, timed, and ended when they hold what others need.
+//! Connection management: limits the number of connections, and closes idle or slow ones.
 //!
 //! A connection is in one of four phases ([`Phase`](slot::Phase)):
 //!
@@ -6,26 +6,28 @@
 //! Idle ──first byte──▶ Head ──head complete──▶ Request ──handler answered──▶ Reply ──all written──▶ Idle
 //! ```
 //!
-//! | phase | ends it |
+//! | phase | limit |
 //! |---|---|
-//! | Idle | [`Limits::idle`]; or another connection needs its place |
-//! | Head | [`Limits::head`], counted from its first byte: a byte now and then is not enough |
-//! | Request | nothing here: a body that arrives has its own [`Pace`](super::Pace), statements have their limits |
-//! | Reply | [`Limits::reply`]: a client that does not read |
+//! | Idle | [`Limits::idle`], or eviction for a new connection |
+//! | Head | [`Limits::head`], counted from the first byte, so that trickling bytes does not extend it |
+//! | Request | none here: the body has its own [`Pace`](super::Pace), and statements have their own limits |
+//! | Reply | [`Limits::reply`], for a client that does not read |
 //!
-//! `slot` is what a connection shows of itself: two numbers that its task writes and others read, so that a
-//! request costs no timer. `table` looks at all of them several times a second and remembers since
-//! when it sees what it sees. `stream` and `served` are between hyper and the socket, and between hyper and the
-//! routes, and notice the phases. `accept` lets connections in; `farewell` tells those without a place.
+//! Each connection publishes its progress in a `slot`, as two atomic numbers, so a request needs no timer.
+//! `table` samples all slots periodically and records when each last changed. `stream` (between hyper and the
+//! socket) and `served` (between hyper and the routes) detect the phase changes. `accept` admits connections,
+//! and `load_shedding` rejects those over the limit.
 //!
-//! Each connection lives on one event loop of several (`loops`). A lone client that asks again at once is waited for without going to sleep (`linger`).
+//! Each connection runs on one of several event loops (`loops`). A single client that sends requests back to
+//! back is served with busy polling (`busy_poll`).
 //!
-//! Past [`Limits::most`] an idle connection makes room, one that never sent anything first: clients open a
-//! connection again without a word, and one that is refused is an error to its user. Only if all are busy the new
-//! one hears `ORION_OVERLOADED`.
+//! At [`Limits::most`], an idle connection is evicted, preferably one that never sent anything. Clients
+//! reconnect silently after an idle connection closes, whereas a rejection is an error for their user. A new
+//! connection gets `ORION_OVERLOADED` only if all others are busy.
 //!
-//! INVARIANT: a connection is ended by its own task, which looks whether the phase is still the one that was seen
-//! to last too long: a request that arrives at that moment is answered. Test: `a_request_in_the_last_moment_is_answered`.
+//! INVARIANT: only a connection's own task closes it, after checking that it is still in the phase that timed
+//! out. So a request that arrives at that moment is served. Tested by
+//! `a_request_in_the_last_moment_is_answered`.
 
 mod accept;
 mod busy_poll;

@@ -1,4 +1,4 @@
-//! One connection: hyper between the socket and the routes, until it ends or is to end.
+//! Serves one connection with hyper, until it closes or the table tells it to close.
 
 use super::busy_poll::BusyPoll;
 use super::limits::Limits;
@@ -25,17 +25,17 @@ use tower::ServiceExt;
 /// How a connection ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum End {
-    /// By itself, the client or the network.
+    /// The server, the client or the network closed it normally.
     Closed,
-    /// It was idle, and told to go.
+    /// It was idle, and timed out or was evicted.
     Idle,
     /// Its client was too slow.
     Slow,
 }
 
-/// Answers requests.
+/// The request handler of a connection.
 pub trait Routes: Clone + Send + Sync + 'static {
-    /// Answers one.
+    /// Handles one request.
     fn answer(&self, request: Request<Body>) -> impl Future<Output = Response<Body>> + Send;
 }
 
@@ -65,7 +65,7 @@ where
     let serving = poll_fn(|context| {
         slot.listen(context.waker());
         busy_poll.on_wake(slot.stamp());
-        // What has come is read first: it may be a request, and then the connection is not idle.
+        // Read pending input first. If it is a request, the connection is no longer idle.
         let ended = contention::scope(busy_poll.is_uncontended(), || connection.as_mut().poll(context));
         if ended.is_pending() {
             match slot.ended() {
@@ -92,10 +92,10 @@ fn gone(error: &hyper::Error) {
     tracing::debug!(%error, "a connection ended");
 }
 
-/// HTTP/1.1 as it is spoken here.
+/// Returns the HTTP/1.1 settings for connections.
 pub(super) fn builder(limits: &Limits) -> Builder {
     let mut builder = Builder::new();
-    // Times are the table's: hyper's own would set a timer for each request.
+    // The table enforces the timeouts. hyper's own timeout would set a timer for each request.
     builder
         .header_read_timeout(None)
         .max_header_size(limits.head_bytes)
@@ -118,8 +118,9 @@ fn service(
                 })
             });
             let mut response = routes.answer(request).await;
-            // INVARIANT: no request follows a body that was left unread. By itself hyper either closes without saying so, and a pool sends its
-            // next request there, or goes on before the reply is out, and keeps replies without a limit. Tested by
+            // INVARIANT: no request follows a body that was left unread. Otherwise hyper either closes
+            // without notice, and a client's pool sends its next request on the closed connection, or it
+            // continues before the reply is written, and buffers replies without limit. Tested by
             // `a_client_that_asks_on_and_does_not_read_is_let_go`.
             if slot.is_draining() || slot.has_body_left() {
                 response

@@ -1,7 +1,7 @@
-//! What a connection shows of itself, and the order to end it.
+//! The [`Slot`] in which a connection publishes its state and receives the order to close.
 //!
-//! Written by the connection's task alone, read by the table; relaxed, because whoever reads too old a value looks
-//! again soon, and the task itself decides.
+//! Only the connection's task writes the state, and the table reads it. Relaxed ordering is enough: the table
+//! samples a stale value again soon, and the task itself makes the final decision to close.
 
 use futures::task::AtomicWaker;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
@@ -22,7 +22,7 @@ pub(super) enum Phase {
 
 const PHASES: [Phase; 4] = [Phase::Idle, Phase::Head, Phase::Request, Phase::Reply];
 
-/// A phase of one connection, as it never comes again.
+/// Identifies one occurrence of a phase on a connection. A stamp never repeats.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct PhaseStamp(u64);
 
@@ -37,7 +37,7 @@ impl PhaseStamp {
     }
 }
 
-/// No stay: the phase's number would have to change for centuries.
+/// A value that matches no stamp. The change counter would need centuries to reach it.
 const NONE: u64 = u64::MAX;
 
 /// A connection's state.
@@ -53,7 +53,7 @@ pub(super) struct Slot {
     reply_is_over: AtomicBool,
     /// The last request has a body that was not read to its end.
     has_body_left: AtomicBool,
-    /// The stay that is to end.
+    /// The stamp of the phase in which the connection must close.
     ends: AtomicU64,
     /// The server is about to stop: replies ask the client to close.
     is_draining: AtomicBool,
@@ -89,7 +89,7 @@ impl Slot {
         self.written.load(Relaxed)
     }
 
-    /// The task's: another phase begins.
+    /// Starts another phase. Called by the connection's task.
     pub(super) fn enter(&self, phase: Phase) {
         let changes = self.stamp.load(Relaxed) >> 2;
         self.written.store(0, Relaxed);
@@ -97,20 +97,20 @@ impl Slot {
         self.stamp.store((changes + 1) << 2 | phase as u64, Relaxed);
     }
 
-    /// The task's: bytes came.
+    /// Records that bytes were read. Called by the connection's task.
     pub(super) fn read(&self, bytes: usize) {
         if bytes > 0 && self.phase() == Phase::Idle {
             self.enter(Phase::Head);
         }
     }
 
-    /// The task's: the socket took bytes.
+    /// Records that the socket accepted bytes. Called by the connection's task.
     pub(super) fn wrote(&self, bytes: usize) {
         self.written.store(self.written() + bytes as u64, Relaxed);
         self.is_full.store(false, Relaxed);
     }
 
-    /// The task's: it took none, until the client reads.
+    /// Records that the socket's send buffer is full. Called by the connection's task.
     pub(super) fn found_full(&self) {
         self.is_full.store(true, Relaxed);
     }
@@ -119,13 +119,13 @@ impl Slot {
         self.is_full.load(Relaxed)
     }
 
-    /// The task's: a handler gets a request.
+    /// Records that a handler has received a request. Called by the connection's task.
     pub(super) fn begin_request(&self, has_body: bool) {
         self.has_body_left.store(has_body, Relaxed);
         self.enter(Phase::Request);
     }
 
-    /// Of whoever reads the request's body: that was all.
+    /// Records that the request body has been read to its end. Called by the body's reader.
     pub(super) fn end_body(&self) {
         self.has_body_left.store(false, Relaxed);
     }
@@ -134,30 +134,31 @@ impl Slot {
         self.has_body_left.load(Relaxed)
     }
 
-    /// The task's: the client may still be sending, though it has its reply, and nobody wants the connection to be gone.
+    /// Whether the client may still be sending its body after the reply, and the connection has not been told
+    /// to close. Called by the connection's task.
     pub(super) fn may_send(&self) -> bool {
         self.has_body_left() && self.ended().is_none() && !self.is_last()
     }
 
-    /// The task's: hyper has all of the reply.
+    /// Records that hyper has the whole reply. Called by the connection's task.
     pub(super) fn end_reply(&self) {
         self.reply_is_over.store(true, Relaxed);
     }
 
-    /// The task's: nothing waits to be written.
+    /// Records that all output is flushed. Called by the connection's task.
     pub(super) fn flushed(&self) {
         if self.phase() == Phase::Reply && self.reply_is_over.load(Relaxed) {
             self.enter(Phase::Idle);
         }
     }
 
-    /// Anybody's: the connection is to end, if this is still what it does.
+    /// Tells the connection to close if it is still in the phase of `stamp`. Any task may call this.
     pub(super) fn end(&self, stamp: PhaseStamp) {
         self.ends.store(stamp.0, Relaxed);
         self.waker.wake();
     }
 
-    /// Anybody's: the next reply is the last.
+    /// Makes the next reply the connection's last. Any task may call this.
     pub(super) fn drain(&self) {
         self.is_draining.store(true, Relaxed);
     }
@@ -166,24 +167,24 @@ impl Slot {
         self.is_draining.load(Relaxed)
     }
 
-    /// Anybody's: no further request.
+    /// Tells the connection to accept no further request. Any task may call this.
     pub(super) fn stop(&self) {
         self.is_last.store(true, Relaxed);
         self.waker.wake();
     }
 
-    /// The task's, before it looks at the orders: who gives one from now on wakes it.
+    /// Registers the connection's waker. Its task calls this before it checks for orders to close.
     pub(super) fn listen(&self, waker: &Waker) {
         self.waker.register(waker);
     }
 
-    /// The task's: the phase that is to end.
+    /// Returns the current phase if the connection was told to close in it. Called by the connection's task.
     pub(super) fn ended(&self) -> Option<Phase> {
         let stamp = self.stamp();
         (self.ends.load(Relaxed) == stamp.0).then(|| stamp.phase())
     }
 
-    /// The task's: whether there is to be no further request.
+    /// Whether the connection must accept no further request. Called by the connection's task.
     pub(super) fn is_last(&self) -> bool {
         self.is_last.load(Relaxed)
     }

@@ -1,11 +1,11 @@
-//! Between hyper and the socket: notices what moves.
+//! A socket wrapper that reports reads, writes and flushes to the connection's [`Slot`].
 //!
-//! hyper flushes the socket when it has nothing more to write, and only then: that is how the end of a reply is
-//! seen.
+//! hyper flushes the socket only when it has nothing more to write. [`Stream`] uses this to detect the end of
+//! a reply.
 //!
-//! It closes the connection of a request that was answered before all of its body was read. A socket that is closed with bytes
-//! unread, or that more bytes come to, resets the connection, and the client may never see the reply; so what it still sends
-//! is read and dropped until it has closed too, for [`DROPPED_TIME`] at most.
+//! A connection is closed if its reply was sent before the request body was fully read. Closing a socket with
+//! unread or incoming bytes resets the connection, and the client may never see the reply. So the stream
+//! discards the remaining input until the client closes too, for at most [`DROPPED_TIME`].
 
 use super::slot::Slot;
 use crate::http::cohort;
@@ -17,13 +17,13 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Sleep, sleep};
 
-/// A reply that is copied together before it is written: that costs less than the system's longer way of several pieces.
+/// A reply up to this size is copied into one buffer, which is cheaper than a vectored write.
 const SMALL_BYTES: usize = 2048;
 
 /// How long a client may go on sending after its reply.
 const DROPPED_TIME: Duration = Duration::from_secs(2);
 
-/// All slices one after the other in `small`, if there is room.
+/// Concatenates the slices in `small`, if they fit.
 fn gather<'a>(slices: &[IoSlice<'_>], small: &'a mut [u8; SMALL_BYTES]) -> Option<&'a [u8]> {
     let mut bytes = 0;
     for slice in slices {
@@ -37,7 +37,7 @@ fn gather<'a>(slices: &[IoSlice<'_>], small: &'a mut [u8; SMALL_BYTES]) -> Optio
 pub(super) struct Stream<Io> {
     io: Io,
     slot: Arc<Slot>,
-    /// Nothing more is written; what comes is dropped until then.
+    /// The deadline for discarding input after the write side was shut down.
     dropping: Option<Pin<Box<Sleep>>>,
 }
 
@@ -60,8 +60,9 @@ impl<Io: AsyncRead + Unpin> AsyncRead for Stream<Io> {
         let before = buffer.filled().len();
         let read = ready!(Pin::new(&mut self.io).poll_read(context, buffer));
         let bytes = buffer.filled().len() - before;
-        // INVARIANT: hyper drops no request between its stages: a ROLLBACK whose client did not wait would leave the writer's turn taken. The next
-        // read finds the end again. Tested by `who_hangs_up_between_two_stages_is_answered_unless_the_request_waits`.
+        // INVARIANT: hyper never drops a request between its stages. Otherwise a ROLLBACK whose client
+        // disconnected early would leave the write lock held. The next read sees the end of the stream again.
+        // Tested by `who_hangs_up_between_two_stages_is_answered_unless_the_request_waits`.
         if bytes == 0 && cohort::take_between_stages() {
             context.waker().wake_by_ref();
             return Poll::Pending;

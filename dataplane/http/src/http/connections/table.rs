@@ -1,7 +1,7 @@
-//! All connections of the server, and since when each does what it does.
+//! The table of all connections, with the time at which each entered its current phase.
 //!
-//! Times are those at which the table looked ([`Connections::check_timeouts`]): a connection is never taken for older than it
-//! is, and for younger by at most the time between two looks.
+//! The times are those at which [`Connections::check_timeouts`] sampled the connections. So the age of a
+//! phase is never overestimated, and is underestimated by at most one sampling interval.
 
 use super::limits::Limits;
 use super::served::End;
@@ -12,14 +12,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
-/// For so long a new connection that said nothing yet may be about to, a head to be whole, and a reply to be read: they make no room for others.
+/// The grace period before a silent new connection, an incomplete head or an unread reply can be evicted.
 const NEW: Duration = Duration::from_secs(1);
 
 /// The server's connections.
 #[derive(Debug)]
 pub struct Connections {
     pub(super) limits: Limits,
-    /// Requests that were answered, for [`BusyPoll`](super::busy_poll::BusyPoll).
+    /// The number of completed requests, for [`BusyPoll`](super::busy_poll::BusyPoll).
     pub(super) answered: Arc<AtomicU64>,
     table: Mutex<Table>,
     counters: Counters,
@@ -28,15 +28,15 @@ pub struct Connections {
 /// What happened to connections since the start.
 #[derive(Debug, Default)]
 pub struct Counters {
-    /// Taken.
+    /// Accepted.
     pub accepted: AtomicU64,
-    /// Told that there is no place.
+    /// Rejected because of the connection limit.
     pub refused: AtomicU64,
-    /// Closed because they were idle, for too long or while others needed a place.
+    /// Closed while idle, by a timeout or an eviction.
     pub idle: AtomicU64,
     /// Closed because their client sent or read too slowly.
     pub slow: AtomicU64,
-    /// The system gave no connection: no descriptors, no memory.
+    /// Failures of `accept`, for example for lack of descriptors or memory.
     pub failed: AtomicU64,
 }
 
@@ -47,7 +47,7 @@ struct Table {
     stops: bool,
 }
 
-/// A connection, and when the table first saw it so.
+/// A connection's last sampled state, and when the table first saw that state.
 #[derive(Debug)]
 struct Seen {
     slot: Arc<Slot>,
@@ -91,13 +91,18 @@ impl Seen {
         }
     }
 
-    /// INVARIANT: a byte on each connection, or a reply that is not read, which need no token, keep nobody out. Tested by
-    /// `room_is_made_by_those_who_have_not_asked_then_by_the_longest_idle` and `who_does_not_read_makes_room_last`.
+    /// Whether the connection can be evicted.
+    ///
+    /// INVARIANT: a client cannot lock others out by sending one byte on each connection or by not reading
+    /// replies, neither of which needs a token. Tested by
+    /// `room_is_made_by_those_who_have_not_asked_then_by_the_longest_idle` and
+    /// `who_does_not_read_makes_room_last`.
     fn can_leave(&self, limits: &Limits, now: Instant) -> bool {
         let is_late = now.saturating_duration_since(self.since) >= NEW;
         let has_not_asked = matches!(self.stamp.phase(), Phase::Idle | Phase::Head);
         let is_stalled = self.slot.is_full() && now.saturating_duration_since(self.written_at) >= NEW;
-        // Who reads steadily looks stalled too: a socket takes more only when a third of its buffer is free.
+        // A steady reader can look stalled too: a socket accepts more only when a third of its buffer is
+        // free.
         let is_slow = limits
             .reply
             .is_behind(self.written, now.saturating_duration_since(self.since));
@@ -109,7 +114,7 @@ impl Seen {
         self.stamp.phase() == Phase::Idle && self.stamp.has_served()
     }
 
-    /// Who makes room first: the least.
+    /// The eviction order: the lowest rank is evicted first.
     fn rank(&self) -> (bool, bool, Instant) {
         (
             self.stamp.phase() == Phase::Reply,
@@ -128,7 +133,7 @@ pub(super) struct Place {
 }
 
 impl Place {
-    /// The connection ended so.
+    /// Counts how the connection ended, and removes it from the table.
     pub(super) fn leave(self, end: End) {
         let counters = &self.connections.counters;
         match end {
@@ -150,7 +155,7 @@ pub(super) fn count(counter: &AtomicU64) {
 }
 
 impl Connections {
-    /// None yet.
+    /// Creates an empty table.
     pub fn new(limits: Limits) -> Arc<Connections> {
         Arc::new(Connections {
             limits,
@@ -172,17 +177,18 @@ impl Connections {
         table.seen.values().filter(is_busy).count()
     }
 
-    /// Since the start.
+    /// Returns the counters since the start.
     pub fn counters(&self) -> &Counters {
         &self.counters
     }
 
-    /// A place, if need be that of an idle connection; none if all are busy.
+    /// Adds a connection, and evicts an idle one if necessary. Returns `None` if all are busy.
     pub(super) fn enter(self: &Arc<Self>, now: Instant) -> Option<Place> {
         let mut table = self.table.lock();
         let many = table.seen.len();
         if many >= self.limits.most + self.limits.leaving() {
-            // Those that were to leave have stayed if a request came first: others go then, for whoever comes next.
+            // An evicted connection stays open if a request arrived first. Then evict another one, for the
+            // next client.
             if table.seen.values().all(|seen| seen.slot.ended().is_none()) {
                 table.evict_idle(&self.limits, now);
             }
@@ -205,12 +211,12 @@ impl Connections {
         })
     }
 
-    /// Lets an idle connection go, so that its descriptor is free.
+    /// Evicts an idle connection to free its descriptor.
     pub(super) fn evict_idle(&self, now: Instant) {
         self.table.lock().evict_idle(&self.limits, now);
     }
 
-    /// Ends what lasts too long. To be called several times within the shortest limit.
+    /// Closes the connections that have timed out. Call this several times within the shortest timeout.
     pub(super) fn check_timeouts(&self, now: Instant) {
         for seen in self.table.lock().seen.values_mut() {
             seen.check_timeouts(now);
@@ -220,7 +226,7 @@ impl Connections {
         }
     }
 
-    /// How often to look.
+    /// Returns the interval between timeout checks.
     pub(super) fn pause(&self) -> Duration {
         let limits = &self.limits;
         let shortest = limits.idle.min(limits.head).min(limits.reply.stall);
@@ -232,7 +238,7 @@ impl Connections {
         self.table.lock().seen.values().for_each(|seen| seen.slot.drain());
     }
 
-    /// No further requests; those that run are answered.
+    /// Stops accepting requests. Requests in progress still complete.
     pub(super) fn stop(&self) {
         let mut table = self.table.lock();
         table.stops = true;

@@ -1,4 +1,4 @@
-//! The table with a clock that the test holds, and the listener with a system that fails.
+//! Tests of the connection table with a manual clock, and of the accept loop with a failing listener.
 
 use super::slot::{Phase, Slot};
 use super::table::Place;
@@ -52,7 +52,8 @@ fn a_head_that_drips_is_over_as_one_that_stops() {
 #[test]
 fn a_reply_must_go_on_and_be_fast_enough() {
     let start = Instant::now();
-    // Bytes a second, and the second in which that is over: a mean of 500 has 20 s, and half a second more with each.
+    // Pairs of the bytes read each second and the second of the timeout. At 500 bytes a second, the client
+    // has the initial 20 s and earns half a second more each second.
     for (bytes, expected) in [(0, Some(21)), (500, Some(41)), (10_000, None)] {
         let connections = Connections::new(limits());
         let place = connections.enter(start).expect("room");
@@ -228,7 +229,7 @@ async fn a_system_without_descriptors_does_not_end_the_server() {
     let mut reply = String::new();
     client.read_to_string(&mut reply).await.expect("a reply");
     assert!(reply.ends_with("here"), "{reply}");
-    // Each failure is followed by a pause, so that there are no more of them than the time has room for.
+    // A pause follows each failure, which bounds the number of failures in this time.
     assert_eq!(connections.counters().failed.load(Relaxed), 2);
     assert!(began.elapsed() >= Duration::from_millis(200));
     assert_eq!(ended(&idle), Some(Phase::Idle), "its descriptor is needed");

@@ -1,4 +1,4 @@
-//! Bodies and headers that are wrong: always a typed error, never a closed connection.
+//! Invalid bodies and headers must get an error with a code, never a closed connection.
 
 use super::fixture::{closed, execute, plain, serve, value};
 use crate::auth::Auth;

@@ -1,4 +1,4 @@
-//! Many large bodies at once: more than there is room for.
+//! Tests with more large concurrent bodies than the memory pool can hold.
 
 use super::client::{Client, post, until};
 use super::fixture::{Server, baton, closed, limits, open, plain, serve_impatiently};
@@ -13,7 +13,7 @@ use std::time::Duration;
 use tokio::io::AsyncWriteExt;
 
 const MIB: usize = 1 << 20;
-/// Two and a half times as many as there is room for.
+/// Two and a half times as many bodies as fit into the memory pool.
 const MANY: usize = 40;
 
 async fn server(body_pace: Pace, wait: Duration) -> Server {
@@ -41,7 +41,7 @@ async fn large_bodies_that_come_by_halves_are_all_answered() {
     let line = || server.http.bodies.waiter_count() > 0;
     let clients = (0..MANY).map(|_| async {
         let mut client = Client::connect(&server).await;
-        // Where the server has no room it stops reading: the rest waits in the socket.
+        // When its pool is full, the server stops reading, and the rest waits in the socket.
         client.send(first).await;
         until("there is no room for all the halves", line).await;
         client.send(second).await;
@@ -73,7 +73,7 @@ async fn many_small_parts_wait_for_their_room() {
     let server = server(Pace::default(), Duration::from_secs(30)).await;
     let pool = &server.http.bodies;
     let mut others = Reservation::of(pool);
-    // They have the reserve, and leave room for its body but not for its parts.
+    // Other requests hold the reserve, and leave enough memory for the body but not for its parts.
     others.take(15 * MIB as u64 + MIB as u64 / 2).await.expect("room");
     others.cover(14 * MIB as u64 + MIB as u64 / 2);
     let pipeline = json!({"requests": vec![json!({"type": "get_autocommit"}); 10_000]});

@@ -1,11 +1,11 @@
-//! A client's side of a connection, for tests that care how and when bytes are sent.
+//! A raw TCP client, for tests that control how and when bytes are sent.
 
 use super::fixture::Server;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-/// So long may anything take before the test says that it hangs.
+/// A test fails if any step takes longer than this.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(30);
 /// A client's side of a connection.
 pub(super) struct Client(pub(super) TcpStream);

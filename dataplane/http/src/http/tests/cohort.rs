@@ -1,4 +1,4 @@
-//! Where a request lets the others of its event loop catch up.
+//! Tests of the points at which a request yields to the other requests of its event loop.
 
 use super::fixture::{closed, plain};
 use crate::http::connections::Routes;

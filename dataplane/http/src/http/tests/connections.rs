@@ -1,4 +1,4 @@
-//! What a connection may hold and for how long, over sockets.
+//! Tests of the connection limits and timeouts over real sockets.
 
 use super::client::{Client, TIMEOUT, post, until};
 use super::fixture::{closed, serve_within};
@@ -40,7 +40,7 @@ async fn an_idle_connection_is_closed() {
     assert_eq!(server.connections.counters().idle.load(Relaxed), 2);
 }
 
-/// A connection that is closed with bytes on their way is reset, and its client sees that in place of the reply.
+/// Closing a connection with bytes in transit resets it, and the client sees that instead of the reply.
 #[tokio::test]
 async fn who_is_answered_before_its_body_was_sent_still_has_its_reply() {
     let server = serve_within(Limits::default()).await;
@@ -102,7 +102,7 @@ async fn where_all_are_busy_a_newcomer_hears_why() {
         Client::with(&server, half).await,
         Client::with(&server, half).await,
     ];
-    // Connected is not yet read: one that said nothing would make room.
+    // Wait until the server has read from both, because a silent connection would be evicted.
     until("both are heard", || server.connections.busy() == 2).await;
     let mut third = Client::with(&server, &post(&closed(&["SELECT 1"]))).await;
     let (status, headers, body) = third.reply().await;

@@ -1,4 +1,4 @@
-//! Databases that share an event loop. Server and clients have one thread here.
+//! Tests of databases that share an event loop. The server and the clients run on one thread.
 
 use super::client::{Client, post};
 use super::fixture::{closed, plain};

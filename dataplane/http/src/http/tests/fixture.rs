@@ -1,4 +1,4 @@
-//! A server with databases in memory, and the plainest client.
+//! The test fixture: a server with in-memory databases, and a minimal client.
 
 use crate::auth::{Auth, Grant, SharedAuth, StaticToken, Verifier};
 use crate::hrana::fake::Fake;
@@ -79,7 +79,7 @@ pub(super) async fn serve(settings: HttpSettings, auth: Auth) -> Server {
     serve_these(named(), settings, auth).await
 }
 
-/// This token may do everything, and no other anything.
+/// Accepts only this token, with full access.
 pub(super) fn only(token: &str) -> Auth {
     Auth::Enabled(Verifier {
         keys: Vec::new(),
@@ -93,7 +93,7 @@ fn named() -> Named {
     Named(names.map(|name| (name, Fake::new())).to_vec())
 }
 
-/// The same, where nobody waits for room for longer than this.
+/// Starts a server on which a request waits at most `wait` for memory.
 pub(super) async fn serve_impatiently(settings: HttpSettings, wait: Duration) -> Server {
     let limits = connections::Limits::default();
     start(named(), settings, Auth::Disabled, limits, wait).await
@@ -104,7 +104,7 @@ pub(super) async fn serve_within(limits: connections::Limits) -> Server {
     start(named(), HttpSettings::default(), Auth::Disabled, limits, WAIT).await
 }
 
-/// Room for sixteen of the largest bodies.
+/// A memory pool for sixteen bodies of the maximum size.
 fn bodies(settings: &HttpSettings, wait: Duration) -> Arc<MemoryPool> {
     let most = settings.body_bytes_max as u64;
     MemoryPool::new(16 * most, most + GRAIN, wait)

@@ -1,4 +1,4 @@
-//! Requests that were passed on to a node which breaks off before it answers.
+//! Tests of requests that are forwarded to a node which disconnects before it replies.
 
 use super::fixture::{Reply, Server, baton, closed, execute, open, serve_among, value};
 use crate::auth::Auth;
@@ -21,7 +21,7 @@ pub(super) fn group() -> GroupName {
     "default".parse().expect("a name")
 }
 
-/// As far as is known here, the other node leads.
+/// Reports the other node as the leader.
 pub(super) struct OtherLeads(pub(super) Arc<Peers>);
 
 #[async_trait]
@@ -47,12 +47,12 @@ struct Setup {
     _dir: TempDir,
 }
 
-/// A server whose database "app" has an empty table t(a), beside a node that breaks off whatever it is asked.
+/// A server whose database "app" has an empty table t(a), and a peer that drops every request.
 async fn setup() -> Setup {
     setup_with(|_| ()).await
 }
 
-/// The same where that node first does something with this one's room for bodies.
+/// Like `setup`, but the peer first calls `meanwhile` with this node's memory pool for bodies.
 async fn setup_with(meanwhile: impl Fn(&Arc<MemoryPool>) + Clone + Send + Sync + 'static) -> Setup {
     let dir = tempfile::tempdir().expect("a folder");
     let (own, _, stop_own) = peer(1, dir.path(), None).await;
@@ -81,7 +81,7 @@ fn not_leader(elsewhere: ForwardTo) -> Error {
 }
 
 impl Setup {
-    /// Sends what this node does not do at first, because it is another one's.
+    /// Sends a request whose first local attempt fails, so that it is forwarded to `elsewhere`.
     async fn lose(&self, elsewhere: ForwardTo, path: &str, headers: &[(&str, &str)], body: &Value) -> Reply {
         self.server.http.databases.app().fail_next(not_leader(elsewhere));
         self.server.send("POST", path, headers, body.to_string()).await
@@ -105,7 +105,7 @@ async fn a_read_whose_reply_was_lost_is_run_again() {
     for (body, at) in [
         (closed(&[sql]), 0),
         (open(None, &[sql]), 0),
-        // As clients do that take the writer's turn for a transaction, and then only read.
+        // Some clients take the write lock for a transaction and then only read.
         (closed(&["BEGIN IMMEDIATE", sql, "COMMIT"]), 1),
         (closed(&["SELECT * FROM t", "PRAGMA table_info(t)", sql]), 2),
     ] {
@@ -171,7 +171,7 @@ async fn a_write_under_a_key_is_run_again() {
 #[tokio::test]
 async fn a_write_under_a_key_is_run_again_without_a_look() {
     let setup = setup().await;
-    // A look would take the second of them, and the write would be done.
+    // A dry run would consume the second error, and the write would then succeed.
     let app = setup.server.http.databases.app();
     app.fail_next(not_leader(ForwardTo::Leader(group())));
     app.fail_next(Error::new(Code::InvalidRequest, "the second attempt"));
@@ -210,7 +210,7 @@ async fn a_refusal_after_a_lost_reply_says_that_nothing_is_known() {
         let app = setup.server.http.databases.app();
         let key = [("x-orion-idempotency-key", "one")];
         app.fail_next(not_leader(ForwardTo::Leader(group())));
-        // Tried once more here, and looked at.
+        // One error for the local retry, and one for the dry run.
         for _ in 0..2 {
             app.fail_next(Error::new(code, "nothing was done"));
         }
@@ -228,7 +228,7 @@ async fn a_stream_whose_reply_was_lost_has_expired_unless_it_may_have_committed(
         (execute("SELECT * FROM t"), "STREAM_EXPIRED"),
         (execute("ROLLBACK"), "STREAM_EXPIRED"),
         (execute("INSERT INTO t VALUES (1)"), "ORION_COMMIT_UNKNOWN"),
-        // What it commits came before.
+        // It would commit the writes of earlier requests.
         (execute("COMMIT"), "ORION_COMMIT_UNKNOWN"),
         // Only the node that has the stream knows the text.
         (by_number, "ORION_COMMIT_UNKNOWN"),

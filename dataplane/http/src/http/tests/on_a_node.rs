@@ -1,4 +1,4 @@
-//! The same routes over a whole node: commit queue, Raft, streams.
+//! Tests of the routes on a complete node, with its commit queue, Raft and streams.
 
 use super::fixture::{Server, baton, closed, execute, only, open, serve_these, value};
 use crate::auth::{Auth, Grant, StaticToken, Verifier};
@@ -66,7 +66,7 @@ async fn a_stream_holds_its_transaction() {
     running.node.stop().await;
 }
 
-/// Clients of libSQL keep the stream that answers with an error, and lose one whose request fails.
+/// libSQL's clients keep a stream after a statement error, but lose it when the HTTP request fails.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_transaction_that_was_rolled_back_leaves_its_stream() {
     let running = start_with(|options| options.database.transaction_idle = Duration::from_millis(50)).await;
@@ -74,9 +74,9 @@ async fn a_transaction_that_was_rolled_back_leaves_its_stream() {
     let begun = server
         .pipeline(&open(None, &["BEGIN IMMEDIATE", "INSERT INTO t VALUES (1)"]))
         .await;
-    // Gets its turn only when the other one has lost it.
+    // This gets the write lock only after the other stream has lost it.
     server.pipeline(&closed(&["INSERT INTO t VALUES (2)"])).await;
-    // Told that the transaction is over, a client would send what follows by itself.
+    // If it were told that the transaction has ended, a client would send the rest outside a transaction.
     let insert = "INSERT INTO t VALUES (3)";
     let insert = json!({"baton": baton(&begun), "requests": [execute(insert), {"type": "get_autocommit"}]});
     let goes_on = server.pipeline(&insert).await;
@@ -149,7 +149,7 @@ async fn connection_state_stays_with_the_stream() {
 async fn a_dump_takes_the_time_that_it_needs() {
     let running = start().await;
     let server = &running.server;
-    // More than is brief.
+    // Too much work to run inline.
     let fill = "INSERT INTO t WITH RECURSIVE n(a) AS (SELECT 1 UNION ALL SELECT a + 1 FROM n LIMIT 20000) SELECT a FROM n";
     let filled = server.pipeline(&closed(&[fill])).await;
     assert_eq!(filled.json()["results"][0]["type"], "ok", "{}", filled.body);
@@ -286,7 +286,7 @@ async fn as_many_clients_at_once_as_there_may_be_streams_are_never_refused() {
     running.node.stop().await;
 }
 
-/// That a text writes is remembered from whoever sent it first.
+/// The node remembers that a text writes, whichever client sent it first.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_reading_token_hears_of_its_statement_what_others_did_with_the_same() {
     let running = start().await;
@@ -398,12 +398,12 @@ async fn a_token_that_reads_cannot_go_on_with_a_transaction_that_writes() {
     running.node.stop().await;
 }
 
-/// One that the database does not reach by itself.
+/// Returns an index that the database does not reach by itself.
 fn far_index(running: &Running) -> Version {
     Version(running.node.get("app").expect("there").version.0 + 20)
 }
 
-/// Answers a pipeline of the token "old" that waits for this index.
+/// Runs a pipeline with the token "old" that waits for this index.
 async fn at_index(
     server: &Server<Arc<Databases>>,
     index: Version,

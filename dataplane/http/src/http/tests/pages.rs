@@ -1,4 +1,4 @@
-//! What web pages may ask, and the headers that their browsers need.
+//! Tests of which web pages may send requests, and of the CORS headers.
 
 use super::fixture::{closed, plain, serve, value};
 use crate::auth::{Auth, Grant, StaticToken, Verifier};
@@ -9,9 +9,9 @@ use orion_engine::database::Access;
 async fn where_no_token_is_needed_pages_of_strangers_are_refused() {
     let server = plain().await;
     let body = closed(&["CREATE TABLE evil(a)"]).to_string();
-    // What a page can send to any address without asking first.
+    // A page can send this to any address without a preflight.
     let blindly = [("origin", "http://evil.example"), ("content-type", "text/plain")];
-    // What it sends to a name of its own that leads here.
+    // A page sends this after DNS rebinding has pointed its own host name at the server.
     let rebound = [("host", "app.evil.example:8091"), ("accept-language", "en")];
     for (method, path, headers) in [
         ("POST", "/app/v2/pipeline", &blindly),

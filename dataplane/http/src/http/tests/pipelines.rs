@@ -1,4 +1,4 @@
-//! What pipelines, streams and keys do.
+//! Tests of pipelines, streams and idempotency keys.
 
 use super::fixture::{baton, closed, execute, open, plain, value};
 use orion_api::Code;

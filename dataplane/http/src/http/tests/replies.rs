@@ -1,4 +1,4 @@
-//! The other routes, which database a request means, and who may ask.
+//! Tests of the other routes, of database name resolution and of authorization.
 
 use super::fixture::{Server, closed, plain, serve, serve_these, value};
 use crate::auth::{Auth, Claims, Grant, SigningKey, StaticToken, Verifier};
@@ -223,7 +223,7 @@ async fn tokens_are_asked_for_and_kept_to() {
     assert_eq!(writing.json()["results"][0]["type"], "ok");
 }
 
-/// Of a node that is not in its group yet.
+/// The databases of a node that has not joined its group yet.
 struct Unknown;
 
 impl Databases for Unknown {
@@ -306,7 +306,7 @@ async fn a_token_for_one_database_does_not_tell_which_others_there_are() {
     }
     // A host that names no database is the server's own name, so the request goes to the token's database.
     assert_eq!(ask(&limited, "/v2/pipeline", "nothing.example").await.0, 200);
-    // Its own name is no secret, and to whom all are open none is.
+    // A token may learn that its own database is missing. A token for all databases may learn it of any.
     for token in [token(Some("nothing")), token(None)] {
         let missing = ask(&token, "/nothing/v2/pipeline", "127.0.0.1").await;
         assert_eq!(missing.0, 404, "{}", missing.1);

@@ -1,4 +1,4 @@
-//! Tokens that nobody has signed whom this node knows, on databases that another one leads.
+//! Tests of tokens signed with a key that this node does not know, for databases with a remote leader.
 
 use super::client::{Client, post};
 use super::fixture::{Server, closed, only, serve, serve_among, serve_these};
@@ -36,7 +36,7 @@ struct Setup {
     _dir: TempDir,
 }
 
-/// Beside a node that leads, and answers everything so.
+/// A server whose peer is the leader and returns `answer` for every request.
 async fn beside<R: IntoResponse + Clone + Send + Sync + 'static>(answer: R) -> Setup {
     beside_with(auth(), answer).await
 }
@@ -164,7 +164,8 @@ async fn a_stranger_hears_the_same_whoever_refuses() {
     assert_eq!(hears("app").await, hears("other").await);
 }
 
-/// Here it is forbidden, whether the name is there or not; who leads may have the database under it.
+/// This node returns "forbidden" whether or not the name exists. The leader may map the name to the token's
+/// database.
 #[tokio::test]
 async fn a_token_for_one_database_is_taken_to_where_that_is() {
     let key = SigningKey::generate().expect("randomness");
@@ -205,7 +206,7 @@ async fn a_token_that_ends_while_its_body_is_held_back_is_refused() {
     }
 }
 
-/// Each node is asked for itself which keys it has, also by who rotates them: another one's answer would hide that it lacks one.
+/// Key rotation asks each node which keys it has. A forwarded reply would hide that a node lacks a key.
 #[tokio::test]
 async fn the_admin_api_refuses_for_itself() {
     let setup = beside("it knows the key").await;
@@ -215,7 +216,7 @@ async fn the_admin_api_refuses_for_itself() {
     assert_eq!((refused.code, refused.elsewhere), (Code::AuthInvalid, None));
 }
 
-/// Of a node that is in one of its groups, which has the database "app", and not yet in another one.
+/// A node that has joined the group with the database "app", but not yet its other group.
 struct Half(Fake);
 
 impl Databases for Half {

@@ -1,4 +1,4 @@
-//! Replies that nobody reads: together they have room for two of the largest, here.
+//! Tests of replies that clients do not read. The memory pool in these tests holds two of the maximum size.
 
 use super::client::{Client, TIMEOUT, post, until};
 use super::fixture::{Server, baton, closed, open, plain, serve_impatiently};
